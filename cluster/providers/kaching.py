@@ -29,7 +29,7 @@ import structlog
 from msgspec import field
 
 from cluster.network.outbound import Blocked, Busy, Call, Outside, Reply, Unreachable
-from cluster.providers.license import LicenseFile
+from cluster.providers.license import LOOK_SECONDS, LicenseFile
 from cluster.providers.provider import Leadership, Provider
 from cluster.providers.system import Host, System, is_http_url
 from cluster.runtime.backoff import Backoff
@@ -45,7 +45,6 @@ from swoosh.outcome import FactAccepted
 RETRY_SECONDS = 1.0
 RETRY_SECONDS_MAX = 30.0
 AFTER_A_NO_SECONDS = 5.0
-LOOK_SECONDS = 60.0
 JITTER = 0.2
 """Pauses are shortened at random by up to this share, so that clusters do not all ask at the same time."""
 NONCE_BYTES = 16
@@ -173,8 +172,9 @@ class Kaching:
             await leadership.clock.sleep(pause)
 
     async def _until_due(self, leadership: Leadership) -> None:
-        """Wait until the authority must be asked again, by the recorded fact. Timers stand still while the machine
-        sleeps, and its clock may be set, so look at the time again and again."""
+        """Wait until the authority must be asked again, by the recorded fact. Look again and again: timers stand
+        still while the machine sleeps, its clock may be set, and the fact is void once the key that signed it is
+        revoked."""
         share = self._jittered(2 / 3)
         while (held := self._held(leadership)) is not None and held.body["status"] == "active":
             due_ms = held.observed_at + share * (held.expires_at - held.observed_at)

@@ -23,6 +23,7 @@ from cluster.providers.kaching import (
     NoWord,
     Terms,
 )
+from cluster.providers.license import LOOK_SECONDS
 from cluster.providers.provider import Leadership
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
@@ -139,8 +140,21 @@ async def test_a_license_is_renewed_soon_after_the_machine_slept(office: Office)
     async with office.running():
         await office.pass_time(5)
         office.clock.set_wall(office.clock.wall_us() + 3_000 * 1_000_000)
-        await office.pass_time(kaching.LOOK_SECONDS)
+        await office.pass_time(LOOK_SECONDS)
         assert len(office.line.calls) == 2
+
+
+async def test_a_license_is_asked_for_at_once_when_the_key_that_recorded_it_is_revoked(office: Office) -> None:
+    """That happens when a node that led gets a new key."""
+    office.authority.change({"life_ms": 3_600_000})
+    await office.run(1)
+    office.signer = "n1"
+    office.lead()
+    async with office.running():
+        await office.pass_time(1)
+        office.must("IDENTITY_REVOKED", {"principal": office.held.provider})
+        await office.pass_time(3)
+    assert office.held.provider == office.solo.principals["n1"] and office.license == "ACTIVE"
 
 
 async def test_a_new_leader_continues_from_the_stored_fact(office: Office) -> None:
