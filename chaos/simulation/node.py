@@ -104,6 +104,7 @@ class NodeHost(Host["NodeProcess"]):
             keep=Keep(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
             rate_per_signer=0,
+            rate_per_project=0,
             rate_per_ip=0,
             systems=systems.tables(),
         )

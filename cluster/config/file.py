@@ -31,6 +31,8 @@ class Http(Section, frozen=True):
     """How long a request waits for a leader to be elected before it is refused."""
     rate_per_signer: NotNegative = 5_000
     """Proposals per second that one signer may send to this node; 0 means unlimited."""
+    rate_per_project: NotNegative = 0
+    """Proposals per second that this node takes for one project; 0 means unlimited."""
     rate_per_ip: NotNegative = 10_000
     """Proposals per second that one address may send to this node; 0 means unlimited."""
     read_tokens: Live[str] = ""

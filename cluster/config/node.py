@@ -80,6 +80,7 @@ class Config:
     forward_wait: float
     scrub_period: float
     rate_per_signer: int
+    rate_per_project: int
     rate_per_ip: int
     trusted_proxies: tuple[Network, ...]
     keep: Keep
@@ -217,6 +218,7 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
             projects_per_signer=file.projects_per_signer,
             forward_wait=file.http.forward_wait_ms / 1000,
             rate_per_signer=file.http.rate_per_signer,
+            rate_per_project=file.http.rate_per_project,
             rate_per_ip=file.http.rate_per_ip,
             trusted_proxies=tuple(map(ip_network, file.http.trusted_proxies)),
             keep=Keep(entries=file.log.keep_entries, size=file.log.keep_mib << 20),

@@ -38,7 +38,7 @@ from cluster.http import (
 )
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.listener import guarded_connection
-from cluster.http.rate import METERS, Buckets, Meters, charge, client_address
+from cluster.http.rate import METERS, Brake, Buckets, Meters, charge, client_address, hold_back
 from cluster.http.request import (
     LIMITS,
     METRICS,
@@ -103,7 +103,9 @@ def public_app(
     app[METERS] = Meters(
         address=Buckets(config.rate_per_ip, clock),
         signer=Buckets(config.rate_per_signer, clock),
+        project=Buckets(config.rate_per_project, clock),
         caller=Buckets(config.whoosh.rate_per_minute, clock, 60.0, "requests a minute on WHOOSH's routes"),
+        brake=Brake(clock),
     )
     app[members.BULLETIN] = members.Shared(node, partial(members.event, app))
     app[shared_answers.ANSWERS] = shared_answers.Answers()
@@ -169,7 +171,10 @@ async def _answer_errors(request: web.Request, handler: Handler) -> web.StreamRe
     try:
         return await handler(request)
     except responses.Ended as ended:
-        return ended.answer if isinstance(ended.answer, web.Response) else transition.respond(node, ended.answer)
+        if isinstance(ended.answer, web.Response):
+            return ended.answer
+        await hold_back(request, [ended.answer])
+        return transition.respond(node, ended.answer)
     except Malformed as error:
         return transition.respond(node, Refused(error.code, (error.reason,), asked(request).project))
     except responses.RoutingError as error:

@@ -1,4 +1,4 @@
-"""Checks of a parsed proposal before it enters the queue: admission, rate limit per signer, and secrets.
+"""Checks of a parsed proposal before it enters the queue: admission, rate limits per signer and project, and secrets.
 
 Admission uses the identities that this node has applied. They may lag behind what another node has already
 acknowledged, but 401 and 403 are final answers. So if the registry causes a refusal, the node first applies everything
@@ -26,6 +26,7 @@ from cluster.shhh.report import quarantining
 from cluster.shhh.scanner import Finding
 from swoosh import principal
 from swoosh.outcome import Code, Refused, Unavailable
+from swoosh.proposal import DEFAULT_PROJECT
 
 T = TypeVar("T")
 Judge = Callable[[Any], T | Refused]
@@ -70,7 +71,9 @@ def check(app: web.Application, asked: Asked, judge: Judge[T], document: Any) ->
         verdict = node.secret_check.unquoted(verdict)
     signer = _proven_signer(document, verdict)
     if signer:
-        excess = app[METERS].signer.charge(signer, len(document["proposals"]) if "proposals" in document else 1)
+        signed = document.get("proposals", [document])
+        proposals = () if isinstance(verdict, Refused) else [each for each in signed if "transition" in each]
+        excess = app[METERS].charge(signer, len(signed), [each.get("project", DEFAULT_PROJECT) for each in proposals])
         if excess is not None:
             return excess
     if isinstance(verdict, Refused):

@@ -1,9 +1,10 @@
-"""Rate limits of this node: token buckets per address, per signer, and per caller of WHOOSH's routes.
+"""Rate limits of this node: token buckets per address, signer and project, and per caller of WHOOSH's routes.
 
 An address is charged before its request is judged, because judging is the expensive part. A signer is charged only
-after its signature was verified, and a caller only after its token was: otherwise anyone could use up another's share
-by giving its name. A request refused here learns nothing about its proposal and leaves no trace. Each node counts only
-the requests it receives itself; a forwarded proposal was charged by the node that received it.
+after its signature was verified, a caller after its token was, and a project for what may be proposed there: otherwise
+anyone could use up another's share by giving its name. A request refused here learns nothing about its proposal and
+leaves no trace. Each node counts only the requests it receives itself; a forwarded proposal was charged by the node
+that received it.
 
 The address is that of the connection. Only a trusted proxy may name another address in a header: otherwise a client
 could use up another's share, or get a fresh share with each invented address.
@@ -11,6 +12,7 @@ could use up another's share, or get a fresh share with each invented address.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -19,16 +21,18 @@ from math import ceil
 
 from aiohttp import web
 
-from cluster.http.request import NODE
+from cluster.http.request import NODE, deadline
 from cluster.http.responses import Ended
 from cluster.runtime.clock import Clock
-from swoosh.outcome import Code, Unavailable
+from swoosh.outcome import Answer, Code, Unavailable
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 
 KEYS_MAX = 16_384
 ROUNDING_SECONDS = 1e-9
+OVERLOAD_PAUSE_SECONDS = 1.0
+REFUSALS_A_SECOND = 50
 
 
 class Buckets:
@@ -82,13 +86,53 @@ class Buckets:
             self._full_at[key] -= count * self._period / self.rate
 
 
+class Brake:
+    """Holds back refusals for overload and rate. A flood repeats each request as soon as it is refused, and reading
+    that costs as much time as others lose. So it must wait for the refusal, whether it heeds `Retry-After` or not."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._free_at = float("-inf")
+        """When the newest refusal for rate is sent, or would have been."""
+
+    def pause(self, answers: Sequence[Answer], due: float) -> float:
+        """Seconds until these answers to one request may be sent; never beyond ``due``, and 0 unless all say "later".
+
+        Refusals for rate go at once, until there are more than `REFUSALS_A_SECOND`.
+        """
+        codes = {answer.code if isinstance(answer, Unavailable) else None for answer in answers}
+        if not codes or not codes <= {Code.OVERLOADED, Code.RATE_LIMITED}:
+            return 0.0
+        now = self._clock.monotonic()
+        at = now + OVERLOAD_PAUSE_SECONDS
+        if Code.OVERLOADED not in codes:
+            at = max(self._free_at, now - 1.0) + len(answers) / REFUSALS_A_SECOND
+            self._free_at = max(self._free_at, min(at, due))
+        return max(0.0, min(at, due) - now)
+
+
 @dataclass(frozen=True, slots=True)
 class Meters:
-    """The buckets of one listener."""
+    """The buckets of one listener, and its brake."""
 
     address: Buckets
     signer: Buckets
+    project: Buckets
     caller: Buckets
+    brake: Brake
+
+    def charge(self, signer: str, count: int, projects: Sequence[str]) -> Unavailable | None:
+        """Charge a signer for `count` proposals, and each of `projects` for one. If any has too few tokens, charge none
+        of them, and return the refusal."""
+        bills = [(self.signer, signer, count)]
+        if self.project.rate:
+            bills += [(self.project, f"project {name}", each) for name, each in Counter(projects).items()]
+        for number, (buckets, who, tokens) in enumerate(bills):
+            if refusal := buckets.charge(who, tokens):
+                for paid, payer, taken in bills[:number]:
+                    paid.give_back(payer, taken)
+                return refusal
+        return None
 
 
 METERS = web.AppKey("meters", Meters)
@@ -112,6 +156,12 @@ def charge_caller(request: web.Request, name: str) -> None:
     """
     address = network(client_address(request))
     _pay(request.app[METERS].caller, f"caller {name} at {address}" if name else address, 1)
+
+
+async def hold_back(request: web.Request, answers: Sequence[Answer]) -> None:
+    """Wait until the answers to a request may be sent."""
+    if seconds := request.app[METERS].brake.pause(answers, deadline(request)):
+        await request.app[NODE].clock.sleep(seconds)
 
 
 def _pay(buckets: Buckets, who: str, count: int) -> None:

@@ -113,11 +113,9 @@ class ShortWay:
             return None  # only the application reads in the headers who the caller is, and whose trace it is
         asked = Asked(received + self._seconds)
         caller = network(address)
-        refusal = node.overload(claimed(body, address))
+        refusal = node.overload(claimed(body, address)) or meters.address.charge(caller, 1)
         if refusal is not None:  # it must not spend its time on reading
             return partial(self._safely, "POST /transition", "", self._propose, asked, received, refusal)
-        if meters.address.take(caller, 1):
-            return None
         try:
             document = canonical.parse(body)
             asked.project = proposal.project_id(document.get("project", proposal.DEFAULT_PROJECT))
@@ -148,12 +146,9 @@ class ShortWay:
         else:
             answer = await self._submit(item, asked.due)
         transition.count(self._app, answer, received)
-        if isinstance(answer, Unavailable) and answer.code is Code.OVERLOADED:
-            await self._pause(min(transition.PAUSE_SECONDS, asked.due - self._node.clock.monotonic()))
+        if isinstance(answer, Unavailable) and (seconds := self._meters.brake.pause([answer], asked.due)):
+            await Found(lambda told: self._node.clock.call_later(seconds, partial(told, None)))
         return self._told(answer, asked.project)
-
-    def _pause(self, seconds: float) -> Found[None]:
-        return Found(lambda told: self._node.clock.call_later(max(0.0, seconds), partial(told, None)))
 
     async def _submit(self, item: ProposalItem, due: float) -> Answer:
         """A leader answers within the tick of consensus that applies the entry. Only what cannot be decided there takes

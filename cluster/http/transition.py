@@ -15,7 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
-from cluster.http.rate import charge
+from cluster.http.rate import charge, hold_back
 from cluster.http.request import (
     METRICS,
     NODE,
@@ -39,8 +39,6 @@ from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 
 routes = web.RouteTableDef()
 
-PAUSE_SECONDS = 1.0
-"""A refusal for overload comes so late. Callers that repeat it at once would take the node's time from the others."""
 PARSED_A_SLICE = 16 * 1024
 """How many bytes of proposals are parsed before other requests get a turn: about a millisecond of work."""
 
@@ -51,9 +49,6 @@ async def post_transition(request: web.Request) -> web.Response:
     document = await read_proposal(request)
     dry_run, preferred = asked(request).dry_run, asked(request).preferences
     [answer] = await propose(request, [document], in_turn="turn" in preferred and not dry_run)
-    if isinstance(answer, Unavailable) and answer.code is Code.OVERLOADED:
-        clock = request.app[NODE].clock
-        await clock.sleep(min(PAUSE_SECONDS, deadline(request) - clock.monotonic()))
     if isinstance(answer, Accepted) and "respond-async" in preferred and not dry_run:
         return responses.accepted_later(answer)
     return responses.respond(answer)
@@ -103,6 +98,7 @@ async def submit(
         count(request.app, answer, received)
         if len(answers) > 1 and isinstance(answer, Refused | Unavailable):  # a single one is counted as a response
             request.app[METRICS].on_refusal(answer.code)
+    await hold_back(request, answers)
     return answers
 
 

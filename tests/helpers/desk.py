@@ -78,6 +78,7 @@ class Desk:
     clock: Clock = field(default_factory=SystemClock)
     read_tokens: tuple[str, ...] = ()
     rate_per_signer: int = 0
+    rate_per_project: int = 0
     rate_per_ip: int = 0
     trusted_proxies: tuple[str, ...] = ()
     whoosh: Whoosh = CLOSED
@@ -101,7 +102,7 @@ class Desk:
         self.genesis = Genesis("ab" * 32, ("n1", "n2", "n3"), people, self.settings, CHART.hash, self.insecure, 0)
         self.cluster_id = genesis.cluster_id(self.genesis)
         self.chart = CHART
-        rates = {"rate_per_signer": self.rate_per_signer, "rate_per_ip": self.rate_per_ip}
+        rates = {name: getattr(self, name) for name in ("rate_per_signer", "rate_per_project", "rate_per_ip")}
         self.config = SimpleNamespace(
             node_id="n1",
             read_tokens=self.read_tokens,

@@ -1,5 +1,6 @@
 """Rate limits: only callers over their limit have to wait, and nothing is stored. The tests control the clock."""
 
+import asyncio
 from ipaddress import ip_network
 from types import SimpleNamespace
 from typing import Any
@@ -11,10 +12,11 @@ from aiohttp.test_utils import make_mocked_request
 from multidict import CIMultiDict
 
 from cluster.http import rate
-from cluster.http.rate import Buckets, client_address, network
+from cluster.http.rate import Brake, Buckets, client_address, network
 from cluster.http.request import NODE
 from cluster.runtime.clock import ManualClock
 from swoosh import canonical
+from swoosh.outcome import Code, Unavailable, not_admitted
 from tests.helpers.desk import Desk
 from tests.http.conftest import Caller, Reply, Serve
 from tests.http.test_transition import signed_batch
@@ -61,6 +63,26 @@ def test_the_number_of_buckets_is_limited_and_the_busiest_are_kept(clock: Manual
     assert len(buckets) == rate.KEYS_MAX
     assert buckets.take("busy", 1) > 0
     assert buckets.take("0", 1) == 0.0
+
+
+LIMITED = Unavailable(Code.RATE_LIMITED, admitted=False, reason="too many")
+
+
+def test_a_few_refusals_go_at_once_and_a_flood_waits_for_its(clock: ManualClock) -> None:
+    brake, due = Brake(clock), clock.monotonic() + 10
+    pauses = [brake.pause([LIMITED], due) for _ in range(1_000)]
+    assert pauses[:50] == pytest.approx([0.0] * 50, abs=1e-6)
+    assert (pauses[99], pauses[299], pauses[-1]) == pytest.approx((1.0, 5.0, 10.0))
+    clock.advance(11)
+    assert brake.pause([LIMITED] * 25, clock.monotonic() + 10) == 0.0, "a flood that is over leaves no debt"
+    assert brake.pause([LIMITED] * 50, clock.monotonic() + 10) == pytest.approx(0.5)
+
+
+def test_only_requests_that_are_turned_away_as_a_whole_are_held_back(clock: ManualClock) -> None:
+    brake, due, overloaded = Brake(clock), clock.monotonic() + 10, not_admitted(Code.OVERLOADED, "2,000 wait")
+    assert brake.pause([overloaded, LIMITED], due) == pytest.approx(1.0)
+    assert brake.pause([overloaded], clock.monotonic() + 0.25) == pytest.approx(0.25)
+    assert brake.pause([overloaded, not_admitted(Code.NO_LEADER, "none")], due) == brake.pause([], due) == 0.0
 
 
 # --- the caller's address ---------------------------------------------------------------------------------------------
@@ -187,6 +209,50 @@ async def test_each_signer_in_an_array_has_its_own_limit(clock: ManualClock, ser
     assert reply.status == 200
     assert [each["status"] for each in reply.body["outcomes"]] == [200, 200, 429]
     assert desk.machine.project("c3") is None
+
+
+async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signer(
+    clock: ManualClock, serve: Serve
+) -> None:
+    desk = Desk(clock=clock, rate_per_project=1, rate_per_signer=3)
+    ask = await serve(desk)
+    assert (await ask.post("/transition", desk.created("a1", by="admin"))).status == 403, "and uses up nothing"
+    assert (await ask.post("/transition", desk.created("a1"))).status == 200
+    for _ in range(5):
+        check_throttled(await ask.post("/transition", desk.created("a1")), 1)
+    refused = await ask.post("/transition", desk.created("a1"))
+    assert refused.body["reasons"][0].startswith("project a1 may send 1 proposals a second")
+    both = [desk.draft("PROJECT_CREATED", name, project=name) for name in ("b2", "a1")]
+    check_throttled(await ask.post("/transitions", signed_batch(desk, both)), 1)
+    for name in ("b2", "c3"):
+        assert (await ask.post("/transition", desk.created(name))).status == 200
+
+
+@pytest.mark.parametrize("limit", ["rate_per_signer", "rate_per_project", "rate_per_ip"])
+@pytest.mark.parametrize("path", ["/transition", "/transitions"])
+async def test_a_flood_waits_for_its_refusals(
+    clock: ManualClock, serve: Serve, monkeypatch: pytest.MonkeyPatch, limit: str, path: str
+) -> None:
+    pauses, pause = [], Brake.pause
+
+    def noted(*given: Any) -> float:
+        pauses.append(pause(*given))
+        return pauses[-1]
+
+    monkeypatch.setattr(Brake, "pause", noted)
+    monkeypatch.setattr(rate, "REFUSALS_A_SECOND", 1)
+    limits: dict[str, Any] = {limit: 1}
+    desk = Desk(clock=clock, **limits)
+    ask = await serve(desk)
+    body = desk.created("a1") if path == "/transition" else [desk.created("a1")]
+    assert "RATE_LIMITED" not in (await ask.post(path, body)).text
+    assert "RATE_LIMITED" in (await ask.post(path, body)).text
+    again = asyncio.ensure_future(ask.post(path, body))
+    while 1.0 not in pauses:
+        await asyncio.sleep(0.001)
+    assert (await ask.get("/health/live")).status == 200 and not again.done()
+    clock.advance(1.0)
+    assert "RATE_LIMITED" in (await again).text
 
 
 async def test_the_limit_of_an_address_applies_to_all_signers(clock: ManualClock, serve: Serve) -> None:

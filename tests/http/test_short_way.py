@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster.http import transition
+from cluster.http import rate
 from cluster.http.listener import GuardedConnection
 from cluster.http.request import Limits
 from cluster.http.short_way import PROPOSAL
@@ -97,13 +97,13 @@ async def test_an_overloaded_node_refuses_without_reading(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Late, so that callers who repeat it at once do not take its time from others."""
-    monkeypatch.setattr(transition, "PAUSE_SECONDS", 0.05)
+    monkeypatch.setattr(rate, "OVERLOAD_PAUSE_SECONDS", 0.05)
     desk.crowded = not_admitted(Code.OVERLOADED, "2,000 wait")
     async with Line(ask, monkeypatch) as line:
         unreadable, readable = {"neither": "signed", "nor": "a proposal"}, desk.created("apollo")
         began = time.monotonic()
         headers, body = await both_ways(line, request(unreadable), request(readable, SLOW))
-        assert time.monotonic() - began >= 2 * transition.PAUSE_SECONDS
+        assert time.monotonic() - began >= 2 * rate.OVERLOAD_PAUSE_SECONDS
         assert headers["status"] == "HTTP/1.1 503 Service Unavailable"
         assert headers["retry-after"] == "1" and b'"admitted":false' in body
 
