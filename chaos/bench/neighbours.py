@@ -1,7 +1,8 @@
 """What a flood by one caller, one project or one address costs everybody else, and how long after it.
 
-The others send at a steady pace, each with a key, a project and a connection of its own. Meanwhile the flood repeats
-requests on hundreds of connections, never pauses, and does not heed `Retry-After`.
+The others send at a steady pace, each with a key, a project and an address of its own. Meanwhile the flood repeats
+requests on hundreds of connections, never pauses, and does not heed `Retry-After`. Each flood comes twice: to nodes
+with the default settings, and to nodes with the one limit that is meant for it.
 """
 
 from __future__ import annotations
@@ -9,9 +10,10 @@ from __future__ import annotations
 import asyncio
 import multiprocessing
 import time
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from http import HTTPStatus
-from itertools import count
+from itertools import count, cycle
 from typing import Any, NamedTuple
 
 import msgspec
@@ -26,25 +28,26 @@ from swoosh.client import Key
 from swoosh.hashing import GENESIS
 
 OTHERS, FLOODING, KEYS = 32, 900, 64
-NEAR, FAR = "127.0.0.1", "127.0.0.2"
-"""The addresses from which the others and a flood by one address come. Both are this machine."""
+LIMIT = 10
+"""Proposals a second to each node, where a limit is set. Each of the others sends about half as many."""
+WARM_UP_SECONDS = 5.0
 AFTER_SECONDS, WINDOW_SECONDS, AS_BEFORE = 5.0, 0.5, 1.33
 """After a flood, all is as before once the others wait at most so many times as long in such a window."""
 
 
 class Flood(NamedTuple):
-    """Who floods: how many keys sign, for how many projects, and from where."""
+    """Who floods: how many keys sign, for how many projects, and the key of `[http]` that limits it."""
 
     by: str
     keys: int
     projects: int
-    address: str = NEAR
+    limit: str
 
 
 FLOODS = (
-    Flood("one caller", 1, FLOODING),
-    Flood("one project", KEYS, 1),
-    Flood("one address", KEYS, FLOODING, FAR),
+    Flood("one caller", 1, FLOODING, "rate_per_signer"),
+    Flood("one project", KEYS, 1, "rate_per_project"),
+    Flood("one address", KEYS, FLOODING, "rate_per_ip"),
 )
 
 
@@ -73,9 +76,11 @@ class Waited(msgspec.Struct, frozen=True):
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """One flood: the others' waiting before and during it, and the seconds after it until all was as before."""
+    """One flood: the limit that was set, if any, the others' waiting before and during it, and the seconds after it
+    until all was as before."""
 
     by: str
+    limit: str
     before: Waited
     during: Waited
     over_s: float
@@ -147,21 +152,40 @@ async def flooded(callers: Sequence[Caller], seconds: float) -> Flooded:
 async def conduct(nodes: Nodes, projects: Sequence[Project], rate: float, seconds: float) -> list[Cost]:
     """Measure each flood for so many seconds while the others send ``rate`` steps a second together."""
     keys = await nodes.sign_up(OTHERS + KEYS)
-    async with connected(nodes.addresses, OTHERS) as connections:
-        people = [Caller(nodes, *each) for each in zip(connections, keys[:OTHERS], projects[:OTHERS], strict=True)]
-        others = Others(people, rate)
-        going = asyncio.create_task(others.go_on())
-        costs = [await _cost(nodes, flood, keys[OTHERS:], projects[OTHERS:], others, seconds) for flood in FLOODS]
-        going.cancel()
+    costs = []
+    for is_limited in (True, False):  # nodes check for a while what a flood without a limit has left
+        for flood in FLOODS:
+            limit = flood.limit if is_limited else ""
+            await nodes.restart({f"SWOOSH_HTTP_{limit.upper()}": str(LIMIT)} if limit else {})
+            async with _others(nodes, keys[:OTHERS], projects[:OTHERS], rate) as others:
+                cost = await _cost(nodes, flood, keys[OTHERS:], projects[OTHERS:], others, seconds)
+            costs.append(Cost(flood.by, limit, *cost))
+            print(told(costs[-1]), flush=True)
     return costs
+
+
+@asynccontextmanager
+async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project], rate: float) -> AsyncIterator[Others]:
+    """The others at work. All their addresses are this machine."""
+    async with AsyncExitStack() as stack:
+        callers = []
+        for number, (node, key, project) in enumerate(zip(cycle(nodes.addresses), keys, projects), start=2):
+            [connection] = await stack.enter_async_context(connected([node], 1, f"127.0.0.{number}"))
+            callers.append(Caller(nodes, connection, key, project))
+        others = Others(callers, rate)
+        async with asyncio.TaskGroup() as group:
+            going = group.create_task(others.go_on())
+            await asyncio.sleep(WARM_UP_SECONDS)
+            yield others
+            going.cancel()
 
 
 async def _cost(
     nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others, seconds: float
-) -> Cost:
+) -> tuple[Waited, Waited, float]:
     async def go() -> Flooded:
         nodes.numbers = count(time.time_ns())  # the other process goes on with the old ones
-        async with connected(nodes.addresses, FLOODING, flood.address) as connections:
+        async with connected(nodes.addresses, FLOODING) as connections:
             callers = [
                 Caller(nodes, connection, keys[number % flood.keys], projects[number % flood.projects])
                 for number, connection in enumerate(connections)
@@ -183,7 +207,7 @@ async def _cost(
         and others.waited(over, over + WINDOW_SECONDS).median_ms > AS_BEFORE * before.median_ms
     ):
         over += WINDOW_SECONDS
-    return Cost(flood.by, before, during, over - seen.end)
+    return before, during, over - seen.end
 
 
 def _elsewhere(go: Callable[[], Coroutine[Any, Any, Flooded]]) -> Flooded:
@@ -201,9 +225,10 @@ def _elsewhere(go: Callable[[], Coroutine[Any, Any, Flooded]]) -> Flooded:
 def told(cost: Cost) -> str:
     """One line."""
     before, during = cost.before, cost.during
+    limited = f", {cost.limit} = {LIMIT}" if cost.limit else ""
     return (
-        f"{cost.by} floods: others wait {during.median_ms:.0f}/{during.p99_ms:.0f} ms (50 and 99 %), "
-        f"before {before.median_ms:.0f}/{before.p99_ms:.0f} ms, {during.refused} times 503; the flood gets "
+        f"{cost.by} floods{limited}: others wait {during.median_ms:.1f}/{during.p99_ms:.0f} ms (50 and 99 %), "
+        f"before {before.median_ms:.1f}/{before.p99_ms:.0f} ms, {during.refused} times 503; the flood gets "
         f"{during.accepted:,.0f} steps and {during.turned_away:,.0f} refusals a second; "
         f"all is as before after {cost.over_s:g} s"
     )

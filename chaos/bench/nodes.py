@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -61,6 +61,13 @@ class Nodes(Steps):
 
     async def leader(self) -> str:
         return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")
+
+    async def restart(self, environment: Mapping[str, str]) -> None:
+        """Start all nodes anew, with these further variables."""
+        for node in self._cluster.running:
+            self._cluster.stop(node)
+        self._cluster.start(environment={**ENVIRONMENT, **environment})
+        await self._cluster.ready()
 
     async def kill_leader(self) -> str:
         self._cluster.kill(await self._cluster.ready())

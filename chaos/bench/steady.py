@@ -74,7 +74,6 @@ async def conduct(seconds: float, directory: Path) -> None:
 
         projects = await _projects(nodes, neighbours.OTHERS + neighbours.FLOODING)
         floods = await neighbours.conduct(nodes, projects, OTHERS_SHARE * peak, FLOOD_SECONDS)
-        print(*map(neighbours.told, floods), sep="\n")
         memory_mib = [before, grown]
         found = {"peak": peak, "steady": steady, "memory_mib": memory_mib, "excess": excess, "floods": floods}
         append("steady", found)
