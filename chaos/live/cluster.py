@@ -21,6 +21,7 @@ from typing import Any, TypeVar, overload
 
 from chaos.live.programs import SWOOSH, Program, Trouble, free_base_port, ordered, swoosh
 from cluster.cli.inspect import Report, Survey, survey
+from cluster.cli.keys import replace as replace_file
 from swoosh.client import Client, Key
 
 ASK_SECONDS = 0.2
@@ -44,6 +45,8 @@ class LiveCluster:
         """A command prefix for each node, used when it starts."""
         self.environment: dict[str, dict[str, str]] = {node: {} for node in self.nodes}
         """Environment variables of each node, used whenever it starts."""
+        self.patience = 0.0
+        """No wait for a node is shorter than so many seconds. With a long history, a new store takes minutes."""
         self._configs = {node["id"]: directory / node["config"] for node in document["nodes"]}
         self._running: dict[str, Program] = {}
 
@@ -76,6 +79,11 @@ class LiveCluster:
         """The directory with all files of a node."""
         config: Path = self._configs[node]
         return config.parent
+
+    def configure(self, section: str) -> None:
+        """Add a section to the configuration of every node, for good: its disk may lose power."""
+        for path in self._configs.values():
+            replace_file(path, f"{path.read_text()}\n{section}\n".encode())
 
     def start(self, *nodes: str, environment: Mapping[str, str] | None = None, options: Sequence[str] = ()) -> None:
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
@@ -234,6 +242,7 @@ class LiveCluster:
         Raises:
             Trouble: a node ended by itself, or there was none in time.
         """
+        timeout = max(timeout, self.patience)
         deadline = time.monotonic() + timeout
         while True:
             answer = condition()

@@ -138,7 +138,7 @@ def _mounts() -> list[str]:
 
 
 def failing_sync_library(directory: Path) -> Path:
-    """Build the library that makes syncs fail.
+    """Build the library that makes syncs slow or fail.
 
     Raises:
         Unfit: no compiler.

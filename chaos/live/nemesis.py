@@ -26,7 +26,8 @@ from chaos.live.disk import Disk
 from chaos.live.network import Network, Proxies
 from chaos.live.outside import NatsServer
 from chaos.live.plan import CUTS, EXIT_CODES, Do, Step, To
-from chaos.live.programs import Program, Unfit
+from chaos.live.programs import Program, Trouble, Unfit
+from chaos.live.servers import Server
 from chaos.output import Teller
 from cluster import config
 from cluster.cli.keys import RECIPIENTS, replace
@@ -38,6 +39,7 @@ from cluster.security.tls import PeerName
 
 ENDS_WITHIN_SECONDS = 30.0
 READY_WITHIN_SECONDS = 60.0
+NOTICED_WITHIN_SECONDS = 120.0
 HOUR_MS = 3_600_000
 LISTEN = "import signal, socket, sys; s = socket.create_server((sys.argv[1], int(sys.argv[2]))); signal.pause()"
 
@@ -79,6 +81,8 @@ class Tools(msgspec.Struct, frozen=True):
     disks: Mapping[str, Disk]
     flags: Path
     broker: NatsServer | None = None
+    servers: Mapping[Do, Server] = {}
+    """By the fault that stops them."""
 
     def clock_file(self, node: str) -> Path:
         """Milliseconds by which a node's wall clock is off."""
@@ -87,6 +91,10 @@ class Tools(msgspec.Struct, frozen=True):
     def sync_flag(self, node: str) -> Path:
         """While it exists, the syncs of a node fail."""
         return self.flags / f"{node}.sync-fails"
+
+    def sync_delay(self, node: str) -> Path:
+        """Milliseconds that each sync of a node takes longer, then a dot for each that did."""
+        return self.flags / f"{node}.sync-delay"
 
 
 class Nemesis:
@@ -295,15 +303,29 @@ class Nemesis:
         await self._start(*fault.nodes)
 
     async def _fail_sync(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+        self._need_sync_library(fault)
         for node in fault.nodes:
-            if "LD_PRELOAD" not in self.cluster.environment[node]:
-                raise Unfit("nodes run without the library that makes syncs fail")
             self.tools.sync_flag(node).touch()
         await self._must_end(step, fault)
         yield
         for node in fault.nodes:
             self.tools.sync_flag(node).unlink()
         await self._start(*fault.nodes)
+
+    async def _slow_disk(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+        self._need_sync_library(fault)
+        files = list(map(self.tools.sync_delay, fault.nodes))
+        for file in files:
+            file.write_text(f"{step.delay_ms} ")
+        fault.said = f"{step.delay_ms} ms for each sync"
+        yield
+        fault.effective = all("." in file.read_text() for file in files)
+        for file in files:
+            file.unlink()
+
+    def _need_sync_library(self, fault: Fault) -> None:
+        if not all("LD_PRELOAD" in self.cluster.environment[node] for node in fault.nodes):
+            raise Unfit("nodes run without the library that makes syncs slow or fail")
 
     async def _fill(self, step: Step, fault: Fault) -> AsyncIterator[None]:
         taken = [each.fill() for each in self._disks(fault)]
@@ -495,6 +517,28 @@ class Nemesis:
         self.tools.broker.close()
         yield
         self.tools.broker.start()
+
+    async def _stop_server(self, step: Step, fault: Fault) -> AsyncIterator[None]:
+        """An outside system is gone. The leader must say so, and find it again by itself."""
+        server = self.tools.servers[step.do]
+        await server.stop()
+        if not await self._leader_finds(server, well=False):
+            fault.wrong = f"the leader did not miss {server.provider}"
+        yield
+        await server.start()
+        if not await self._leader_finds(server, well=True):
+            fault.wrong = f"the leader still misses {server.provider}"
+
+    _stop_authority = _stop_tool_server = _stop_sink = _stop_server
+
+    async def _leader_finds(self, server: Server, *, well: bool) -> bool:
+        async def found() -> bool:
+            troubles = (report["providers"] for report in (await self.cluster.survey()).reports.values())
+            return any(each and (each[server.provider] is None) is well for each in troubles)
+
+        with suppress(Trouble):
+            return await self.cluster.wait_for(server.provider, found, NOTICED_WITHIN_SECONDS)
+        return False
 
     async def _deny_license(self, step: Step, fault: Fault) -> AsyncIterator[None]:
         await self._license("denied")

@@ -32,6 +32,7 @@ class Do(StrEnum):
     SLOW = "slow"
     POWER_CUT = "power-cut"
     FAIL_SYNC = "fail-sync"
+    SLOW_DISK = "slow-disk"
     FILL = "fill"
     READ_ONLY = "read-only"
     FEW_FILES = "few-files"
@@ -49,6 +50,9 @@ class Do(StrEnum):
     WRONG_CERTIFICATE = "wrong-certificate"
     TAKE_PORT = "take-port"
     STOP_BROKER = "stop-broker"
+    STOP_AUTHORITY = "stop-authority"
+    STOP_TOOL_SERVER = "stop-tool-server"
+    STOP_SINK = "stop-sink"
     DENY_LICENSE = "deny-license"
 
 
@@ -103,7 +107,7 @@ class Step(_Document, frozen=True, kw_only=True):
         offset_ms: by how much a clock jumps.
         days: how long a certificate is still valid; it has expired if this is negative.
         place: where in its code a node dies, as in ``SWOOSH_FAILPOINT``.
-        rate_kbit, delay_ms: how slow a link becomes.
+        rate_kbit, delay_ms: how slow a link becomes; a slow disk adds ``delay_ms`` to each sync.
         period: seconds a flapping link is up, and then down.
     """
 

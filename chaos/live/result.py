@@ -19,8 +19,11 @@ from chaos.output import Ending
 from cluster.config import packaged_chart
 
 PERCENTILES = (50, 90, 99, 100)
-UNRECORDED = {"MEMBER_REJOINED", *(name for name in packaged_chart().project.transitions if name.startswith("TASK"))}
-"""Transitions that the command line proposes when a node returns, and those of boards. They are not in the history."""
+UNRECORDED = {
+    *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED"),
+    *(name for name in packaged_chart().project.transitions if name.startswith("TASK")),
+}
+"""Transitions that operators propose with the command line, and those of boards. They are not in the history."""
 
 
 class Sample(msgspec.Struct, frozen=True):

@@ -30,6 +30,7 @@ from chaos.live.outside import NatsServer
 from chaos.live.plan import LINKS, MOUNTED, Do, Plan
 from chaos.live.programs import Trouble, Unfit, lacks
 from chaos.live.result import Result, Run, Sample, accepted, next_acknowledged, roles_of
+from chaos.live.servers import SERVERS, Sink
 from chaos.live.traffic import BRIEFLY, Traffic
 from cluster.providers.broker import Access
 from cluster.providers.nats import Nats
@@ -87,6 +88,8 @@ async def conduct(
         dumps: dict[str, Dump] = {}
         try:
             dumps = await dumped(cluster)
+            if isinstance(sink := nemesis.tools.servers.get(Do.STOP_SINK), Sink):
+                await sink.until_it_has(next(iter(dumps.values())))
         except Trouble as trouble:
             troubles.append(_told(trouble, nemesis))
         run = Run(
@@ -215,7 +218,12 @@ async def world(
             stack.callback(playing.cancel)
             for variables in cluster.environment.values():
                 variables |= {"SWOOSH_BACKBEAT_URL": url, "SWOOSH_BACKBEAT_CLUSTER": score.cluster}
-        tools = Tools(network, disks, flags, broker)
+        servers = {do: kind(network.host) for do, kind in SERVERS.items() if do in plan.faults}
+        for server in servers.values():
+            cluster.configure(server.section())
+            stack.push_async_callback(server.stop)
+            await server.start()
+        tools = Tools(network, disks, flags, broker, servers)
         _equip(plan, cluster, tools)
         stack.callback(cluster.close)
         yield Nemesis(cluster, tools, seed)
@@ -247,7 +255,7 @@ def _disks(cluster: LiveCluster, size_mb: int, stack: AsyncExitStack) -> dict[st
 def _equip(plan: Plan, cluster: LiveCluster, tools: Tools) -> None:
     """Prepare the nodes for the steps of the plan."""
     library: Path | None = None
-    if Do.FAIL_SYNC in plan.faults:
+    if plan.faults & {Do.FAIL_SYNC, Do.SLOW_DISK}:
         try:
             library = disk.failing_sync_library(tools.flags)
         except Unfit as reason:
@@ -260,7 +268,9 @@ def _equip(plan: Plan, cluster: LiveCluster, tools: Tools) -> None:
         if Do.LITTLE_MEMORY in plan.faults:  # else what was freed before would do for a while, or for long
             environment["MALLOC_MMAP_THRESHOLD_"] = "65536"
         if library:
-            environment |= {"LD_PRELOAD": str(library), "CHAOS_SYNC_FAILS": str(tools.sync_flag(node))}
+            environment["LD_PRELOAD"] = str(library)
+            environment["CHAOS_SYNC_FAILS"] = str(tools.sync_flag(node))
+            environment["CHAOS_SYNC_DELAY"] = str(tools.sync_delay(node))
         if Do.SWAP in plan.faults:
             disk.keep(cluster.home(node), tools.flags / f"as-initialised-{node}")
 

@@ -7,6 +7,7 @@ each has happened three times.
 from __future__ import annotations
 
 import asyncio
+import json
 import random
 import shutil
 from collections.abc import Awaitable, Callable, Mapping
@@ -17,10 +18,12 @@ from chaos.live.cluster import LiveCluster
 from chaos.live.nemesis import Nemesis
 from chaos.live.plan import CUTS, LEAVES_DAMAGE, MOUNTED, Do, Step, To, load, names
 from chaos.live.programs import Unfit, ordered
+from cluster.security.node_key import NODE_ROLES
+from swoosh.client import Key
 
 NODES = 3
-RELEASED = "b7cc5e3"
-"""The last release, 0.4.0. The cluster begins with its statechart; with a newer one its nodes would judge nothing."""
+RELEASED = "c39c37d"
+"""The last release, 0.5.0. The cluster begins with its statechart; with a newer one its nodes would judge nothing."""
 BACKUP_SECONDS = 1_800.0
 """A backup takes only the time that busy nodes leave it, and the longer the history, the more."""
 BESIDE = (
@@ -83,6 +86,25 @@ async def _renew_certificates(nemesis: Nemesis) -> None:
     await asyncio.to_thread(ordered, "certs", "renew", *homes, "--authority", cluster.directory)
 
 
+async def _renew_keys(nemesis: Nemesis) -> None:
+    """One node after the other gets a new signing key and a new identity for its secrets. The old key is revoked."""
+    cluster = nemesis.cluster
+    admin, roles = cluster.addressed("admin"), [word for role in NODE_ROLES for word in ("--role", role)]
+    listed = json.loads(await asyncio.to_thread(ordered, "identity", "list", "-o", "json", *cluster.addressed()))
+    old = {each["Name"]: principal for principal, each in listed.items() if not each["Revoked"]}
+    for number, node in enumerate(sorted(cluster.nodes)):
+        home, new = cluster.home(node), cluster.directory / "new.pem"
+        await asyncio.to_thread(ordered, "keys", "new", new)
+        await asyncio.to_thread(ordered, "identity", "add", node, Key.load(new).principal, *roles, *admin)
+        await asyncio.to_thread(ordered, "keys", "seal", new, "--into", home)
+        new.unlink()
+        (home / "new.pem.age").replace(home / "node.pem.age")
+        await asyncio.to_thread(ordered, "keys", "rotate", home)
+        await nemesis.once(Step(do=Do.STOP, to=To.IN_TURN, hold=0.0), number)
+        nemesis.faults[-1].said = "to start with new keys"
+        await asyncio.to_thread(ordered, "identity", "revoke", old[node], "--yes", *admin)
+
+
 async def _restore_a_backup(nemesis: Nemesis) -> None:
     """Write a backup, verify it, make another cluster of it, and start that one beside the first."""
     cluster = nemesis.cluster
@@ -119,6 +141,7 @@ async def _change_versions(nemesis: Nemesis) -> None:
 OPERATORS: Mapping[str, Callable[[Nemesis], Awaitable[None]]] = {
     "move leadership": _move_leadership,
     "renew the certificates": _renew_certificates,
+    "renew the keys": _renew_keys,
     "restore a backup beside it": _restore_a_backup,
     "go back to the release before, and return": _change_versions,
 }

@@ -6,11 +6,10 @@ The run proves something only if every fault of the deck happened, and it was no
 from __future__ import annotations
 
 import asyncio
-import os
 import random
 import time
 from contextlib import suppress
-from itertools import count
+from math import ceil
 from pathlib import Path
 
 from chaos.checker.recording import Journal
@@ -27,30 +26,27 @@ from chaos.soak.progress import CALM, LOG, Progress, read
 from chaos.soak.visitors import CONFIGURATION, visit
 
 NAME, USAGE = "soak", "usage.jsonl"
-ROUNDS = 3
-"""So often every fault happens in a run that is long enough."""
+ROUND_MINUTES = 40
+"""In so long, every fault happens once."""
 REST_SECONDS_MIN = 5.0
 PAIR_SHARE = 0.3
-DISK_MB = 4096
-CALM_SECONDS = 10.0
+DISK_MB_AN_HOUR = 4096
+CALM_SECONDS, PATIENCE_SECONDS = 10.0, 600.0
 WHY = "Whatever breaks, one after the other or together: no accepted step is lost, and nothing grows."
 
 
 async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False) -> Ending:
     """Let everything happen for so many hours, and judge it. If it is to be ``calm``, nothing breaks."""
     found = () if calm else tuple(steps())
-    plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=DISK_MB)
+    disk_mb = DISK_MB_AN_HOUR * ceil(hours)
+    plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=disk_mb)
     progress, released = Progress(hours, directory / LOG), None
     with suppress(Unfit):
         released = await asyncio.to_thread(unpacked, RELEASED, directory / RELEASED)
 
     async def drive(nemesis: Nemesis, journal: Journal) -> None:
-        nemesis.teller = progress
-        for node in nemesis.cluster.nodes:
-            with (nemesis.cluster.home(node) / "swoosh.toml").open("a") as file:
-                file.write(CONFIGURATION)
-                file.flush()
-                os.fsync(file.fileno())  # its disk may lose power
+        nemesis.teller, nemesis.cluster.patience = progress, PATIENCE_SECONDS
+        nemesis.cluster.configure(CONFIGURATION)
         others = [asyncio.create_task(progress.follow(nemesis, journal))]
         try:
             await asyncio.sleep(CALM_SECONDS)
@@ -61,7 +57,7 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
                 progress.begin(CALM)
                 await asyncio.sleep(hours * 3600)
             else:
-                await _deal(nemesis, plan, random.Random(seed), time.monotonic() + hours * 3600, progress)
+                await _deal(nemesis, plan, random.Random(seed), hours, progress)
         finally:
             for other in others:
                 other.cancel()
@@ -87,15 +83,18 @@ def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
     return report.tell(result, more, again=directory if again else None)
 
 
-async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, end: float, progress: Progress) -> None:
-    """Deal faults and operators' work, round after round, evenly over the time that is left."""
-    began = time.monotonic()
-    for number in count(1):
+def rounds(hours: float) -> int:
+    """How often every fault happens in a run of so many hours."""
+    return max(1, int(hours * 60 // ROUND_MINUTES))
+
+
+async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: float, progress: Progress) -> None:
+    """Deal faults and operators' work evenly over the time, in whole rounds."""
+    began, total = time.monotonic(), rounds(hours)
+    for number in range(total):
         cards: list[Step | str] = [*plan.steps, *OPERATORS]
         chance.shuffle(cards)
         for place, card in enumerate(cards):
-            if time.monotonic() >= end:
-                return
             if isinstance(card, str):
                 progress.begin(f"operators {card}")
                 try:
@@ -107,5 +106,5 @@ async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, end: float,
                 progress.begin(" during ".join(f"{step.do} ({step.to})" for step in (card, other) if step))
                 await carry_out(nemesis, card, other)
             progress.begin(CALM)
-            due = began + (end - began) * (number - 1 + (place + 1) / len(cards)) / max(number, ROUNDS)
+            due = began + hours * 3600 * (number + (place + 1) / len(cards)) / total
             await asyncio.sleep(max(REST_SECONDS_MIN, due - time.monotonic()))

@@ -36,7 +36,7 @@ PAGES = (
     "/projects?limit=50&consistency=local",
     "/api/v1/projects",
 )
-CONFIGURATION = '\n[whoosh]\nanonymous = ["developer", "service"]\nrate_per_minute = 0\n'
+CONFIGURATION = '[whoosh]\nanonymous = ["developer", "service"]\nrate_per_minute = 0'
 """What nodes need so that callers of WHOOSH can do without tokens."""
 
 

@@ -1,0 +1,157 @@
+"""Outside systems that a run serves itself, so that it can stop them and see what they got: a license authority, a tool
+server and a sink for Decision Records."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AsyncExitStack
+
+from aiohttp import web
+from aiohttp.typedefs import Handler
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from chaos.checker.agreement import Dump
+from chaos.live.plan import Do
+from chaos.live.programs import Trouble, free_port
+from cluster.http.connections import listening
+from cluster.runtime.clock import SystemClock
+from cluster.security.node_key import NodeKey
+from cluster.standins import kaching
+
+FAREWELL_SECONDS = 0.1
+LICENSE, SECRET = "chaos", "known-to-all"
+LICENSE_MS = 60_000
+"""So short that a license ends while its authority is gone."""
+DELIVERED_WITHIN_SECONDS, LOOK_SECONDS = 60.0, 0.5
+
+
+class Server(ABC):
+    """One outside system. It remembers everything while it is stopped."""
+
+    provider: str
+    """Its name in the leader's `/health`."""
+
+    def __init__(self, host: str) -> None:
+        self._host, self._port = host, free_port()
+        self.url = f"http://{host}:{self._port}"
+        self._running = AsyncExitStack()
+
+    @abstractmethod
+    def section(self) -> str:
+        """What tells a node of it, in `swoosh.toml`."""
+
+    @abstractmethod
+    def application(self) -> web.Application:
+        """Its routes."""
+
+    async def start(self) -> None:
+        """Listen, always on the same port."""
+        serving = listening(self.application(), self._host, self._port, farewell=FAREWELL_SECONDS)
+        await self._running.enter_async_context(serving)
+
+    async def stop(self) -> None:
+        """Close the port and every connection."""
+        await self._running.aclose()
+
+
+class Authority(Server):
+    """Gives licenses."""
+
+    provider = "kaching"
+
+    def __init__(self, host: str) -> None:
+        super().__init__(host)
+        self._authority = kaching.Authority(NodeKey.of(Ed25519PrivateKey.generate()), LICENSE, SECRET, SystemClock())
+        self._authority.change({"life_ms": LICENSE_MS})
+
+    def section(self) -> str:
+        named = {"url": self.url, "license_id": LICENSE, "public_key": self._authority.public_key}
+        named["secret_header"] = ""
+        return "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])
+
+    def application(self) -> web.Application:
+        async def token(request: web.Request) -> web.Response:
+            said = self._authority.answer(LICENSE, f"Bearer {SECRET}", await request.read())
+            return web.Response(status=said.status, body=said.body)
+
+        return _posted_to("/v1/licenses/{license_id}/token", token)
+
+
+class ToolServer(Server):
+    """Speaks MCP, and has one tool."""
+
+    provider = "mcp:search"
+
+    def section(self) -> str:
+        return f'[mcp.servers.search]\nurl = "{self.url}/mcp"'
+
+    def application(self) -> web.Application:
+        about = {"protocolVersion": "2025-06-18", "serverInfo": {"name": "search", "version": "1"}}
+        results = {
+            "initialize": about | {"capabilities": {"tools": {}}},
+            "tools/list": {"tools": [{"name": "search", "inputSchema": {"type": "object"}}]},
+        }
+
+        async def answer(request: web.Request) -> web.Response:
+            asked = await request.json()
+            if asked["method"] not in results:
+                return web.Response(status=400 if "id" in asked else 202)
+            return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]})
+
+        return _posted_to("/mcp", answer)
+
+
+class Sink(Server):
+    """Takes Decision Records, and notes which."""
+
+    provider = "bubble"
+
+    def __init__(self, host: str) -> None:
+        super().__init__(host)
+        self.got: defaultdict[str, set[int]] = defaultdict(set)
+        """The numbers of the records of each project."""
+
+    def section(self) -> str:
+        return f'[bubble]\nurl = "{self.url}/decisions"'
+
+    def application(self) -> web.Application:
+        async def take(request: web.Request) -> web.Response:
+            record = await request.json()
+            self.got[record["project"]].add(record["delivery"]["seq"])
+            return web.Response(status=204)
+
+        return _posted_to("/decisions", take)
+
+    async def until_it_has(self, dump: Dump) -> None:
+        """Wait for the record of every step that a node holds.
+
+        Raises:
+            Trouble: some did not come in time.
+        """
+        deadline = time.monotonic() + DELIVERED_WITHIN_SECONDS
+        while lacking := list(self._lacking(dump)):
+            if time.monotonic() >= deadline:
+                raise Trouble(f"records never delivered: {len(lacking)}, the first is {lacking[0]}")
+            await asyncio.sleep(LOOK_SECONDS)
+
+    def _lacking(self, dump: Dump) -> Iterator[str]:
+        for project, lines in dump.items():
+            yield from (f"{project}/{n}" for n in range(1, lines.count(b"\n") + 1) if n not in self.got[project])
+
+
+SERVERS: Mapping[Do, Callable[[str], Server]] = {
+    Do.STOP_AUTHORITY: Authority,
+    Do.STOP_TOOL_SERVER: ToolServer,
+    Do.STOP_SINK: Sink,
+}
+"""Each by the fault that stops it. A run has those whose fault is in its plan."""
+
+
+def _posted_to(path: str, handler: Handler) -> web.Application:
+    app = web.Application()
+    app.router.add_post(path, handler)
+    return app
