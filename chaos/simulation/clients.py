@@ -13,11 +13,13 @@ from contextlib import suppress
 from typing import Any
 
 from chaos.checker.history import Attempt, Event, Read, Verdict
-from chaos.simulation.context import Context
+from chaos.simulation.context import Context, node_key
 from chaos.simulation.http_callers import ClientHttp
+from chaos.simulation.node import KEY_SECONDS
 from chaos.simulation.plan import Step
 from chaos.workload.solo import next_chart
 from cluster.runtime.randomness import SeededEntropy
+from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Client
 from swoosh.client.answers import Accepted, Outcome, Refused, Rejected, Unavailable
 from swoosh.client.client import Draft
@@ -33,7 +35,7 @@ POOLS = ("east", "west")
 ASSETS = ("disk", "vm")
 STEPS_AT_A_TIME = 3
 GIVES_UP = 0.15
-_ROLES = {"fact": "provider", "setting": "admin", "activate": "admin"}
+_ROLES = {"fact": "provider", "setting": "admin", "activate": "admin", "new_keys": "admin"}
 
 
 class Clients:
@@ -59,7 +61,7 @@ class Clients:
             "move": self._move, "stale": self._stale, "again": self._again, "reuse": self._reuse, "batch": self._batch,
             "dry_run": self._dry_run, "read": self._read, "local_read": self._local_read, "fact": self._fact,
             "setting": self._setting, "provision": self._provision, "activate": self._activate,
-            "apart": self._apart, "rules": self._rules,
+            "apart": self._apart, "rules": self._rules, "new_keys": self._new_keys,
         }  # fmt: skip
         act = actions.get(step.do)
         if act is None:
@@ -187,6 +189,19 @@ class Clients:
         inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": list(self._context.names)}
         await self._told(client, name, CLUSTER, "CHART_ACTIVATED", inputs, self._key_for(name), None)
 
+    async def _new_keys(self, client: Client, name: str, project: str) -> None:
+        """Give one node after the other a new key, and revoke its old one."""
+        context = self._context
+        for node, old in list(context.node_keys.items()):
+            new = node_key(old.principal)
+            inputs = {"name": node, "principal": new.principal, "roles": list(NODE_ROLES)}
+            added = await self._told(client, name, CLUSTER, "IDENTITY_ADDED", inputs, self._key_for(name), None)
+            if isinstance(added, Accepted):
+                context.node_keys[node] = new
+                await context.clock.sleep(2 * KEY_SECONDS)
+                inputs = {"principal": old.principal}
+                await self._told(client, name, CLUSTER, "IDENTITY_REVOKED", inputs, self._key_for(name), None)
+
     async def _provision(self, client: Client, name: str, project: str) -> None:
         """Take the next few steps of an environment: provision asset by asset, then revert them."""
         for _ in range(STEPS_AT_A_TIME):
@@ -227,11 +242,12 @@ class Clients:
         head: str | None,
         *,
         saw: int | None = None,
-    ) -> None:
+    ) -> Outcome:
         start = self._context.loop.time()
         call = client.propose(transition, inputs=inputs, project=project, idem_key=key, decided_on=head)
         [outcome] = await self._unless_hung(_one(call), start, name, project, [(transition, inputs, key)])
         self._note(name, project, transition, inputs, key, start, outcome, saw)
+        return outcome
 
     async def _unless_hung(
         self,

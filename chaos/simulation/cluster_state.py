@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from chaos.simulation.node import NodeHost, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems, assets
+from cluster.providers.kaching import Kaching
 from cluster.raft.driver import Role
 from swoosh.machine import Machine
 from swoosh.state import ProjectRegions
@@ -29,6 +30,16 @@ def are_licensed(hosts: Iterable[NodeHost]) -> bool:
     projects = [machine.project(name) for machine in _machines(hosts) for name in machine.project_ids()]
     regions = [project.regions for project in projects if project is not None]
     return all(each.license.phase == "ACTIVE" for each in regions if isinstance(each, ProjectRegions))
+
+
+def is_license_seen_to(hosts: Iterable[NodeHost]) -> bool:
+    """Whether the leader has a license, or has asked for one in vain."""
+    leader = leader_of(hosts)
+    if leader is None:
+        return False
+    registry = leader.node.machine.registry
+    has_asked = any(isinstance(each, Kaching) and each.trouble for each in leader.node.providers)
+    return has_asked or registry.fact("license", registry.cluster_id) is not None
 
 
 def are_effects_done(hosts: Iterable[NodeHost]) -> bool:

@@ -42,6 +42,7 @@ class Context:
     genesis: Genesis
     cluster_id: str
     node_keys: dict[str, NodeKey]
+    """What each node finds in its key file."""
     client_keys: dict[str, Key]
     """By role: operator, admin, provider."""
     losses: Http
@@ -59,7 +60,7 @@ class Context:
 def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
     """The context of a run at its beginning."""
     chance = Chance(plan.seed)
-    node_keys = {name: _node_key(f"{plan.seed}/{name}") for name in plan.names}
+    node_keys = {name: node_key(f"{plan.seed}/{name}") for name in plan.names}
     client_keys = {name: Key.from_seed(digest_bytes(name.encode())) for name in KEY_ROLES}
     nodes = [Registered(name, key.principal, NODE_ROLES) for name, key in node_keys.items()]
     clients = [Registered(name, key.principal, KEY_ROLES[name]) for name, key in client_keys.items()]
@@ -88,5 +89,6 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
     )
 
 
-def _node_key(seed: str) -> NodeKey:
+def node_key(seed: str) -> NodeKey:
+    """The same key for the same text."""
     return NodeKey.of(Ed25519PrivateKey.from_private_bytes(digest_bytes(seed.encode())))

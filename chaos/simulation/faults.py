@@ -176,9 +176,9 @@ class Faults:
         self._later(step.seconds, lambda: self._systems.reopen(system))
 
     def _do_license(self, _: str, step: Step) -> None:
-        """The authority refuses the license, or asks nodes to wait."""
+        """The authority refuses the license, asks nodes to wait, or gives licenses that live longer."""
         self._systems.authority.change(step.with_)
-        self._later(step.seconds, lambda: self._systems.authority.change({"status": "active", "retry_after_s": 0}))
+        self._later(step.seconds, self._systems.license_as_usual)
 
     # --- damaged disks ------------------------------------------------------------------------------------------------
 

@@ -24,7 +24,7 @@ from cluster.node.forwarder import Call
 from cluster.node.node import Node
 from cluster.proposals import chart_support
 from cluster.proposals.queue import Proposals
-from cluster.providers import environment, sinks
+from cluster.providers import environment, kaching, sinks
 from cluster.raft import message_filter
 from cluster.raft.driver import Fate, Raft, Role
 from cluster.raft.journal import Journal
@@ -323,6 +323,10 @@ def _call_an_unanswered_record_delivered() -> None:
     _replace(sinks.Http, "_send", make)
 
 
+def _sleep_through_a_void_license() -> None:
+    _replace(kaching, "LOOK_SECONDS", lambda _: 60.0)
+
+
 MUTANTS: dict[str, Mutant] = {
     "skip-the-barrier": Mutant("a synced batch is not synced", _skip_the_barrier),
     "acknowledge-before-commit": Mutant("accepted is said when the entry is appended", _acknowledge_before_commit),
@@ -385,6 +389,9 @@ MUTANTS: dict[str, Mutant] = {
     "another-name-for-each-call": Mutant("an effect is asked for again under a new name", _another_name_for_each_call),
     "call-an-unanswered-record-delivered": Mutant(
         "a record whose sink was silent is noted as delivered", _call_an_unanswered_record_delivered
+    ),
+    "sleep-through-a-void-license": Mutant(
+        "a leader looks at its license only once a minute", _sleep_through_a_void_license
     ),
 }
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from functools import partial
 
 from chaos.simulation import http
@@ -13,7 +14,7 @@ from chaos.simulation.node_config import node_config
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Observer, Process
 from chaos.workload.solo import the_chart
-from cluster.config import Config
+from cluster.config import Config, Misconfigured
 from cluster.http.app import public_app
 from cluster.http.peer_app import peer_app
 from cluster.http.request import Limits
@@ -39,6 +40,8 @@ from swoosh.snapshot import Manifest
 SCRUB_SECONDS = 10.0
 """Time in a run is short, so nodes scrub their stores often."""
 SNAPSHOT_SECONDS = 1.0
+KEY_SECONDS = 0.5
+"""So often a node looks for a renewed key."""
 DRAIN_SECONDS = 4.0
 INSTALL_BYTES_PER_SECOND = 500_000
 """Slow enough that faults can strike during an install."""
@@ -199,6 +202,10 @@ class NodeProcess(Process):
         host.observer.on_start(self)
         self.listening = True
         await self.node.start()
+        while True:
+            await self.clock.sleep(KEY_SECONDS)
+            with suppress(Misconfigured):  # the node does not know the new key yet
+                self.node.sign_with(context.node_keys[self.name])
 
     async def stop(self) -> None:
         """Stop in order, as `swoosh serve` does on SIGTERM."""

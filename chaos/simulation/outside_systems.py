@@ -102,7 +102,7 @@ class OutsideSystems:
         self._loop, self._clock = loop, clock
         key = NodeKey.of(Ed25519PrivateKey.from_private_bytes(digest_bytes(b"the license authority")))
         self.authority = Authority(key, LICENSE, SECRET, clock)
-        self.authority.change({"life_ms": TOKEN_LIFE_MS})
+        self.license_as_usual()
         self.ledger, self.assets, self.library = Ledger(), Assets(), Library()
         self._ends: dict[str, Callable[[], asyncio.Protocol]] = {}
         self._down: Counter[str] = Counter()
@@ -143,7 +143,11 @@ class OutsideSystems:
     def mend(self) -> None:
         """Everything serves, and the license is active."""
         self._down.clear()
-        self.authority.change({"status": "active", "retry_after_s": 0})
+        self.license_as_usual()
+
+    def license_as_usual(self) -> None:
+        """The authority gives short licenses to whoever asks."""
+        self.authority.change({"status": "active", "retry_after_s": 0, "life_ms": TOKEN_LIFE_MS})
 
     # --- requests -----------------------------------------------------------------------------------------------------
 

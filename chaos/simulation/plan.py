@@ -231,6 +231,13 @@ def _licenses(draft: Draft) -> None:
         draft.add("license", "kaching", draft.between(1.0, 8.0), **says)
 
 
+def _new_keys(draft: Draft) -> None:
+    """Nodes get new keys while the license lives so long that nobody would ask for another one by the time."""
+    at = draft.between(0.0, SECONDS / 2)
+    draft.add("license", "kaching", SECONDS, at=at, life_ms=3_600_000)
+    draft.add("new_keys", f"c{draft.chance.randrange(CLIENTS)}", at=at + 5.0, project="")
+
+
 def _upgrades(draft: Draft) -> None:
     """Every node gets a version with another statechart, some return to the old one, and an admin activates it."""
     for node in draft.names:
@@ -267,6 +274,7 @@ KINDS: dict[str, Callable[[Draft], None]] = {
     "snapshots": _snapshots,
     "outages": _outages,
     "licenses": _licenses,
+    "new keys": _new_keys,
     "upgrades": _upgrades,
     "restores": _restores,
 }

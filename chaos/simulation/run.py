@@ -27,6 +27,7 @@ from chaos.simulation.cluster_state import (
     are_ready,
     are_records_delivered,
     describe,
+    is_license_seen_to,
     leader_of,
 )
 from chaos.simulation.context import make_context
@@ -151,6 +152,7 @@ class Simulation:
             self._until(task.done, RECOVERY_SECONDS, "a call never ended")
         for number in range(plans.PROJECTS):
             self._until(partial(self._accepts, f"c{number}", f"p{number}"), patience, "nothing is accepted")
+        self._until(lambda: is_license_seen_to(hosts), patience, "no license was asked for")
         if len(hosts) > 1:
             self._move_leadership()
         self._until(lambda: are_licensed(hosts), 2 * RECOVERY_SECONDS, "no license")
