@@ -113,7 +113,9 @@ class ShortWay:
             return None  # only the application reads in the headers who the caller is, and whose trace it is
         asked = Asked(received + self._seconds)
         caller = network(address)
-        refusal = node.overload(claimed(body, address)) or meters.address.charge(caller, 1)
+        refusal = node.overload(claimed(body, address))
+        if refusal is None:
+            asked.project, refusal = proposal.DEFAULT_PROJECT, meters.address.charge(caller, 1)
         if refusal is not None:  # it must not spend its time on reading
             return partial(self._safely, "POST /transition", "", self._propose, asked, received, refusal)
         try:

@@ -13,6 +13,7 @@ from cluster.http import rate
 from cluster.http.listener import GuardedConnection
 from cluster.http.request import Limits
 from cluster.http.short_way import PROPOSAL
+from cluster.runtime.clock import ManualClock
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical
 from swoosh.outcome import Code, not_admitted
@@ -106,6 +107,16 @@ async def test_an_overloaded_node_refuses_without_reading(
         assert time.monotonic() - began >= 2 * rate.OVERLOAD_PAUSE_SECONDS
         assert headers["status"] == "HTTP/1.1 503 Service Unavailable"
         assert headers["retry-after"] == "1" and b'"admitted":false' in body
+
+
+async def test_an_address_over_its_limit_is_refused_without_reading(
+    serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    desk = Desk(clock=ManualClock(), rate_per_ip=1)
+    async with Line(await serve(desk), monkeypatch) as line:
+        await line.ask(request(desk.created("apollo")))
+        headers, _ = await both_ways(line, request({"no": "proposal"}), request(desk.created("gemini"), SLOW))
+        assert headers["status"] == "HTTP/1.1 429 Too Many Requests"
 
 
 async def test_both_ways_share_the_limits(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
