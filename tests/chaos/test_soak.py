@@ -6,17 +6,22 @@ import asyncio
 import io
 import random
 import time
+from collections import Counter
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
+import aiohttp
 import pytest
 from msgspec.structs import replace
 
 from chaos.checker.history import Attempt, Verdict
+from chaos.live import servers
 from chaos.live.nemesis import Fault
-from chaos.live.plan import Do, To
-from chaos.soak import acts, progress, promises, usage
+from chaos.live.plan import Do, Plan, To
+from chaos.live.programs import LOOPBACK, Trouble
+from chaos.soak import acts, progress, promises, scenario, usage
 from chaos.soak.progress import Progress
 
 KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)
@@ -91,6 +96,39 @@ def test_the_deck_has_every_fault_of_the_plans() -> None:
         assert other is None or other.do is not step.do
         if step.to in (To.ALL, To.MAJORITY):
             assert other is None or other.do is not Do.KILL, "more than the group can bear"
+
+
+@pytest.mark.parametrize(("hours", "times"), [(0.25, 1), (2, 3), (10, 15)])
+async def test_everything_happens_once_in_forty_minutes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hours: float, times: int
+) -> None:
+    carry_out, operators = AsyncMock(), {name: AsyncMock() for name in acts.OPERATORS}
+    monkeypatch.setattr(scenario, "carry_out", carry_out)
+    monkeypatch.setattr(scenario, "OPERATORS", operators)
+    monkeypatch.setattr(scenario, "asyncio", SimpleNamespace(sleep=AsyncMock()))
+    plan = Plan(why="", steps=tuple(acts.steps()))
+    await scenario._deal(Mock(), plan, random.Random(0), hours, Progress(hours, tmp_path / "log", io.StringIO()))
+    assert Counter(call.args[1] for call in carry_out.await_args_list) == dict.fromkeys(plan.steps, times)
+    assert {each.await_count for each in operators.values()} == {times}
+
+
+async def test_a_record_that_the_sink_never_gets_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(servers, "DELIVERED_WITHIN_SECONDS", 0.0)
+    sink, dump = servers.Sink(LOOPBACK), {"atlas": b"1\n2\n3\n", "lyra": b"1\n"}
+
+    async def deliver(*records: tuple[str, int]) -> None:
+        await sink.start()
+        for project, seq in records:
+            record = {"project": project, "delivery": {"seq": seq}}
+            async with aiohttp.request("POST", f"{sink.url}/decisions", json=record, raise_for_status=True):
+                pass
+        await sink.stop()
+
+    await deliver(("atlas", 1), ("atlas", 1), ("atlas", 3))
+    with pytest.raises(Trouble, match="records never delivered: 2, the first is atlas/2"):
+        await sink.until_it_has(dump)
+    await deliver(("lyra", 1), ("atlas", 2))
+    await sink.until_it_has(dump)
 
 
 class Screen(io.StringIO):

@@ -34,9 +34,11 @@ HASH_SEEDS = ("0", "1", "1234567", "4294967295")
 @pytest.mark.parametrize(
     ("name", "proxies"),
     [
+        ("dead-servers", True),
         ("kill-all", True),
         ("pause-leader", True),
         ("rolling-restart", False),
+        ("slow-disk", True),
         ("ten-thousand", False),
         ("worst-places", True),
     ],
