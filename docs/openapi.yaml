@@ -12,9 +12,10 @@ info:
     proposal may still be applied: `false` means that it was not and never will be; otherwise the outcome is unknown.
     You may repeat it with the same `idem_key` at any time, on any node.
 
-    Each node limits the proposals per second of an address and of a signer; those of a second may come at once, and a
-    batch counts as its proposals. Beyond that the answer is 429 with `Retry-After` in seconds, and nothing is stored.
-    In an array, proposals are refused one by one.
+    Each node limits the proposals per second of an address, a signer and a project; those of a second may come at once,
+    and a batch counts as its proposals. Beyond that the answer is 429 with `Retry-After` in seconds, and nothing is
+    stored. In an array, proposals are refused one by one. A node sends at most 50 such refusals a second; further ones
+    come later, within `Prefer: wait`.
 
     A read with `Cache-Control: max-age=1` may get the answer that another reader got less than a second ago, but never
     one from before its `min_index` or from before the present leader. More than two seconds have no effect.
