@@ -210,6 +210,15 @@ def wipe(home: Path) -> None:
         (home / name).unlink(missing_ok=True)
 
 
+def tidy(home: Path) -> None:
+    """Delete what a node has set aside for a new store, as an operator does once that one counts."""
+    for path in (*home.glob("*.damaged-*"), *home.glob("snapshots/*.damaged-*")):
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
 def keep(home: Path, aside: Path) -> None:
     """Copy the state of a stopped node."""
     shutil.rmtree(aside / "store", ignore_errors=True)

@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
+from chaos.live import disk
 from chaos.live.cluster import LiveCluster
 from chaos.live.nemesis import Nemesis
 from chaos.live.plan import CUTS, LEAVES_DAMAGE, MOUNTED, Do, Step, To, load, names
@@ -55,7 +56,8 @@ def beside(step: Step, chance: random.Random) -> Step | None:
 async def carry_out(nemesis: Nemesis, step: Step, other: Step | None) -> None:
     """Cause a fault, with another one around it if given.
 
-    A node may serve with a damaged store until it reads the damage, at any time. So such a store is replaced.
+    A node may serve with a damaged store until it reads the damage, at any time. So such a store is replaced. What
+    was set aside then is deleted, or it would fill the disk within hours.
     """
     past = len(nemesis.faults)
     around = await nemesis.cause(other) if other else None
@@ -69,6 +71,8 @@ async def carry_out(nemesis: Nemesis, step: Step, other: Step | None) -> None:
         if fault.do in (Do.FLIP, Do.CUT_TAIL) and not fault.exits:
             await nemesis.renew(*fault.nodes)
     await nemesis.cluster.ready()
+    for node in nemesis.cluster.nodes:
+        await asyncio.to_thread(disk.tidy, nemesis.cluster.home(node))
 
 
 # --- operators --------------------------------------------------------------------------------------------------------

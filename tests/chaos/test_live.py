@@ -24,7 +24,7 @@ from chaos.checker.history import Attempt, Event, Verdict
 from chaos.checker.recording import Journal
 from chaos.live import faults, nemesis, plan, report, result
 from chaos.live.cluster import LiveCluster
-from chaos.live.disk import flip, keep, put_back, wipe
+from chaos.live.disk import flip, keep, put_back, tidy, wipe
 from chaos.live.nemesis import Fault
 from chaos.live.network import Proxies
 from chaos.live.plan import BadPlan, Do, File, Minimum, To
@@ -262,6 +262,15 @@ def test_an_old_copy_comes_back_whole(home: Path, tmp_path: Path) -> None:
     assert (home / "store" / "000004.log").stat().st_size == 1100
     wipe(home)
     assert list(home.iterdir()) == []
+
+
+def test_only_what_was_set_aside_is_tidied_away(tmp_path: Path) -> None:
+    kept = ["snapshots/30/CURRENT", "store/CURRENT", "witness"]
+    for name in (*kept, "snapshots/20.damaged-1/CURRENT", "store.damaged-1/CURRENT", "witness.damaged-1"):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    tidy(tmp_path)
+    assert sorted(str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*") if path.is_file()) == kept
 
 
 # --- the history on disk ----------------------------------------------------------------------------------------------
