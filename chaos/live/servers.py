@@ -4,6 +4,7 @@ server and a sink for Decision Records."""
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
@@ -11,7 +12,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AsyncExitStack
 
 from aiohttp import web
-from aiohttp.typedefs import Handler
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.checker.agreement import Dump
@@ -34,6 +34,8 @@ class Server(ABC):
 
     provider: str
     """Its name in the leader's `/health`."""
+    path: str
+    """Where nodes post their requests."""
 
     def __init__(self, host: str) -> None:
         self._host, self._port = host, free_port()
@@ -45,13 +47,20 @@ class Server(ABC):
         """What tells a node of it, in `swoosh.toml`."""
 
     @abstractmethod
-    def application(self) -> web.Application:
-        """Its routes."""
+    def answer(self, body: bytes) -> web.Response:
+        """Its answer to a request."""
 
     async def start(self) -> None:
         """Listen, always on the same port."""
-        serving = listening(self.application(), self._host, self._port, farewell=FAREWELL_SECONDS)
-        await self._running.enter_async_context(serving)
+        app = web.Application()
+        app.router.add_post(self.path, self._serve)
+        await self._running.enter_async_context(listening(app, self._host, self._port, farewell=FAREWELL_SECONDS))
+
+    async def _serve(self, request: web.Request) -> web.Response:
+        try:
+            return self.answer(await request.read())
+        except ConnectionError:  # the node has died, or given up
+            return web.Response(status=400)
 
     async def stop(self) -> None:
         """Close the port and every connection."""
@@ -61,7 +70,7 @@ class Server(ABC):
 class Authority(Server):
     """Gives licenses."""
 
-    provider = "kaching"
+    provider, path = "kaching", f"/v1/licenses/{LICENSE}/token"
 
     def __init__(self, host: str) -> None:
         super().__init__(host)
@@ -73,42 +82,35 @@ class Authority(Server):
         named["secret_header"] = ""
         return "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])
 
-    def application(self) -> web.Application:
-        async def token(request: web.Request) -> web.Response:
-            said = self._authority.answer(LICENSE, f"Bearer {SECRET}", await request.read())
-            return web.Response(status=said.status, body=said.body)
-
-        return _posted_to("/v1/licenses/{license_id}/token", token)
+    def answer(self, body: bytes) -> web.Response:
+        said = self._authority.answer(LICENSE, f"Bearer {SECRET}", body)
+        return web.Response(status=said.status, body=said.body)
 
 
 class ToolServer(Server):
     """Speaks MCP, and has one tool."""
 
-    provider = "mcp:search"
+    provider, path = "mcp:search", "/mcp"
 
     def section(self) -> str:
-        return f'[mcp.servers.search]\nurl = "{self.url}/mcp"'
+        return f'[mcp.servers.search]\nurl = "{self.url}{self.path}"'
 
-    def application(self) -> web.Application:
+    def answer(self, body: bytes) -> web.Response:
         about = {"protocolVersion": "2025-06-18", "serverInfo": {"name": "search", "version": "1"}}
         results = {
             "initialize": about | {"capabilities": {"tools": {}}},
             "tools/list": {"tools": [{"name": "search", "inputSchema": {"type": "object"}}]},
         }
-
-        async def answer(request: web.Request) -> web.Response:
-            asked = await request.json()
-            if asked["method"] not in results:
-                return web.Response(status=400 if "id" in asked else 202)
-            return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]})
-
-        return _posted_to("/mcp", answer)
+        asked = json.loads(body)
+        if asked["method"] not in results:
+            return web.Response(status=400 if "id" in asked else 202)
+        return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": results[asked["method"]]})
 
 
 class Sink(Server):
     """Takes Decision Records, and notes which."""
 
-    provider = "bubble"
+    provider, path = "bubble", "/decisions"
 
     def __init__(self, host: str) -> None:
         super().__init__(host)
@@ -116,15 +118,12 @@ class Sink(Server):
         """The numbers of the records of each project."""
 
     def section(self) -> str:
-        return f'[bubble]\nurl = "{self.url}/decisions"'
+        return f'[bubble]\nurl = "{self.url}{self.path}"'
 
-    def application(self) -> web.Application:
-        async def take(request: web.Request) -> web.Response:
-            record = await request.json()
-            self.got[record["project"]].add(record["delivery"]["seq"])
-            return web.Response(status=204)
-
-        return _posted_to("/decisions", take)
+    def answer(self, body: bytes) -> web.Response:
+        record = json.loads(body)
+        self.got[record["project"]].add(record["delivery"]["seq"])
+        return web.Response(status=204)
 
     async def until_it_has(self, dump: Dump) -> None:
         """Wait for the record of every step that a node holds.
@@ -149,9 +148,3 @@ SERVERS: Mapping[Do, Callable[[str], Server]] = {
     Do.STOP_SINK: Sink,
 }
 """Each by the fault that stops it. A run has those whose fault is in its plan."""
-
-
-def _posted_to(path: str, handler: Handler) -> web.Application:
-    app = web.Application()
-    app.router.add_post(path, handler)
-    return app
