@@ -100,12 +100,16 @@ def resting() -> Iterator[None]:
     Where other programs keep the processors busy, the work takes longer, and so do the rests, up to a second each.
     """
     clock = SystemClock()
-    began = clock.monotonic()
+    began, is_resting = clock.monotonic(), False
 
     def rest(_number: int, _frame: object) -> None:
-        nonlocal began
+        nonlocal began, is_resting
+        if is_resting:  # the timer counts the work of other threads, too, so the signal may come again at any line here
+            return
+        is_resting = True
         stand_still(min(_REST_TIMES * (clock.monotonic() - began), _REST_SECONDS_MAX))
         began = clock.monotonic()
+        is_resting = False
 
     signal.signal(signal.SIGPROF, rest)
     signal.siginterrupt(signal.SIGPROF, False)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import signal
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -41,6 +43,27 @@ def test_a_program_run_when_idle_gives_way_from_its_first_line(tmp_path: Path) -
     environment = {**os.environ, "PYTHONPATH": str(tmp_path)}
     found = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert (found.returncode, found.stdout) == (3, "True True ['--its-own', 'argument']\n"), found.stderr
+
+
+def test_a_rest_is_not_begun_amid_another(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The inner one would end after the outer one has read the clock, which would then rest for a negative time."""
+    rests: list[float] = []
+    readings = itertools.count()
+
+    def monotonic(_: object) -> float:
+        now = next(readings)
+        if now == 1:
+            rest(signal.SIGPROF, None)
+        return now / 100
+
+    monkeypatch.setattr("cluster.runtime.process.stand_still", rests.append)
+    monkeypatch.setattr("cluster.runtime.process._WORK_SECONDS", 3600)
+    monkeypatch.setattr("cluster.runtime.process.SystemClock", type("Clock", (), {"monotonic": monotonic}))
+    with resting():
+        rest: Any = signal.getsignal(signal.SIGPROF)
+        rest(signal.SIGPROF, None)
+        rest(signal.SIGPROF, None)
+    assert rests == pytest.approx([0.04, 0.04])
 
 
 def test_a_program_rests_while_it_works(monkeypatch: pytest.MonkeyPatch) -> None:
