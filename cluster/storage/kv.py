@@ -28,7 +28,16 @@ from pathlib import Path
 from typing import NoReturn
 
 import msgspec
-from rocksdict import BlockBasedOptions, Checkpoint, DBRecoveryMode, Options, Rdict, ReadOptions, WriteBatch
+from rocksdict import (
+    BlockBasedOptions,
+    Checkpoint,
+    DbClosedError,
+    DBRecoveryMode,
+    Options,
+    Rdict,
+    ReadOptions,
+    WriteBatch,
+)
 
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
@@ -237,6 +246,7 @@ class RocksKeyValue:
         self._db.close()
 
     def _fail(self, what: str, error: Exception) -> NoReturn:
+        _end_if_ours(self._path, error)
         code = ExitCode.DAMAGED if "Corruption" in str(error) else ExitCode.DISK
         exits.fatal(code, f"store {what} failed", path=str(self._path), error=str(error))
 
@@ -279,6 +289,7 @@ _REFUSED_BY_SYSTEM = {
 
 def refuse_open(path: Path, error: Exception) -> NoReturn:
     """End the process because this file or directory of a store cannot be opened or read."""
+    _end_if_ours(path, error)
     text = str(error)
     if "Permission denied" in text or "Operation not permitted" in text:
         code, reason = ExitCode.MISCONFIGURED, f"the store is closed: {owners.refusal(path, path.parent)}"
@@ -289,6 +300,13 @@ def refuse_open(path: Path, error: Exception) -> NoReturn:
     else:
         reason, code = "the store cannot be opened", ExitCode.DAMAGED
     exits.fatal(code, reason, path=str(path), error=text)
+
+
+def _end_if_ours(path: Path, error: Exception) -> None:
+    """End the process unless RocksDB, which raises a plain `Exception`, or the system has reported the error. A bug or
+    a lack of memory must not make an operator replace a sound store or disk."""
+    if type(error) is not Exception and not isinstance(error, OSError | DbClosedError):
+        exits.unforeseen("an error that is not the store's came while it was used", error, path=str(path))
 
 
 class MemoryKeyValue:

@@ -229,6 +229,24 @@ def test_only_a_fault_of_the_content_is_damage(tmp_path: Path, error: str, code:
     assert stop.value.code is ExitCode[code]
 
 
+@pytest.mark.parametrize(("error", "code"), [(ValueError("a bug"), "BUG"), (MemoryError(), "MEMORY")])
+def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, code: str
+) -> None:
+    def fail(*_: object) -> None:
+        raise error
+
+    store = RocksKeyValue.create(tmp_path / "store")
+    monkeypatch.setattr(kv, "Checkpoint", fail)
+    with pytest.raises(exits.Stopped) as in_use:
+        store.checkpoint(tmp_path / "copy")
+    store.close()
+    monkeypatch.setattr("cluster.storage.endless_records.disarm", fail)
+    with pytest.raises(exits.Stopped) as at_start:
+        RocksKeyValue.open(tmp_path / "store")
+    assert in_use.value.code is at_start.value.code is ExitCode[code]
+
+
 @pytest.mark.parametrize("place", ["the first block", "the index", "the footer", "all of it"])
 def test_a_damaged_table_is_never_taken_for_a_locked_store(tmp_path: Path, place: str) -> None:
     """RocksDB may speak of a "block", which contains "lock"."""
