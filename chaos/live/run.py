@@ -86,6 +86,8 @@ async def conduct(
                 sampling.cancel()
         ended, mended = time.monotonic(), _mended(nemesis)
         dumps: dict[str, Dump] = {}
+        if troubles:  # those that are left can still show that nothing was lost
+            cluster.kill(*(node for node in cluster.running if cluster.exit_code(node) is not None))
         try:
             dumps = await dumped(cluster)
             if isinstance(sink := nemesis.tools.servers.get(Do.STOP_SINK), Sink):

@@ -36,8 +36,8 @@ def broken(steps: Sequence[Attempt], faults: Sequence[Fault], start: float, end:
 
 
 def late(steps: Sequence[Attempt], faults: Sequence[Fault]) -> Iterator[str]:
-    """The faults after which callers waited for too long."""
-    for fault in faults:
+    """The faults after which callers waited for too long. One that never ended has ended the run."""
+    for fault in (fault for fault in faults if fault.end):
         gap = next_acknowledged(steps, fault.end)
         if gap is None or gap > AGAIN_SECONDS:
             waited = "never" if gap is None else f"after {gap:.1f} s"
@@ -45,4 +45,4 @@ def late(steps: Sequence[Attempt], faults: Sequence[Fault]) -> Iterator[str]:
 
 
 def _is_disturbed(second: int, faults: Sequence[Fault]) -> bool:
-    return any(fault.start - 1 <= second <= fault.end + AFTER_SECONDS for fault in faults)
+    return any(fault.start - 1 <= second <= (fault.end or second) + AFTER_SECONDS for fault in faults)

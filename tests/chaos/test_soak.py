@@ -58,6 +58,11 @@ def test_each_promise_burns_when_it_is_broken(steps: list[Attempt], said: list[s
     assert all(words in line for words, line in zip(said, found, strict=True)), found
 
 
+def test_a_fault_that_ended_the_run_breaks_no_further_promise() -> None:
+    unended = Fault(Do.STOP, ["node-1"], 290.0)
+    assert list(promises.broken(history(without=range(20))[:-90], [unended], 20.0, 300.0)) == []
+
+
 def used(hours: float, **grown: float) -> list[usage.Use]:
     """A process that is looked at every minute; ``grown`` is added to its use within an hour."""
     level = {"memory_mib": 200.0, "files": 80, "threads": 12, "busy_s": 0.0}
