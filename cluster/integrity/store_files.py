@@ -126,27 +126,23 @@ def examine(settings: Config, chart: Chart | None = None) -> Condition:
     This covers what `serve` checks at its start. With `chart` it also reads everything, as `serve` does later, which
     takes as long as the store is large.
     """
-    with ExitStack() as stack:
-        stack.callback(give_to_owner, settings)
-        stack.enter_context(exits.raised())
-        try:
+    try:
+        with ExitStack() as stack:
+            stack.callback(give_to_owner, settings)
+            stack.enter_context(exits.raised())
             check_access(settings)
-            kv = RocksKeyValue.open(settings.store_path)
-            stack.callback(kv.close)
-            witness = FileWitness.open(settings.witness_path)
-            stack.callback(witness.close)
+            kv = stack.enter_context(closing(RocksKeyValue.open(settings.store_path)))
+            witness = stack.enter_context(closing(FileWitness.open(settings.witness_path)))
             journal = Journal.examine(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
-            applied = Store(kv).position().index
-            report = None if chart is None else verify.examine(kv, chart)
-        except exits.Stopped as stop:
-            return Condition(stop.code, stop.reason)
-        except (StoreMissing, FileNotFoundError, Corrupt) as error:
-            return Condition(ExitCode.DAMAGED, str(error))
-        if not journal.reaches(applied):
-            return Condition(ExitCode.DAMAGED, "the log does not reach the state")
-        if report is not None and report.findings:
-            return Condition(ExitCode.DAMAGED, str(report.findings[0]))
-        return Condition(None, "the store is healthy", journal.rejoining)
+            if not journal.reaches(Store(kv).position().index):
+                return Condition(ExitCode.DAMAGED, "the log does not reach the state")
+            if chart is not None and (findings := verify.examine(kv, chart).findings):
+                return Condition(ExitCode.DAMAGED, str(findings[0]))
+            return Condition(None, "the store is healthy", journal.rejoining)
+    except exits.Stopped as stop:
+        return Condition(stop.code, stop.reason)
+    except (StoreMissing, FileNotFoundError, Corrupt) as error:
+        return Condition(ExitCode.DAMAGED, str(error))
 
 
 def is_installing(settings: Config) -> bool:

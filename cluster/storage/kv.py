@@ -238,16 +238,25 @@ class RocksKeyValue:
             self._fail("checkpoint", error)
 
     def close(self) -> None:
-        """Close the store. The handles of the families keep RocksDB open, so they are released first."""
+        """Close the store. The handles of the families keep RocksDB open, so they are released first.
+
+        A damaged store closes like any other, since it may be closed to be replaced. If a compaction has met the
+        damage, RocksDB reports it here; so does every read that meets it.
+        """
         self._handles.clear()
-        for table in self._tables.values():
-            table.close()
+        errors = []
+        for table in (*self._tables.values(), self._db):
+            try:
+                table.close()
+            except Exception as error:
+                errors.append(error)
         self._tables.clear()
-        self._db.close()
+        if failed := next((error for error in errors if not _is_damage(error)), None):
+            self._fail("close", failed)
 
     def _fail(self, what: str, error: Exception) -> NoReturn:
         _end_if_ours(self._path, error)
-        code = ExitCode.DAMAGED if "Corruption" in str(error) else ExitCode.DISK
+        code = ExitCode.DAMAGED if _is_damage(error) else ExitCode.DISK
         exits.fatal(code, f"store {what} failed", path=str(self._path), error=str(error))
 
 
@@ -295,11 +304,15 @@ def refuse_open(path: Path, error: Exception) -> NoReturn:
         code, reason = ExitCode.MISCONFIGURED, f"the store is closed: {owners.refusal(path, path.parent)}"
     elif refused := next((said for part, said in _REFUSED_BY_SYSTEM.items() if part in text), None):
         code, reason = refused
-    elif "/LOCK:" in text and "Corruption" not in text:
+    elif "/LOCK:" in text and not _is_damage(error):
         reason, code = "another process has the store open", ExitCode.UNAVAILABLE
     else:
         reason, code = "the store cannot be opened", ExitCode.DAMAGED
     exits.fatal(code, reason, path=str(path), error=text)
+
+
+def _is_damage(error: Exception) -> bool:
+    return "Corruption" in str(error)
 
 
 def _end_if_ours(path: Path, error: Exception) -> None:

@@ -7,6 +7,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -295,6 +296,11 @@ def test_a_damaged_record_type_never_hangs_a_start(tmp_path: Path, name: str, ki
 
 @pytest.fixture
 def flipped(tmp_path: Path) -> Iterator[RocksKeyValue]:
+    with closing(with_a_flipped_bit(tmp_path)) as store:
+        yield store
+
+
+def with_a_flipped_bit(tmp_path: Path) -> RocksKeyValue:
     """Rows from 000 to 199 in a table, one bit of whose middle is another."""
     store = RocksKeyValue.create(tmp_path / "store")
     entropy = SeededEntropy(1)
@@ -305,9 +311,7 @@ def flipped(tmp_path: Path) -> Iterator[RocksKeyValue]:
     data = bytearray(table.read_bytes())
     data[len(data) // 2] ^= 1
     table.write_bytes(data)
-    opened = RocksKeyValue.open(tmp_path / "store")
-    yield opened
-    opened.close()
+    return RocksKeyValue.open(tmp_path / "store")
 
 
 @pytest.mark.parametrize("reverse", [False, True])
@@ -334,6 +338,30 @@ def test_an_iteration_that_starts_after_a_flipped_bit_reports_it(flipped: RocksK
         list(flipped.iterate(Family.LOG, b"%03d" % bad[0]))
     with pytest.raises(exits.Stopped):
         list(flipped.iterate(Family.LOG, b"", b"%03d" % (bad[0] + 1), reverse=True))
+
+
+def test_a_store_closes_after_a_compaction_has_met_a_flipped_bit(tmp_path: Path) -> None:
+    """`swoosh serve --rejoin` opens and closes a damaged store before it replaces it."""
+    with closing(with_a_flipped_bit(tmp_path)) as store, pytest.raises(exits.Stopped) as stopped:
+        while True:  # RocksDB compacts once there are enough tables, and then refuses to write
+            overwrite(store, Put(Family.LOG, b"000", b""), Put(Family.LOG, b"199", b""))
+            store.flush()
+    assert stopped.value.code is ExitCode.DAMAGED
+    with closing(RocksKeyValue.open(tmp_path / "store")) as again, pytest.raises(exits.Stopped) as stopped:
+        list(again.iterate(Family.LOG))
+    assert stopped.value.code is ExitCode.DAMAGED
+
+
+def test_a_disk_that_fails_while_the_store_closes_is_reported(tmp_path: Path) -> None:
+    store = RocksKeyValue.create(tmp_path / "store")
+    overwrite(store, Put(Family.LOG, b"key", b"value"))
+    (tmp_path / "store").rename(tmp_path / "elsewhere")
+    with pytest.raises(exits.Stopped) as stopped:
+        store.close()
+    assert (stopped.value.code, stopped.value.reason) == (ExitCode.DISK, "store close failed")
+    (tmp_path / "elsewhere").rename(tmp_path / "store")
+    with closing(RocksKeyValue.open(tmp_path / "store")) as again:
+        assert again.get(Family.LOG, b"key") == b"value"
 
 
 def test_a_checkpoint_is_an_independent_store(store: KeyValue, tmp_path: Path) -> None:
