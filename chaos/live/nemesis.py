@@ -25,7 +25,7 @@ from chaos.live.cluster import LiveCluster
 from chaos.live.disk import Disk
 from chaos.live.network import Network, Proxies
 from chaos.live.outside import NatsServer
-from chaos.live.plan import CUTS, EXIT_CODES, Do, Step, To
+from chaos.live.plan import CUTS, EXIT_CODES, Do, File, Step, To
 from chaos.live.programs import Program, Trouble, Unfit
 from chaos.live.servers import Server
 from chaos.output import Teller
@@ -361,7 +361,10 @@ class Nemesis:
     # --- damage -------------------------------------------------------------------------------------------------------
 
     async def _damage(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        """Kill the node, damage its files, and start it. It must not serve damaged data."""
+        """Kill the node, damage its files, and start it. It must not serve damaged data.
+
+        With a damaged table it may serve until it reads the damage, at any time. So that store is always replaced.
+        """
         [node] = fault.nodes
         if step.do is Do.ROLL_BACK:
             await self._back_up(node)
@@ -373,11 +376,13 @@ class Nemesis:
             self.cluster.start(node)
         await self._must_end(step, fault, or_serve=not step.ends_with)
         yield
+        if not fault.exits and self.cluster.exit_code(node) is not None:
+            await self._must_end(step, fault, or_serve=not step.ends_with)
         if step.do is Do.SWAP:
             disk.put_back(self.cluster.home(node), self.tools.flags / "taken-out")
             await self._start(node)
-        elif fault.exits:
-            self.cluster.start(node, options=["--rejoin", "--yes"])
+        elif fault.exits or step.file is File.SST:
+            self._restart(node, "--rejoin", "--yes")
             await self._accept(node)
 
     _flip = _cut_tail = _wipe = _roll_back = _swap = _damage
@@ -414,12 +419,6 @@ class Nemesis:
         disk.wipe(self.cluster.home(node))
         self.cluster.start(node, options=["--rejoin"])
         yield
-        await self._accept(node)
-
-    async def renew(self, node: str) -> None:
-        """Replace the store of a node that serves, as an operator does who no longer trusts its disk."""
-        self.cluster.kill(node)
-        self.cluster.start(node, options=["--rejoin", "--yes"])
         await self._accept(node)
 
     async def _accept(self, node: str) -> None:

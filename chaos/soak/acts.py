@@ -56,10 +56,8 @@ def beside(step: Step, chance: random.Random) -> Step | None:
 async def carry_out(nemesis: Nemesis, step: Step, other: Step | None) -> None:
     """Cause a fault, with another one around it if given.
 
-    A node may serve with a damaged store until it reads the damage, at any time. So such a store is replaced. What
-    was set aside then is deleted, or it would fill the disk within hours.
+    Stores that were set aside are deleted afterwards, or they would fill the disk within hours.
     """
-    past = len(nemesis.faults)
     around = await nemesis.cause(other) if other else None
     try:
         for number in range(step.times):
@@ -67,9 +65,6 @@ async def carry_out(nemesis: Nemesis, step: Step, other: Step | None) -> None:
     finally:
         if around:
             await nemesis.end(around)
-    for fault in nemesis.faults[past:]:
-        if fault.do in (Do.FLIP, Do.CUT_TAIL) and not fault.exits:
-            await nemesis.renew(*fault.nodes)
     await nemesis.cluster.ready()
     for node in nemesis.cluster.nodes:
         await asyncio.to_thread(disk.tidy, nemesis.cluster.home(node))

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from itertools import chain
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -27,7 +28,7 @@ from chaos.live.cluster import LiveCluster
 from chaos.live.disk import flip, keep, put_back, tidy, wipe
 from chaos.live.nemesis import Fault
 from chaos.live.network import Proxies
-from chaos.live.plan import BadPlan, Do, File, Minimum, To
+from chaos.live.plan import BadPlan, Do, File, Minimum, Step, To
 from chaos.live.programs import Unfit
 from chaos.live.result import Result, Sample
 from chaos.live.traffic import told
@@ -236,6 +237,30 @@ def home(tmp_path: Path) -> Path:
     (found / "store" / "000004.log").write_bytes(bytes(range(100)) + bytes(1000))
     (found / "witness").write_bytes(b"w" * 1024)
     return found
+
+
+@pytest.mark.parametrize(
+    ("file", "code", "exits", "is_replaced"),
+    [
+        (File.SST, 71, {"node-2": "DAMAGED"}, True),
+        (File.SST, None, {}, True),
+        (File.WAL, 71, {"node-2": "DAMAGED"}, True),
+        (File.WAL, None, {}, False),
+    ],
+)
+async def test_a_node_may_serve_before_it_finds_its_damage(
+    monkeypatch: pytest.MonkeyPatch, file: File, code: int | None, exits: dict[str, str], is_replaced: bool
+) -> None:
+    monkeypatch.setattr("chaos.live.disk.flip", Mock())
+    cluster = Mock(nodes=NODES, running=NODES[:2], ready=AsyncMock(return_value="node-1"), wait_for=AsyncMock())
+    cluster.survey = AsyncMock(return_value=Mock(reports={"node-2": {"missing": []}}))
+    cluster.exit_code.return_value = None
+    breaker = nemesis.Nemesis(cluster, Mock())
+    fault = await breaker.cause(Step(do=Do.FLIP, to=To.FOLLOWER, file=file))
+    cluster.exit_code.return_value, cluster.ended = code, AsyncMock(return_value=code)
+    await breaker.end(fault)
+    assert (fault.exits, fault.wrong) == (exits, "")
+    assert ("--rejoin" in cluster.start.call_args.kwargs.get("options", ())) == is_replaced
 
 
 def test_one_bit_of_what_was_written_flips(home: Path) -> None:
