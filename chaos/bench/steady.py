@@ -11,15 +11,16 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections import defaultdict
+from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager, closing
 from functools import partial
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 
 import msgspec
 
-from chaos.bench import neighbours
+from chaos.bench import host, neighbours
 from chaos.bench.connection import connected
 from chaos.bench.load import Request, Unavailable, measure, percentile
 from chaos.bench.nodes import Nodes
@@ -44,6 +45,8 @@ class Seen(msgspec.Struct, frozen=True):
         answers_ms, refusals_ms: percentiles 50, 99 and 99.9 of the time until an answer and until a 503.
         refused: requests that got a 503.
         pause_ms: the longest time in which no answer came.
+        calm: the share of the time in which the host of this machine left it its processors.
+        calm_ms: as ``answers_ms``, for the requests that were sent then.
     """
 
     rate: float
@@ -51,6 +54,8 @@ class Seen(msgspec.Struct, frozen=True):
     refusals_ms: tuple[float, ...]
     refused: int
     pause_ms: float
+    calm: float
+    calm_ms: tuple[float, ...]
 
 
 async def conduct(seconds: float, directory: Path) -> None:
@@ -101,12 +106,13 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float) -> See
     free: asyncio.Queue[Request] = asyncio.Queue()
     for request in requests:
         free.put_nowait(request)
-    answers: list[float] = []
+    windows = host.Windows()
+    answers: defaultdict[int, list[float]] = defaultdict(list)
     refusals: list[float] = []
     ended: list[float] = [time.perf_counter()]
 
     async def send(request: Request, due: float) -> None:
-        times = answers
+        times = answers[windows.now()]
         try:
             await request()
         except Unavailable:
@@ -124,17 +130,26 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float) -> See
             if time.perf_counter() - start > seconds:
                 break
             sent.create_task(send(await free.get(), due))
-    took = ended[-1] - start
+    took, calm = ended[-1] - start, windows.calm()
     pause = max(late - early for early, late in pairwise(ended))
-    return Seen(len(answers) / took, _percentiles(answers), _percentiles(refusals), len(refusals), pause * 1_000)
+    return Seen(
+        rate=sum(map(len, answers.values())) / took,
+        answers_ms=_percentiles(chain(*answers.values())),
+        refusals_ms=_percentiles(refusals),
+        refused=len(refusals),
+        pause_ms=pause * 1_000,
+        calm=sum(calm) / len(calm),
+        calm_ms=_percentiles(chain(*(times for window, times in answers.items() if calm[window]))),
+    )
 
 
 def told(seen: Seen) -> str:
     """One line."""
     refused = f"{seen.refused} times 503 after {_joined(seen.refusals_ms)} ms" if seen.refused else "no 503"
+    stolen = f"; the host took processors away in {1 - seen.calm:.0%} of the time, else {_joined(seen.calm_ms)} ms"
     return (
         f"{seen.rate:,.0f} answers per second after {_joined(seen.answers_ms)} ms (50, 99 and 99.9 %), {refused}, "
-        f"longest pause {seen.pause_ms:.0f} ms"
+        f"longest pause {seen.pause_ms:.0f} ms{stolen if seen.calm < 1 else ''}"
     )
 
 
@@ -142,7 +157,7 @@ def _joined(times: Sequence[float]) -> str:
     return "/".join(f"{each:.0f}" for each in times)
 
 
-def _percentiles(times: Sequence[float]) -> tuple[float, ...]:
+def _percentiles(times: Iterable[float]) -> tuple[float, ...]:
     ordered = sorted(times)
     return tuple(percentile(ordered, percent) for percent in (50, 99, 99.9)) if ordered else ()
 

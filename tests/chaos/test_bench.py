@@ -7,11 +7,13 @@ import math
 import os
 import subprocess
 import sys
+from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from chaos.bench import core, load
+from chaos.bench import core, host, load, steady
 from chaos.bench.compare import Found, medians, table
 from chaos.bench.connection import Answer, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
@@ -57,6 +59,35 @@ async def test_requests_that_are_refused_or_too_late_complete_nothing(monkeypatc
 
     found = await measure([refused, too_late], [os.getpid()], 0.05)
     assert found.rate == 0.0
+
+
+async def test_answers_are_also_counted_without_the_time_that_the_host_disturbed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now, stat = 0.0, tmp_path / "stat"
+    stat.write_text("cpu 0 0 0 0 0 0 0 0 0 0")
+    windows = iter([(4.0, 500, 0), (9.0, 700, 300), (5.0, 1_200, 310)])  # seconds, and ticks of work and of theft
+
+    async def request() -> int:
+        nonlocal now
+        seconds, worked, stolen = next(windows)
+        now += seconds
+        stat.write_text(f"cpu {worked} 0 0 0 0 0 0 {stolen} 0 0")
+        return 1
+
+    async def sleep(seconds: float) -> None:
+        nonlocal now
+        due = now + seconds
+        await asyncio.sleep(0)
+        now = max(now, due)
+
+    monkeypatch.setattr(host, "STAT", stat)
+    for module in (host, steady):
+        monkeypatch.setattr(module, "time", SimpleNamespace(perf_counter=lambda: now))
+    monkeypatch.setattr(steady, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
+    seen = await steady.paced([request], rate=0.1, seconds=30.0)
+    assert (seen.answers_ms[-1], seen.calm_ms[-1]) == (9_000, 5_000)
+    assert "the host took processors away in 33% of the time, else 5000/5000/5000 ms" in steady.told(seen)
 
 
 def test_the_time_of_child_processes_is_charged_as_background() -> None:
