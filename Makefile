@@ -168,8 +168,12 @@ bench-pages: $(STAMP) ## What a node loses while 50 people look at its page
 MINUTES ?= 10
 
 .PHONY: bench-steady
-bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak, then five times the peak and floods (MINUTES=)
+bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak, then five times the peak (MINUTES=)
 	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
+
+.PHONY: bench-floods
+bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit
+	@$(BIN)/python -m chaos floods
 
 .PHONY: docs
 docs: $(STAMP) ## Write the generated pages anew (steps, keys, facts, codes, settings, limits, metrics, openapi.json)

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 import uvloop
 
-from chaos.bench import compare, core, pages, steady
+from chaos.bench import compare, core, floods, pages, steady
 from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
 from chaos.live.disk import RUN_PREFIX
@@ -33,7 +33,7 @@ from chaos.power.disk import KINDS
 from chaos.soak import scenario as soak
 
 Options = argparse.Namespace
-MEASURED = ("bench", "pages", "steady")
+MEASURED = ("bench", "floods", "pages", "steady")
 """Here callers must stay small beside the servers, so they use a quicker loop. It fails on programs that end early."""
 
 
@@ -182,6 +182,7 @@ def _parser() -> argparse.ArgumentParser:
     option("--seconds", type=float, default=5.0, help="length of one measurement")
     option = add("steady", lambda o, d: steady.conduct(o.minutes * 60, d), "a load that comes at its own pace")
     option("--minutes", type=float, default=10.0)
+    add("floods", lambda o, d: floods.conduct(d), "what one flood costs all other callers")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
     add("dashboards", lambda o, d: dashboards.conduct(d), "three busy nodes with Prometheus and Grafana")

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from chaos.bench.connection import Answer, Connection
+from chaos.bench.connection import Answer, Connection, connected
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.steps import Outcome, Steps, learn
@@ -25,7 +25,8 @@ ENVIRONMENT = {
     "PYTHONDONTWRITEBYTECODE": "",  # modules are compiled once, as where SWOOSH is installed
 }
 CREATION = {"brief": "bench", "repository": "", "planned_roles": []}
-LOOK_SECONDS = 0.1
+CREATED_AT_ONCE = 128
+LOOK_SECONDS, CHECKED_SECONDS = 0.1, 300.0
 
 
 class Outcomes(msgspec.Struct):
@@ -63,11 +64,19 @@ class Nodes(Steps):
         return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")
 
     async def restart(self, environment: Mapping[str, str]) -> None:
-        """Start all nodes anew, with these further variables."""
+        """Start all nodes anew, with these further variables. Wait until each has checked the snapshot that it takes
+        soon after a start."""
         for node in self._cluster.running:
             self._cluster.stop(node)
+        before = {node: self._checks(node) for node in self._cluster.nodes}
         self._cluster.start(environment={**ENVIRONMENT, **environment})
-        await self._cluster.ready()
+        await self._cluster.wait_for(
+            "checked snapshots", lambda: all(self._checks(node) > before[node] for node in before), CHECKED_SECONDS
+        )
+
+    def _checks(self, node: str) -> int:
+        said = self._cluster.log(node).read_text()
+        return said.count('"event": "replayed"') + said.count('"event": "snapshot checked"')
 
     async def kill_leader(self) -> str:
         self._cluster.kill(await self._cluster.ready())
@@ -83,6 +92,14 @@ class Nodes(Steps):
                 if not isinstance(added, Accepted):
                     raise RuntimeError(f"no new key: {added}")
         return keys
+
+    async def projects(self, count: int) -> list[Project]:
+        """Any number of new projects."""
+        projects: list[Project] = []
+        async with connected(self.addresses[:1], 1) as (connection,):
+            while len(projects) < count:
+                projects += await self.create(connection, min(count - len(projects), CREATED_AT_ONCE))
+        return projects
 
     async def create(self, connection: Connection, count: int) -> list[Project]:
         """New projects, once the cluster has made the transitions with which each project begins."""

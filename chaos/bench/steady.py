@@ -2,9 +2,8 @@
 
 First it finds the peak: the rate that the nodes hold for a minute, snapshots and their checks included. Then it sends
 70 % of that, changes and reads, for ten minutes: are the answers quick, does the memory stay flat, does nothing pause?
-Then it sends five times the peak: does the rate hold? At last one caller, one project and one address flood the nodes:
-what does it cost the others (neighbours.py)? Times count from the moment at which a request was due, so a pause delays
-all requests that fall into it.
+Then it sends five times the peak: does the rate hold? Times count from the moment at which a request was due, so a
+pause delays all requests that fall into it.
 """
 
 from __future__ import annotations
@@ -20,21 +19,18 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.bench import host, neighbours
+from chaos.bench import host
 from chaos.bench.connection import connected
 from chaos.bench.load import Request, Unavailable, measure, percentile
 from chaos.bench.nodes import Nodes
-from chaos.bench.peer import Project
 from chaos.live.cluster import resident_bytes
 from chaos.output import append
 
 CALLERS, EXCESS_CALLERS = 512, 2_700
 """On the leader, and on all nodes. Each node takes at most 1,024 connections."""
-CREATED_AT_ONCE = 128
 PEAK_CALLERS, PEAK_SECONDS = 128, 60.0
 READ_EACH = 5
 SHARE, EXCESS, EXCESS_SECONDS = 0.7, 5.0, 15.0
-OTHERS_SHARE, FLOOD_SECONDS = 0.1, 10.0
 
 
 class Seen(msgspec.Struct, frozen=True):
@@ -77,28 +73,16 @@ async def conduct(seconds: float, directory: Path) -> None:
             excess = await paced(changes, EXCESS * peak, EXCESS_SECONDS)
             print(f"{EXCESS:g} times the peak: {told(excess)}", flush=True)
 
-        projects = await _projects(nodes, neighbours.OTHERS + neighbours.FLOODING)
-        floods = await neighbours.conduct(nodes, projects, OTHERS_SHARE * peak, FLOOD_SECONDS)
-        memory_mib = [before, grown]
-        found = {"peak": peak, "steady": steady, "memory_mib": memory_mib, "excess": excess, "floods": floods}
-        append("steady", found)
+        append("steady", {"peak": peak, "steady": steady, "memory_mib": [before, grown], "excess": excess})
 
 
 @asynccontextmanager
 async def _callers(nodes: Nodes, addresses: Sequence[str], count: int) -> AsyncIterator[tuple[list[Request], ...]]:
     """So many callers with a project and a connection each: how they change and how they read it."""
-    projects = await _projects(nodes, count)
+    projects = await nodes.projects(count)
     async with connected(addresses, count) as connections:
         pairs = list(zip(connections, projects, strict=True))
         yield [partial(nodes.propose, *pair) for pair in pairs], [partial(nodes.read, *pair) for pair in pairs]
-
-
-async def _projects(nodes: Nodes, count: int) -> list[Project]:
-    projects: list[Project] = []
-    async with connected(nodes.addresses[:1], 1) as (connection,):
-        while len(projects) < count:
-            projects += await nodes.create(connection, min(count - len(projects), CREATED_AT_ONCE))
-    return projects
 
 
 async def paced(requests: Sequence[Request], rate: float, seconds: float) -> Seen:

@@ -1,8 +1,10 @@
-"""What a flood by one caller, one project or one address costs everybody else, and how long after it.
+"""``make bench-floods``: what a flood by one caller, one project or one address costs all others, and for how long.
 
 The others send at a steady pace, each with a key, a project and an address of its own. Meanwhile the flood repeats
 requests on hundreds of connections, never pauses, and does not heed `Retry-After`. Each flood comes twice: to nodes
 with the default settings, and to nodes with the one limit that is meant for it.
+
+Each flood has a new cluster that is done with its first snapshots. Else their checks would count as its cost.
 """
 
 from __future__ import annotations
@@ -11,9 +13,10 @@ import asyncio
 import multiprocessing
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing
 from http import HTTPStatus
 from itertools import count, cycle
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
@@ -23,14 +26,15 @@ from chaos.bench.load import percentile
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Project
 from chaos.bench.steps import Outcome, learn
+from chaos.output import append
 from swoosh import canonical
 from swoosh.client import Key
 from swoosh.hashing import GENESIS
 
 OTHERS, FLOODING, KEYS = 32, 900, 64
-LIMIT = 10
-"""Proposals a second to each node, where a limit is set. Each of the others sends about half as many."""
-WARM_UP_SECONDS = 5.0
+LIMIT, PACE = 10, 5
+"""Proposals a second: what each node takes where a limit is set, and what each of the others sends."""
+WARM_UP_SECONDS, FLOOD_SECONDS = 2.0, 10.0
 AFTER_SECONDS, WINDOW_SECONDS, AS_BEFORE = 5.0, 0.5, 1.33
 """After a flood, all is as before once the others wait at most so many times as long in such a window."""
 
@@ -109,8 +113,8 @@ class Caller:
 class Others:
     """Callers that send at a steady pace, whatever a flood does, and note how long each answer took."""
 
-    def __init__(self, callers: Sequence[Caller], rate: float) -> None:
-        self._callers, self._pause = callers, len(callers) / rate
+    def __init__(self, callers: Sequence[Caller]) -> None:
+        self._callers = callers
         self._seen: list[tuple[float, float, bool]] = []
         """When each request was due, how long its answer took from then, and whether it was accepted."""
 
@@ -118,14 +122,14 @@ class Others:
         """Send until cancelled."""
         async with asyncio.TaskGroup() as group:
             for number, caller in enumerate(self._callers):
-                group.create_task(self._send(caller, time.perf_counter() + self._pause * number / len(self._callers)))
+                group.create_task(self._send(caller, time.perf_counter() + number / len(self._callers) / PACE))
 
     async def _send(self, caller: Caller, due: float) -> None:
         while True:
             await asyncio.sleep(max(0.0, due - time.perf_counter()))
             accepted = await caller.step()
             self._seen.append((due, time.perf_counter() - due, accepted))
-            due = max(due + self._pause, time.perf_counter())
+            due = max(due + 1 / PACE, time.perf_counter())
 
     def waited(self, since: float, until: float) -> Waited:
         """What they saw of this time."""
@@ -149,30 +153,35 @@ async def flooded(callers: Sequence[Caller], seconds: float) -> Flooded:
     return Flooded(start, start + seconds, accepted / seconds, refused / seconds)
 
 
-async def conduct(nodes: Nodes, projects: Sequence[Project], rate: float, seconds: float) -> list[Cost]:
-    """Measure each flood for so many seconds while the others send ``rate`` steps a second together."""
-    keys = await nodes.sign_up(OTHERS + KEYS)
-    costs = []
-    for is_limited in (True, False):  # nodes check for a while what a flood without a limit has left
-        for flood in FLOODS:
-            limit = flood.limit if is_limited else ""
-            await nodes.restart({f"SWOOSH_HTTP_{limit.upper()}": str(LIMIT)} if limit else {})
-            async with _others(nodes, keys[:OTHERS], projects[:OTHERS], rate) as others:
-                cost = await _cost(nodes, flood, keys[OTHERS:], projects[OTHERS:], others, seconds)
-            costs.append(Cost(flood.by, limit, *cost))
+async def conduct(directory: Path) -> None:
+    """Measure each flood with and without its limit, and print."""
+    costs: list[Cost] = []
+    for flood in FLOODS:
+        for limit in (flood.limit, ""):
+            with closing(Nodes(directory / f"swoosh-{len(costs)}")) as nodes:
+                costs.append(await _measured(nodes, flood, limit))
             print(told(costs[-1]), flush=True)
-    return costs
+    append("floods", {"costs": costs})
+
+
+async def _measured(nodes: Nodes, flood: Flood, limit: str) -> Cost:
+    await nodes.leader()
+    keys = await nodes.sign_up(OTHERS + KEYS)
+    projects = await nodes.projects(OTHERS + FLOODING)
+    await nodes.restart({f"SWOOSH_HTTP_{limit.upper()}": str(LIMIT)} if limit else {})
+    async with _others(nodes, keys[:OTHERS], projects[:OTHERS]) as others:
+        return Cost(flood.by, limit, *await _cost(nodes, flood, keys[OTHERS:], projects[OTHERS:], others))
 
 
 @asynccontextmanager
-async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project], rate: float) -> AsyncIterator[Others]:
+async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project]) -> AsyncIterator[Others]:
     """The others at work. All their addresses are this machine."""
     async with AsyncExitStack() as stack:
         callers = []
         for number, (node, key, project) in enumerate(zip(cycle(nodes.addresses), keys, projects), start=2):
             [connection] = await stack.enter_async_context(connected([node], 1, f"127.0.0.{number}"))
             callers.append(Caller(nodes, connection, key, project))
-        others = Others(callers, rate)
+        others = Others(callers)
         async with asyncio.TaskGroup() as group:
             going = group.create_task(others.go_on())
             await asyncio.sleep(WARM_UP_SECONDS)
@@ -181,7 +190,7 @@ async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project]
 
 
 async def _cost(
-    nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others, seconds: float
+    nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others
 ) -> tuple[Waited, Waited, float]:
     async def go() -> Flooded:
         nodes.numbers = count(time.time_ns())  # the other process goes on with the old ones
@@ -190,10 +199,10 @@ async def _cost(
                 Caller(nodes, connection, keys[number % flood.keys], projects[number % flood.projects])
                 for number, connection in enumerate(connections)
             ]
-            return await flooded(callers, seconds)
+            return await flooded(callers, FLOOD_SECONDS)
 
     start = time.perf_counter()
-    await asyncio.sleep(seconds)
+    await asyncio.sleep(FLOOD_SECONDS)
     begun = time.perf_counter()
     seen = await asyncio.to_thread(_elsewhere, go)
     before = others.waited(start, begun)
