@@ -29,6 +29,7 @@ from typing import NoReturn
 
 import msgspec
 from rocksdict import (
+    BlockBasedIndexType,
     BlockBasedOptions,
     Checkpoint,
     DbClosedError,
@@ -125,7 +126,8 @@ class RocksKeyValue:
         self.staging = path / "checkpoint"
         """Where a checkpoint costs hard links only, whatever the operator has mounted elsewhere."""
         families: dict[str, Options] = {family.value: _options(create) for family in Family}
-        families[Family.LEDGER].set_block_based_table_factory(_filtered())
+        for family in Family:
+            families[family].set_block_based_table_factory(_tables(family))
         try:
             endless_records.disarm(path)
             self._db = Rdict(str(path), _options(create), column_families=families)
@@ -278,11 +280,15 @@ def _options(create: bool) -> Options:
     return options
 
 
-def _filtered() -> BlockBasedOptions:
-    """Tables that know which keys they lack, for 10 bits of memory a key. Each new proposal looks for its key in the
-    ledger and does not find it; without a filter, that reads a block of every table."""
+def _tables(family: Family) -> BlockBasedOptions:
+    """How the table files of a family are built. Each file says so itself, so every version reads both kinds."""
     tables = BlockBasedOptions()
-    tables.set_bloom_filter(10, False)
+    # An index of one level stays in memory as a whole, and grows with the history. Of this one only the top does.
+    tables.set_index_type(BlockBasedIndexType.two_level_index_search())
+    if family is Family.LEDGER:
+        # Each new proposal looks for its key here and does not find it. Without a filter, which takes 10 bits of memory
+        # a key, that reads a block of every table.
+        tables.set_bloom_filter(10, False)
     return tables
 
 
