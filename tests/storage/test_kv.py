@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from rocksdict import BlockBasedOptions
 
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
@@ -180,18 +181,32 @@ def test_threads_that_flush_and_compact_let_requests_go_first(tmp_path: Path) ->
     assert niceness["rocksdb:low"] == niceness["rocksdb:high"] == lower
 
 
+def tables_made(store: Path) -> list[dict]:
+    """What RocksDB has logged about each new table."""
+    told = [line.partition("EVENT_LOG_v1")[2] for line in (store / "LOG").read_text().splitlines()]
+    return [event for event in map(json.loads, filter(None, told)) if event["event"] == "table_file_creation"]
+
+
 def test_tables_of_the_ledger_know_which_keys_they_lack(tmp_path: Path) -> None:
     store = RocksKeyValue.create(tmp_path / "store")
     overwrite(
         store, *(Put(family, n.to_bytes(2), b"x") for family in (Family.LEDGER, Family.WAL) for n in range(1_000))
     )
     store.flush()
-    told = [line.partition("EVENT_LOG_v1")[2] for line in (tmp_path / "store/LOG").read_text().splitlines()]
-    made = [event for event in map(json.loads, filter(None, told)) if event["event"] == "table_file_creation"]
-    filters = {event["cf_name"]: event["table_properties"]["filter_size"] for event in made}
+    filters = {made["cf_name"]: made["table_properties"]["filter_size"] for made in tables_made(tmp_path / "store")}
     assert filters["wal"] == 0
     assert 1_000 <= filters["ledger"] <= 2_000, "about 10 bits for each key"
     assert [store.get(Family.LEDGER, number.to_bytes(2)) for number in (999, 1_000)] == [b"x", None]
+
+
+@pytest.mark.parametrize("family", [Family.WAL, Family.DECISION, Family.LEDGER])
+def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: Family) -> None:
+    """History stays for good, so a node would grow with it. A whole index takes more than 10 bytes a block."""
+    blocks = 5_000
+    with closing(RocksKeyValue.create(tmp_path / "store")) as store:
+        overwrite(store, *(Put(family, number.to_bytes(8), bytes(4_096)) for number in range(blocks)))
+        store.flush()
+        assert 0 < store._tables[family].property_int_value("rocksdb.estimate-table-readers-mem") < 3 * blocks
 
 
 def test_create_refuses_an_existing_store(tmp_path: Path) -> None:
@@ -338,6 +353,35 @@ def test_an_iteration_that_starts_after_a_flipped_bit_reports_it(flipped: RocksK
         list(flipped.iterate(Family.LOG, b"%03d" % bad[0]))
     with pytest.raises(exits.Stopped):
         list(flipped.iterate(Family.LOG, b"", b"%03d" % (bad[0] + 1), reverse=True))
+
+
+@pytest.mark.parametrize("read", ["forward", "backward", "by key"])
+def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, read: str) -> None:
+    """A part that the cache has dropped is read again, long after the start. Long keys make several parts."""
+
+    def uncached() -> BlockBasedOptions:
+        tables = BlockBasedOptions()
+        tables.disable_cache()
+        return tables
+
+    monkeypatch.setattr(kv, "BlockBasedOptions", uncached)
+    rows = [(bytes(200) + number.to_bytes(2), bytes(4_096)) for number in range(100)]
+    with closing(RocksKeyValue.create(tmp_path / "store")) as store:
+        overwrite(store, *(Put(Family.WAL, *row) for row in rows))
+        store.flush()
+        [made] = (each for each in tables_made(tmp_path / "store") if each["cf_name"] == "wal")
+        table = tmp_path / "store" / f"{made['file_number']:06}.sst"
+        data = bytearray(table.read_bytes())
+        data[made["table_properties"]["data_size"] + 700] ^= 1  # in the second part
+        table.write_bytes(data)
+        reads = {
+            "forward": lambda: list(store.iterate(Family.WAL)),
+            "backward": lambda: list(store.iterate(Family.WAL, reverse=True)),
+            "by key": lambda: [store.get(Family.WAL, key) for key, _ in rows],
+        }
+        with pytest.raises(exits.Stopped) as stopped:
+            reads[read]()
+    assert stopped.value.code is ExitCode.DAMAGED
 
 
 def test_a_store_closes_after_a_compaction_has_met_a_flipped_bit(tmp_path: Path) -> None:
