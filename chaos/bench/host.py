@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from itertools import pairwise
 from pathlib import Path
+from typing import NamedTuple
 
 WINDOW_SECONDS = 3.0
 STOLEN_MAX = 0.1
@@ -12,28 +13,37 @@ STOLEN_MAX = 0.1
 STAT = Path("/proc/stat")
 
 
+class Ticks(NamedTuple):
+    """The time of all processors since the boot. ``busy`` is all but idling and waiting for a disk."""
+
+    stolen: int
+    busy: int
+    total: int
+
+
+def ticks() -> Ticks:
+    """As of now."""
+    user, nice, system, idle, disk, hard, soft, stolen = map(int, STAT.read_text().split()[1:9])
+    busy = user + nice + system + hard + soft + stolen
+    return Ticks(stolen, busy, busy + idle + disk)
+
+
 class Windows:
     """Divides the time from now on into windows, and notes what the host took of each."""
 
     def __init__(self) -> None:
-        self._ticks, self._began = [_ticks()], time.perf_counter()
+        self._ticks, self._began = [ticks()], time.perf_counter()
 
     def now(self) -> int:
         """The number of the present window, from 0. Only this call begins a new one."""
         if time.perf_counter() - self._began >= WINDOW_SECONDS:
-            self._ticks.append(_ticks())
+            self._ticks.append(ticks())
             self._began = time.perf_counter()
         return len(self._ticks) - 1
 
     def calm(self) -> list[bool]:
         """For each window so far, whether it was calm."""
         return [
-            stolen - stolen_before <= STOLEN_MAX * (total - total_before)
-            for (stolen_before, total_before), (stolen, total) in pairwise([*self._ticks, _ticks()])
+            end.stolen - start.stolen <= STOLEN_MAX * (end.total - start.total)
+            for start, end in pairwise([*self._ticks, ticks()])
         ]
-
-
-def _ticks() -> tuple[int, int]:
-    """The time of all processors since the boot: what was stolen, and all."""
-    *others, stolen = map(int, STAT.read_text().split()[1:9])
-    return stolen, stolen + sum(others)

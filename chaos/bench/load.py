@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from chaos.bench import host
+
 WARM_UP_SECONDS = 0.5
 ANSWER_SECONDS = 30.0
 PAUSE_SECONDS = 0.1
@@ -126,8 +128,7 @@ def cpu(servers: Collection[int]) -> Cpu:
             own[process], ended[process] = _seconds(fields[11:13]), _seconds(fields[13:15])
     family = {process for process in parents if _belongs(process, servers, parents)}
     total = sum(own[process] + ended[process] for process in family)
-    busy = Path("/proc/stat").read_text().split()
-    machine = _seconds([*busy[1:4], *busy[6:9]])  # all but idle and waiting for a disk
+    machine = host.ticks().busy / _TICKS_PER_SECOND
     return Cpu(total, total - sum(own[process] for process in servers), machine - total - time.process_time())
 
 
