@@ -6,9 +6,10 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
+from typing import Any
 
 import pytest
 from hypothesis import given, settings
@@ -181,7 +182,7 @@ def test_threads_that_flush_and_compact_let_requests_go_first(tmp_path: Path) ->
     assert niceness["rocksdb:low"] == niceness["rocksdb:high"] == lower
 
 
-def tables_made(store: Path) -> list[dict]:
+def tables_made(store: Path) -> list[dict[str, Any]]:
     """What RocksDB has logged about each new table."""
     told = [line.partition("EVENT_LOG_v1")[2] for line in (store / "LOG").read_text().splitlines()]
     return [event for event in map(json.loads, filter(None, told)) if event["event"] == "table_file_creation"]
@@ -206,7 +207,9 @@ def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: Fa
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
         overwrite(store, *(Put(family, number.to_bytes(8), bytes(4_096)) for number in range(blocks)))
         store.flush()
-        assert 0 < store._tables[family].property_int_value("rocksdb.estimate-table-readers-mem") < 3 * blocks
+        held = store._tables[family].property_int_value("rocksdb.estimate-table-readers-mem")
+    assert held is not None
+    assert 0 < held < 3 * blocks
 
 
 def test_create_refuses_an_existing_store(tmp_path: Path) -> None:
@@ -374,7 +377,7 @@ def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: p
         data = bytearray(table.read_bytes())
         data[made["table_properties"]["data_size"] + 700] ^= 1  # in the second part
         table.write_bytes(data)
-        reads = {
+        reads: dict[str, Callable[[], object]] = {
             "forward": lambda: list(store.iterate(Family.WAL)),
             "backward": lambda: list(store.iterate(Family.WAL, reverse=True)),
             "by key": lambda: [store.get(Family.WAL, key) for key, _ in rows],
