@@ -14,7 +14,8 @@ STAT = Path("/proc/stat")
 
 
 class Ticks(NamedTuple):
-    """The time of all processors since the boot. ``busy`` is all but idling and waiting for a disk."""
+    """Clock ticks (`SC_CLK_TCK` a second) of all processors since the boot. ``busy`` leaves out idling and waiting for
+    a disk."""
 
     stolen: int
     busy: int
@@ -22,7 +23,7 @@ class Ticks(NamedTuple):
 
 
 def ticks() -> Ticks:
-    """As of now."""
+    """As /proc/stat has them now."""
     user, nice, system, idle, disk, hard, soft, stolen = map(int, STAT.read_text().split()[1:9])
     busy = user + nice + system + hard + soft + stolen
     return Ticks(stolen, busy, busy + idle + disk)
