@@ -4,12 +4,14 @@ The others send at a steady pace, each with a key, a project and an address of i
 requests on hundreds of connections, never pauses, and does not heed `Retry-After`. Each flood comes twice: to nodes
 with the default settings, and to nodes with the one limit that is meant for it.
 
-Each flood has a new cluster that is done with its first snapshots. Else their checks would count as its cost.
+Each flood has a new cluster that is done with its first snapshots. Else their checks would count as its cost. The speed
+of a shared machine changes within seconds, so quiet and flood take turns for several rounds, and the middle one counts.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import multiprocessing
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
@@ -17,6 +19,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing
 from http import HTTPStatus
 from itertools import count, cycle
 from pathlib import Path
+from statistics import median
 from typing import Any, NamedTuple
 
 import msgspec
@@ -31,11 +34,12 @@ from swoosh import canonical
 from swoosh.client import Key
 from swoosh.hashing import GENESIS
 
-OTHERS, FLOODING, KEYS = 32, 900, 64
-LIMIT, PACE = 10, 5
+OTHERS, FLOODING, KEYS = 64, 900, 64
+LIMIT, PACE = 2, 1
 """Proposals a second: what each node takes where a limit is set, and what each of the others sends."""
-WARM_UP_SECONDS, FLOOD_SECONDS = 2.0, 10.0
-AFTER_SECONDS, WINDOW_SECONDS, AS_BEFORE = 5.0, 0.5, 1.33
+ROUNDS = 5
+WARM_UP_SECONDS, QUIET_SECONDS, FLOOD_SECONDS, AFTER_SECONDS = 2.0, 5.0, 10.0, 3.0
+WINDOW_SECONDS, AS_BEFORE = 0.5, 1.33
 """After a flood, all is as before once the others wait at most so many times as long in such a window."""
 
 
@@ -68,7 +72,7 @@ class Waited(msgspec.Struct, frozen=True):
     """How long the others waited, in ms: median and 99 %, and what they and the flood got.
 
     Attributes:
-        refused: requests of the others that got a 503.
+        refused: requests of the others that got a 429 or 503.
         accepted, turned_away: steps of the flood a second, and its refusals a second.
     """
 
@@ -79,15 +83,26 @@ class Waited(msgspec.Struct, frozen=True):
     turned_away: float = 0.0
 
 
-class Cost(msgspec.Struct, frozen=True):
-    """One flood: the limit that was set, if any, the others' waiting before and during it, and the seconds after it
-    until all was as before."""
+class Round(msgspec.Struct, frozen=True):
+    """The others' waiting before and during a flood, and the seconds after it until all was as before; infinite if that
+    was not seen."""
 
-    by: str
-    limit: str
     before: Waited
     during: Waited
     over_s: float
+
+    @property
+    def rise(self) -> float:
+        """By which share the others' median rose."""
+        return self.during.median_ms / self.before.median_ms - 1
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """One flood, the limit that was set, if any, and its rounds."""
+
+    by: str
+    limit: str
+    rounds: list[Round]
 
 
 class Caller:
@@ -129,13 +144,21 @@ class Others:
             await asyncio.sleep(max(0.0, due - time.perf_counter()))
             accepted = await caller.step()
             self._seen.append((due, time.perf_counter() - due, accepted))
-            due = max(due + 1 / PACE, time.perf_counter())
+            due += 1 / PACE  # also if it is late: else callers that waited together would stay together for good
 
     def waited(self, since: float, until: float) -> Waited:
         """What they saw of this time."""
         seen = [each for each in self._seen if since <= each[0] < until]
         times = sorted(seconds * 1_000 for _, seconds, _ in seen)
         return Waited(percentile(times, 50), percentile(times, 99), sum(not accepted for *_, accepted in seen))
+
+    def recovery(self, since: float, until: float, before: Waited) -> float:
+        """Seconds of this time until they waited as before; infinite if they never did."""
+        for window in range(int((until - since) / WINDOW_SECONDS)):
+            start = since + window * WINDOW_SECONDS
+            if self.waited(start, start + WINDOW_SECONDS).median_ms <= AS_BEFORE * before.median_ms:
+                return start - since
+        return math.inf
 
 
 async def flooded(callers: Sequence[Caller], seconds: float) -> Flooded:
@@ -170,7 +193,8 @@ async def _measured(nodes: Nodes, flood: Flood, limit: str) -> Cost:
     projects = await nodes.projects(OTHERS + FLOODING)
     await nodes.restart({f"SWOOSH_HTTP_{limit.upper()}": str(LIMIT)} if limit else {})
     async with _others(nodes, keys[:OTHERS], projects[:OTHERS]) as others:
-        return Cost(flood.by, limit, *await _cost(nodes, flood, keys[OTHERS:], projects[OTHERS:], others))
+        rounds = [await _round(nodes, flood, keys[OTHERS:], projects[OTHERS:], others) for _ in range(ROUNDS)]
+    return Cost(flood.by, limit, rounds)
 
 
 @asynccontextmanager
@@ -189,9 +213,7 @@ async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project]
             going.cancel()
 
 
-async def _cost(
-    nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others
-) -> tuple[Waited, Waited, float]:
+async def _round(nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others) -> Round:
     async def go() -> Flooded:
         nodes.numbers = count(time.time_ns())  # the other process goes on with the old ones
         async with connected(nodes.addresses, FLOODING) as connections:
@@ -202,7 +224,7 @@ async def _cost(
             return await flooded(callers, FLOOD_SECONDS)
 
     start = time.perf_counter()
-    await asyncio.sleep(FLOOD_SECONDS)
+    await asyncio.sleep(QUIET_SECONDS)
     begun = time.perf_counter()
     seen = await asyncio.to_thread(_elsewhere, go)
     before = others.waited(start, begun)
@@ -210,13 +232,7 @@ async def _cost(
         others.waited(seen.start, seen.end), accepted=seen.accepted, turned_away=seen.refused
     )
     await asyncio.sleep(AFTER_SECONDS)
-    over = seen.end
-    while (
-        over < time.perf_counter()
-        and others.waited(over, over + WINDOW_SECONDS).median_ms > AS_BEFORE * before.median_ms
-    ):
-        over += WINDOW_SECONDS
-    return before, during, over - seen.end
+    return Round(before, during, others.recovery(seen.end, time.perf_counter(), before))
 
 
 def _elsewhere(go: Callable[[], Coroutine[Any, Any, Flooded]]) -> Flooded:
@@ -233,11 +249,14 @@ def _elsewhere(go: Callable[[], Coroutine[Any, Any, Flooded]]) -> Flooded:
 
 def told(cost: Cost) -> str:
     """One line."""
-    before, during = cost.before, cost.during
+    rounds = sorted(cost.rounds, key=lambda each: each.rise)
+    middle, over = rounds[len(rounds) // 2], median(each.over_s for each in rounds)
+    before, during = middle.before, middle.during
     limited = f", {cost.limit} = {LIMIT}" if cost.limit else ""
     return (
-        f"{cost.by} floods{limited}: others wait {during.median_ms:.1f}/{during.p99_ms:.0f} ms (50 and 99 %), "
-        f"before {before.median_ms:.1f}/{before.p99_ms:.0f} ms, {during.refused} times 503; the flood gets "
+        f"{cost.by} floods{limited}: others wait {middle.rise:+.0%} ({rounds[0].rise:+.0%} to {rounds[-1].rise:+.0%}), "
+        f"{during.median_ms:.1f}/{during.p99_ms:.0f} ms (50 and 99 %), before {before.median_ms:.1f}/"
+        f"{before.p99_ms:.0f} ms, {sum(each.during.refused for each in rounds)} times refused; the flood gets "
         f"{during.accepted:,.0f} steps and {during.turned_away:,.0f} refusals a second; "
-        f"all is as before after {cost.over_s:g} s"
+        + (f"all is as before after {over:.1f} s" if over < math.inf else "all was not as before when the round ended")
     )

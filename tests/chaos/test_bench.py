@@ -10,10 +10,11 @@ import sys
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from chaos.bench import core, host, load, steady
+from chaos.bench import core, floods, host, load, steady
 from chaos.bench.compare import Found, medians, table
 from chaos.bench.connection import Answer, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
@@ -88,6 +89,42 @@ async def test_answers_are_also_counted_without_the_time_that_the_host_disturbed
     seen = await steady.paced([request], rate=0.1, seconds=30.0)
     assert (seen.answers_ms[-1], seen.calm_ms[-1]) == (9_000, 5_000)
     assert "the host took processors away in 33% of the time, else 5000/5000/5000 ms" in steady.told(seen)
+
+
+async def test_callers_that_waited_together_take_up_their_own_pace_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Else they would wait for each other ever after, and that would count as the cost of a flood."""
+    now, sent = 0.0, []
+
+    async def sleep(seconds: float) -> None:
+        nonlocal now
+        now += seconds
+
+    async def step() -> bool:
+        nonlocal now
+        sent.append(now)
+        if len(sent) == 5:
+            raise asyncio.CancelledError
+        now += 2.5 if len(sent) == 1 else 0.0
+        return True
+
+    monkeypatch.setattr(floods, "time", SimpleNamespace(perf_counter=lambda: now))
+    monkeypatch.setattr(floods, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
+    others = floods.Others([Mock(step=step)])
+    await others.go_on()
+    assert sent == [0.0, 2.5, 2.5, 3.0, 4.0]
+    assert others.waited(0.0, 3.0).median_ms == 1_500
+    before = floods.Waited(1.0, 1.0, 0)
+    assert (others.recovery(0.0, 4.0, before), others.recovery(0.0, 3.0, before)) == (3.0, math.inf)
+
+
+def test_of_the_rounds_of_a_flood_the_middle_one_is_told() -> None:
+    rounds = [
+        floods.Round(floods.Waited(before, 20.0, 0), floods.Waited(during, 40.0, 1), over)
+        for before, during, over in [(10.0, 30.0, math.inf), (5.0, 6.0, 0.5), (10.0, 9.0, 0.0)]
+    ]
+    line = floods.told(floods.Cost("one caller", "", rounds))
+    assert line.startswith("one caller floods: others wait +20% (-10% to +200%), 6.0/40 ms")
+    assert "3 times refused" in line and line.endswith("all is as before after 0.5 s")
 
 
 def test_the_time_of_child_processes_is_charged_as_background() -> None:
