@@ -42,9 +42,9 @@ class Windows:
             self._began = time.perf_counter()
         return len(self._ticks) - 1
 
-    def calm(self) -> list[bool]:
-        """For each window so far, whether it was calm."""
+    def stolen(self) -> list[float]:
+        """For each window so far, the share of the processors' time that the host took."""
         return [
-            end.stolen - start.stolen <= STOLEN_MAX * (end.total - start.total)
+            (end.stolen - start.stolen) / max(1, end.total - start.total)
             for start, end in pairwise([*self._ticks, ticks()])
         ]

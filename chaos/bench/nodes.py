@@ -14,7 +14,7 @@ from chaos.bench.connection import Answer, Connection, connected
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.steps import Outcome, Steps, learn
-from chaos.live import LiveCluster
+from chaos.live import LiveCluster, usage
 from swoosh import canonical
 from swoosh.client import Accepted, Key
 from swoosh.hashing import GENESIS
@@ -59,6 +59,10 @@ class Nodes(Steps):
     def addresses(self) -> Sequence[str]:
         """``host:port`` of every node."""
         return [url.removeprefix("http://") for url in self._cluster.nodes.values()]
+
+    async def sample(self, into: Path) -> None:
+        """Write down what the nodes use, until cancelled."""
+        await usage.sample(self._cluster, into)
 
     async def leader(self) -> str:
         return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")

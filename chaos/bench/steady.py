@@ -1,7 +1,7 @@
 """``make bench-steady``: three nodes under a load that comes at its own pace, whether or not earlier answers are there.
 
 First it finds the peak: the rate that the nodes hold for a minute, snapshots and their checks included. Then it sends
-70 % of that, changes and reads, for ten minutes: are the answers quick, does the memory stay flat, does nothing pause?
+70 % of that, changes and reads, for ten minutes: are the answers quick, does nothing pause, what grows?
 Then it sends five times the peak: does the rate hold? Times count from the moment at which a request was due, so a
 pause delays all requests that fall into it.
 """
@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, closing
 from functools import partial
 from itertools import chain, pairwise
@@ -23,13 +23,14 @@ from chaos.bench import host
 from chaos.bench.connection import connected
 from chaos.bench.load import Request, Unavailable, measure, percentile
 from chaos.bench.nodes import Nodes
-from chaos.live.cluster import resident_bytes
+from chaos.live import usage
 from chaos.output import append
 
 CALLERS, EXCESS_CALLERS = 512, 2_700
 """On the leader, and on all nodes. Each node takes at most 1,024 connections."""
 PEAK_CALLERS, PEAK_SECONDS = 128, 60.0
 READ_EACH = 5
+ROWS = 6
 SHARE, EXCESS, EXCESS_SECONDS = 0.7, 5.0, 15.0
 
 
@@ -41,8 +42,9 @@ class Seen(msgspec.Struct, frozen=True):
         answers_ms, refusals_ms: percentiles 50, 99 and 99.9 of the time until an answer and until a 503.
         refused: requests that got a 503.
         pause_ms: the longest time in which no answer came.
-        calm: the share of the time in which the host of this machine left it its processors.
-        calm_ms: as ``answers_ms``, for the requests that were sent then.
+        windows: for every few seconds, the share of the processors that the host of this machine took, and the longest
+            time until an answer.
+        calm_ms: as ``answers_ms``, for the requests that were sent while the host took little.
     """
 
     rate: float
@@ -50,7 +52,7 @@ class Seen(msgspec.Struct, frozen=True):
     refusals_ms: tuple[float, ...]
     refused: int
     pause_ms: float
-    calm: float
+    windows: list[tuple[float, float]]
     calm_ms: tuple[float, ...]
 
 
@@ -61,19 +63,19 @@ async def conduct(seconds: float, directory: Path) -> None:
             peak = (await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)).rate
             print(f"peak: {peak:,.0f} changes per second", flush=True)
 
-            halfway = asyncio.create_task(_memory_after(seconds / 2, nodes.pids))
+            sampling = asyncio.create_task(nodes.sample(directory / "usage.jsonl"))
             mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
             steady = await paced(mixed, SHARE * peak, seconds)
-            before = await halfway
-            grown = _memory_mib(nodes.pids) - before
-            memory = f"memory {grown:+.0f} MiB of {before:.0f} MiB in the second half"
-            print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}, {memory}", flush=True)
+            sampling.cancel()
+            uses = usage.read(directory / "usage.jsonl")
+            print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
+            print(*usage.table(uses, ROWS), *usage.growth(uses), sep="\n", flush=True)
 
         async with _callers(nodes, nodes.addresses, EXCESS_CALLERS) as (changes, _):
             excess = await paced(changes, EXCESS * peak, EXCESS_SECONDS)
             print(f"{EXCESS:g} times the peak: {told(excess)}", flush=True)
 
-        append("steady", {"peak": peak, "steady": steady, "memory_mib": [before, grown], "excess": excess})
+        append("steady", {"peak": peak, "steady": steady, "uses": uses, "excess": excess})
 
 
 @asynccontextmanager
@@ -114,7 +116,7 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float) -> See
             if time.perf_counter() - start > seconds:
                 break
             sent.create_task(send(await free.get(), due))
-    took, calm = ended[-1] - start, windows.calm()
+    took, stolen = ended[-1] - start, windows.stolen()
     pause = max(late - early for early, late in pairwise(ended))
     return Seen(
         rate=sum(map(len, answers.values())) / took,
@@ -122,18 +124,19 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float) -> See
         refusals_ms=_percentiles(refusals),
         refused=len(refusals),
         pause_ms=pause * 1_000,
-        calm=sum(calm) / len(calm),
-        calm_ms=_percentiles(chain(*(times for window, times in answers.items() if calm[window]))),
+        windows=[(share, max(answers[window], default=0.0)) for window, share in enumerate(stolen)],
+        calm_ms=_percentiles(chain(*(times for window, times in answers.items() if stolen[window] <= host.STOLEN_MAX))),
     )
 
 
 def told(seen: Seen) -> str:
     """One line."""
     refused = f"{seen.refused} times 503 after {_joined(seen.refusals_ms)} ms" if seen.refused else "no 503"
-    stolen = f"; the host took processors away in {1 - seen.calm:.0%} of the time, else {_joined(seen.calm_ms)} ms"
+    disturbed = sum(share > host.STOLEN_MAX for share, _ in seen.windows) / len(seen.windows)
+    stolen = f"; the host took processors away in {disturbed:.0%} of the time, else {_joined(seen.calm_ms)} ms"
     return (
         f"{seen.rate:,.0f} answers per second after {_joined(seen.answers_ms)} ms (50, 99 and 99.9 %), {refused}, "
-        f"longest pause {seen.pause_ms:.0f} ms{stolen if seen.calm < 1 else ''}"
+        f"longest pause {seen.pause_ms:.0f} ms{stolen if disturbed else ''}"
     )
 
 
@@ -144,13 +147,3 @@ def _joined(times: Sequence[float]) -> str:
 def _percentiles(times: Iterable[float]) -> tuple[float, ...]:
     ordered = sorted(times)
     return tuple(percentile(ordered, percent) for percent in (50, 99, 99.9)) if ordered else ()
-
-
-async def _memory_after(seconds: float, pids: Collection[int]) -> float:
-    await asyncio.sleep(seconds)  # caches and buffers are full by then
-    return _memory_mib(pids)
-
-
-def _memory_mib(pids: Collection[int]) -> float:
-    """The memory of the nodes together."""
-    return sum(map(resident_bytes, pids)) / (1 << 20)

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 from chaos.live.report import WIDTH, x_of
 from chaos.live.result import Result
+from chaos.live.usage import Use
 from chaos.soak.progress import Said
-from chaos.soak.usage import Use
 
 HEIGHT = 80
 COLOURS = ("#36a", "#2a7", "#e90", "#c33", "#939")
-DRAWN = {"memory_mib": "memory, MiB", "files": "open files", "threads": "threads", "disk_mib": "disk, MiB"}
+DRAWN = {"memory_mib": "memory, MiB", "files": "files besides tables", "threads": "threads", "disk_mib": "disk, MiB"}
 
 
 def uses(result: Result, seen: Sequence[Use]) -> str:

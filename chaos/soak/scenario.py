@@ -13,14 +13,14 @@ from math import ceil
 from pathlib import Path
 
 from chaos.checker.recording import Journal
-from chaos.live import report
+from chaos.live import report, usage
 from chaos.live.nemesis import Nemesis
 from chaos.live.plan import Do, Plan, Step, To
 from chaos.live.programs import Unfit, unpacked
 from chaos.live.result import Result
 from chaos.live.run import conduct as carry_out_plan
 from chaos.output import Ending
-from chaos.soak import picture, promises, usage
+from chaos.soak import picture, promises
 from chaos.soak.acts import OPERATORS, RELEASED, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
 from chaos.soak.visitors import CONFIGURATION, visit

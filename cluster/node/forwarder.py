@@ -34,8 +34,8 @@ MESSAGES_IN_FLIGHT = 4
 SECONDS_EACH = 0.008
 """What a call is expected to take while few wait. The leader serves its own callers and other nodes as well."""
 LATER_MESSAGES, LATER_ITEMS_MAX = 3, 32
-"""Messages in flight, and items in each, for callers that have had their turn and still wait for an answer. A message is
-answered as a whole, so all others have messages of their own."""
+"""Messages in flight, and items in each, for callers that have had their turn and still wait for an answer. A message
+is answered as a whole, so all others have messages of their own."""
 TURNS_IN_FLIGHT = 96
 """Callers that may wait for their turn at the leader. Each takes a connection; the others do without."""
 TRAVEL_SECONDS = 1.0

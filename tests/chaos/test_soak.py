@@ -17,11 +17,11 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.checker.history import Attempt, Verdict
-from chaos.live import servers
+from chaos.live import servers, usage
 from chaos.live.nemesis import Fault
 from chaos.live.plan import Do, Plan, To
 from chaos.live.programs import LOOPBACK, Trouble
-from chaos.soak import acts, progress, promises, scenario, usage
+from chaos.soak import acts, progress, promises, scenario
 from chaos.soak.progress import Progress
 
 KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)
@@ -65,7 +65,7 @@ def test_a_fault_that_ended_the_run_breaks_no_further_promise() -> None:
 
 def used(hours: float, **grown: float) -> list[usage.Use]:
     """A process that is looked at every minute; ``grown`` is added to its use within an hour."""
-    level = {"memory_mib": 200.0, "files": 80, "threads": 12, "busy_s": 0.0}
+    level = {"memory_mib": 200.0, "files": 80, "threads": 12, "busy_s": 0.0, "tables": 5}
     return [
         usage.Use(
             at=minute * 60.0,
@@ -80,8 +80,9 @@ def used(hours: float, **grown: float) -> list[usage.Use]:
 
 def test_what_grows_for_hours_is_named() -> None:
     assert list(usage.growth(used(3))) == []
-    assert list(usage.growth(used(0.5, memory_mib=500))) == [], "caches are still filling"
-    [line] = usage.growth(used(3, memory_mib=40))
+    assert list(usage.growth(used(0.5, memory_mib=500))) == [], "buffers are still filling"
+    assert list(usage.growth(used(10, memory_mib=9, tables=5))) == [], "caches fill, and the history grows"
+    [line] = usage.growth(used(10, memory_mib=25))
     assert line.startswith("memory_mib of node-1 (process 7) grew from ")
     [line] = usage.growth(used(3, files=20))
     assert "files" in line
@@ -90,6 +91,25 @@ def test_what_grows_for_hours_is_named() -> None:
     busier = [replace(use, busy_s=use.busy_s * (1 + use.at / 36_000)) for use in steady]
     [line] = usage.growth(busier)
     assert line.startswith("processor time")
+
+
+def test_uses_are_told_for_each_part_of_the_time() -> None:
+    seen = used(1, memory_mib=60, busy_s=360)
+    other = [replace(use, node="node-2", memory_mib=use.memory_mib + 101) for use in seen]
+    assert list(usage.table(seen + other, 2))[1:] == [
+        "| 29 | 265 | 5 | 80 | 12 | 14 | 100 |",
+        "| 59 | 295 | 5 | 80 | 12 | 44 | 100 |",
+    ]
+    assert list(usage.table(seen[:3], 2)) == [], "a rate needs two looks"
+
+
+async def test_open_tables_are_counted_apart_from_other_files(tmp_path: Path) -> None:
+    with (tmp_path / "000007.sst").open("w") as table:
+        process = await asyncio.create_subprocess_exec("cat", stdin=asyncio.subprocess.PIPE, stdout=table)
+    use = usage._look(tmp_path, "node-1", process.pid)
+    await process.communicate(b"")
+    assert (use.tables, use.threads) == (1, 1)
+    assert use.files >= 2
 
 
 def test_the_deck_has_every_fault_of_the_plans() -> None:

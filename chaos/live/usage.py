@@ -1,7 +1,7 @@
-"""What the nodes use while a soak runs, and whether it grows for ever.
+"""What the nodes use under a long load, and whether it grows for ever.
 
 A node that is started again begins anew, so only times are compared in which the same process ran, each after its
-caches have filled.
+buffers have filled.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import groupby
 from pathlib import Path
-from statistics import median
+from statistics import mean, median
 
 import msgspec
 
@@ -20,17 +20,19 @@ from chaos.live.cluster import LiveCluster, resident_bytes, size_of
 
 LOOK_SECONDS = 10.0
 FULL_SECONDS = 600.0
-"""After so long, caches and buffers are full."""
+"""After so long, buffers are full."""
 LONG_SECONDS = 1_800.0
 """A process that ran for less after that says nothing about growth."""
 GROWTH_MAX = 0.1
 """By how much a use may grow from the first to the last third of such a time."""
+FILLING = {"memory_mib": 96.0}
+"""What a use may grow by besides: three of RocksDB's caches fill with the first 1.5 million transitions."""
 MIB = 1 << 20
 
 
 class Use(msgspec.Struct, frozen=True):
     """What one process uses. ``at`` is monotonic seconds, ``disk_mib`` its node's home, ``busy_s`` processor time so
-    far."""
+    far. ``tables`` are the open table files of RocksDB, ``files`` all other open files."""
 
     at: float
     node: str
@@ -40,10 +42,11 @@ class Use(msgspec.Struct, frozen=True):
     threads: int
     disk_mib: float
     busy_s: float = 0.0
+    tables: int = 0
 
 
 GROWING = ("memory_mib", "files", "threads")
-"""What may not grow with time. History stays on disk for good, by design."""
+"""What may not grow with time. History stays on disk for good, by design, and each of its tables stays open."""
 
 
 async def sample(cluster: LiveCluster, into: Path) -> None:
@@ -64,9 +67,17 @@ def read(file: Path) -> list[Use]:
 
 
 def _look(home: Path, node: str, pid: int) -> Use:
-    files, threads = (len(list(Path(f"/proc/{pid}/{what}").iterdir())) for what in ("fd", "task"))
+    opened, threads = list(_opened(pid)), len(list(Path(f"/proc/{pid}/task").iterdir()))
+    tables = sum(path.suffix == ".sst" for path in opened)
     memory, disk = resident_bytes(pid) / MIB, size_of(home) / MIB
-    return Use(time.monotonic(), node, pid, memory, files, threads, disk, time.clock_gettime(_clock_of(pid)))
+    busy = time.clock_gettime(_clock_of(pid))
+    return Use(time.monotonic(), node, pid, memory, len(opened) - tables, threads, disk, busy, tables)
+
+
+def _opened(pid: int) -> Iterator[Path]:
+    for link in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # it was just closed
+            yield link.readlink()
 
 
 def _clock_of(pid: int) -> int:
@@ -85,9 +96,26 @@ def growth(uses: Sequence[Use]) -> Iterator[str]:
         grown = {name: [median(getattr(use, name) for use in part) for part in parts] for name in GROWING}
         grown["processor time, ms a second,"] = [_busy_ms(part) for part in parts]
         for name, (first, last) in grown.items():
-            if last > first * (1 + GROWTH_MAX):
+            if last > first * (1 + GROWTH_MAX) + FILLING.get(name, 0):
                 hours = (full[-1].at - full[0].at) / 3600
                 yield f"{name} of {node} (process {pid}) grew from {first:.0f} to {last:.0f} in {hours:.1f} h"
+
+
+def table(uses: Sequence[Use], rows: int) -> Iterator[str]:
+    """What a node used in each of so many equal parts of the time: the mean of the nodes, of each the median."""
+    nodes = [[use for use in uses if use.node == node] for node in {use.node for use in uses}]
+    looks = min(map(len, nodes), default=0) // rows
+    if looks < 2:
+        return
+    yield "| until minute | memory, MiB | open tables | other files | threads | disk, MiB | processor, ms a second |"
+    for row in range(rows):
+        parts = [seen[row * looks : (row + 1) * looks] for seen in nodes]
+        levels = [
+            mean(median(getattr(use, name) for use in part) for part in parts)
+            for name in ("memory_mib", "tables", "files", "threads", "disk_mib")
+        ]
+        figures = ((parts[0][-1].at - uses[0].at) / 60, *levels, mean(map(_busy_ms, parts)))
+        yield f"| {' | '.join(f'{figure:,.0f}' for figure in figures)} |"
 
 
 def _busy_ms(part: Sequence[Use]) -> float:
