@@ -4,6 +4,7 @@ Fixtures for single packages belong next to the tests that use them, not here.
 """
 
 import logging
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,6 +18,9 @@ from hypothesis import settings
 settings.register_profile("house", deadline=None, derandomize=True)
 settings.register_profile("explore", deadline=None, print_blob=True, max_examples=2_000)
 settings.load_profile("house")
+
+# A shell starts background jobs with Ctrl-C ignored. The programs that tests stop with it would inherit that.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 
 SYSTEM = Path(__file__).parent / "system"
 
