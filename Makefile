@@ -168,7 +168,7 @@ bench-pages: $(STAMP) ## What a node loses while 50 people look at its page
 MINUTES ?= 10
 
 .PHONY: bench-steady
-bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak, then five times the peak (MINUTES=)
+bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak and what grows meanwhile, then five times the peak (MINUTES=)
 	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
 
 .PHONY: bench-floods
