@@ -24,6 +24,9 @@ JUDGED_ON_STATE = frozenset(
 """Refusals that only a confirmed leader gives. Each is also a linearizable read of HEAD."""
 JUDGED_ON_TIME = frozenset({Code.HLC_SKEW, Code.GUARD_REJECTED})
 """Refusals because of a time or a fact. A copy of the same request that arrives later may be accepted."""
+JUDGED_ON_HEAD = frozenset({Code.UNKNOWN_PROJECT, Code.STALE_STATE, Code.PAUSED, Code.NOT_LICENSED, Code.WRONG_PHASE})
+"""Refusals that only a new HEAD can end. That rules out a late copy which names HEAD, but not one which names a part
+(docs/decisions/0038)."""
 
 
 class Conditions(NamedTuple):
@@ -125,9 +128,12 @@ class Project:
 
     def may_be_applied(self, attempt: Attempt) -> bool:
         """Whether the answer allows that this attempt is in the chain."""
-        if attempt.verdict is Verdict.REFUSED:
-            return self.conditions.doubled and attempt.code in JUDGED_ON_TIME
-        return attempt.verdict in (Verdict.ACCEPTED, Verdict.UNKNOWN)
+        if attempt.verdict is not Verdict.REFUSED:
+            return attempt.verdict in (Verdict.ACCEPTED, Verdict.UNKNOWN)
+        record = self.held.get(attempt.key)
+        names_a_part = record is not None and bool(record.decided_on)
+        may_pass = attempt.code in JUDGED_ON_TIME or (names_a_part and attempt.code in JUDGED_ON_HEAD)
+        return self.conditions.doubled and may_pass
 
     def is_cut_off(self, attempt: Attempt) -> bool:
         """Whether its record lies before the first that any node still holds."""

@@ -290,6 +290,18 @@ def test_a_duplicated_request_may_get_another_verdict_only_because_of_time_or_fa
     assert excused == (code in (Code.HLC_SKEW, Code.GUARD_REJECTED))
 
 
+@pytest.mark.parametrize("code", [*Code])
+def test_a_duplicated_request_that_names_a_part_may_also_meet_another_state(chain: bytes, code: Code) -> None:
+    """A step is refused while its project is paused. Its copy arrives after the pause, and its part is as it was."""
+    refused = changed(honest(chain), STEPS, verdict=Verdict.REFUSED, code=code)
+    *before, last = records(chain)
+    dumps = {"node-1": {PROJECT: joined(relinked([*before, replace(last, decided_on={"Pause": "genesis"})]))}}
+    assert Kind.REFUSED_APPLIED in kinds(check(refused, dumps).violations)
+    excused = Kind.REFUSED_APPLIED not in kinds(check(refused, dumps, doubled=True).violations)
+    passing = ("HLC_SKEW", "GUARD_REJECTED", "UNKNOWN_PROJECT", "STALE_STATE", "PAUSED", "NOT_LICENSED", "WRONG_PHASE")
+    assert excused == (code in passing)
+
+
 def test_a_duplicated_request_starts_when_it_was_first_sent(chain: bytes) -> None:
     """The request is refused, but its copy is applied, and then another transition. A repeat gets the recorded
     outcome."""
