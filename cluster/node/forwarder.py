@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
 
@@ -34,8 +34,8 @@ MESSAGES_IN_FLIGHT = 4
 SECONDS_EACH = 0.008
 """What a call is expected to take while few wait. The leader serves its own callers and other nodes as well."""
 LATER_MESSAGES, LATER_ITEMS_MAX = 3, 32
-"""Messages in flight, and items in each, for callers that have had their turn. A message is answered as a whole, so
-those who go before them have messages of their own, and find one free."""
+"""Messages in flight, and items in each, for callers that have had their turn and still wait for an answer. A message
+is answered as a whole, so all others have messages of their own."""
 TURNS_IN_FLIGHT = 96
 """Callers that may wait for their turn at the leader. Each takes a connection; the others do without."""
 TRAVEL_SECONDS = 1.0
@@ -51,9 +51,8 @@ Group = tuple[int, bool, bytes]
 Ballot = tuple[str, Vote | None, int]
 """A question about votes: project, a new vote if there is one, milliseconds left."""
 
-SUBMIT = PeerCall[list[Group], list[list[Answer]]](
-    "/peer/submit", Decoder(list[Group]), Decoder(list[list[Answer]]), MESSAGE_BYTES_MAX
-)
+Submit = PeerCall[list[Group], list[list[Answer]]]
+SUBMIT = Submit("/peer/submit", Decoder(list[Group]), Decoder(list[list[Answer]]), MESSAGE_BYTES_MAX)
 IN_TURN = replace(SUBMIT, path=f"{SUBMIT.path}?in_turn")
 """Has one proposal, whose answer may be held back (proposals/turns.py). The first release takes it as `SUBMIT`."""
 VOTES = PeerCall[Ballot, Polled]("/peer/votes", Decoder(Ballot), Decoder(Polled), limits.BODY_BYTES_MAX)
@@ -93,6 +92,39 @@ class Call:
         if self.sent and not self.dry_run:
             lost = unknown(reason)
         self.settle([lost] * self.size)
+
+
+@dataclass(slots=True, eq=False)
+class Track:
+    """Calls that may share a message, and their messages in flight. ``serve`` is told the rank of each that leaves."""
+
+    messages_max: int
+    items_max: int
+    serve: Callable[[int], None] = lambda rank: None
+    waiting: list[tuple[int, int, Call]] = field(default_factory=list)
+    """A heap, by rank and then by arrival."""
+    messages: dict[asyncio.Task[None], None] = field(default_factory=dict)
+
+    @property
+    def is_free(self) -> bool:
+        """Whether one more message may leave."""
+        return len(self.messages) < self.messages_max
+
+    def take(self) -> list[Call]:
+        """Take the calls that fit into one message, at least one. The items of a single call always fit."""
+        taken: list[Call] = []
+        size = bulk = 0
+        while self.waiting:
+            rank, _, call = self.waiting[0]
+            full = size + call.size > self.items_max or bulk + call.weight > limits.BATCH_BODY_BYTES_MAX
+            if taken and full:
+                break
+            heapq.heappop(self.waiting)
+            self.serve(rank)
+            if not call.answers.done():
+                taken.append(call)
+                size, bulk = size + call.size, bulk + call.weight
+        return taken
 
 
 class Forwarder:
@@ -168,11 +200,11 @@ class Lane:
         self._leader, self._given_up = leader, f"forwarding to {leader} was given up"
         self._peers = peers
         self._clock = clock
-        self._waiting: list[tuple[int, int, Call]] = []
-        """A heap, by rank and then by arrival."""
         self._ranks, self._numbers = Ranks(), count()
-        self._messages: dict[asyncio.Task[None], None] = {}
-        self._turns: dict[asyncio.Task[None], None] = {}
+        self._early = Track(MESSAGES_IN_FLIGHT, MESSAGE_ITEMS_MAX)
+        self._later = Track(LATER_MESSAGES, LATER_ITEMS_MAX, self._ranks.serve)
+        """Only these move the turn on. Else a quick caller would make a flood of many keys seem early."""
+        self._turns = Track(TURNS_IN_FLIGHT, 1)
         self._woken = False
         self._pace = Pace(clock, SECONDS_EACH)
         self._unanswered = 0
@@ -197,39 +229,42 @@ class Lane:
         flight is done. One that waits for its turn goes alone.
         """
         rank = self._ranks.next(call.caller)
+        has_had_turn = rank >= self._ranks.turn and call.caller in self._ranks.waiting
         if not call.in_turn:
             call.since, call.ahead = self._clock.monotonic(), self._ahead(call.caller)
             self._unanswered += 1
             self._ranks.join(call.caller)
-        if call.in_turn and len(self._turns) < TURNS_IN_FLIGHT:
-            message = asyncio.ensure_future(self._send([call], IN_TURN))
-            self._turns[message] = None
-            message.add_done_callback(partial(self._sent, [call]))
+        if call.in_turn and self._turns.is_free:
+            self._post(self._turns, [call], IN_TURN)
             return
-        heapq.heappush(self._waiting, (rank, next(self._numbers), call))
+        track = self._later if has_had_turn else self._early
+        heapq.heappush(track.waiting, (rank, next(self._numbers), call))
         if not self._woken:
             self._woken = True
             self._clock.call_later(0, self._wake)
 
     def stop(self) -> None:
         """Settle all calls: those not yet sent as "not admitted", those in flight as "unknown"."""
-        waiting, self._waiting = self._waiting, []
-        for *_, call in waiting:
-            call.lose(self._given_up)
-        for message in (*self._messages, *self._turns):
-            message.cancel()
+        for track in (self._early, self._later, self._turns):
+            waiting, track.waiting = track.waiting, []
+            for *_, call in waiting:
+                call.lose(self._given_up)
+            for message in track.messages:
+                message.cancel()
 
     def _wake(self) -> None:
         self._woken = False
-        while self._waiting and len(self._messages) < (MESSAGES_IN_FLIGHT if self._is_early() else LATER_MESSAGES):
-            calls = self._take()
-            message = asyncio.ensure_future(self._send(calls))
-            self._messages[message] = None
-            message.add_done_callback(partial(self._sent, calls))
+        for track in (self._early, self._later):
+            while track.waiting and track.is_free:
+                self._post(track, track.take(), SUBMIT)
 
-    def _sent(self, calls: list[Call], message: asyncio.Task[None]) -> None:
-        self._messages.pop(message, None)
-        self._turns.pop(message, None)
+    def _post(self, track: Track, calls: list[Call], how: Submit) -> None:
+        message = asyncio.ensure_future(self._send(calls, how))
+        track.messages[message] = None
+        message.add_done_callback(partial(self._sent, track, calls))
+
+    def _sent(self, track: Track, calls: list[Call], message: asyncio.Task[None]) -> None:
+        del track.messages[message]
         if message.cancelled():
             for call in calls:  # `_send` may not have begun
                 call.lose(self._given_up)
@@ -237,29 +272,7 @@ class Lane:
             self._wake()
             message.result()
 
-    def _is_early(self) -> bool:
-        """Whether the next call goes before those of callers that have had their turn."""
-        return self._waiting[0][0] < self._ranks.turn
-
-    def _take(self) -> list[Call]:
-        """Take the calls that fit into one message, at least one. The items of a single call always fit."""
-        taken: list[Call] = []
-        size = bulk = 0
-        early = self._is_early()
-        items_max = MESSAGE_ITEMS_MAX if early else LATER_ITEMS_MAX
-        while self._waiting and self._is_early() is early:
-            rank, _, call = self._waiting[0]
-            full = size + call.size > items_max or bulk + call.weight > limits.BATCH_BODY_BYTES_MAX
-            if taken and full:
-                break
-            heapq.heappop(self._waiting)
-            self._ranks.serve(rank)
-            if not call.answers.done():
-                taken.append(call)
-                size, bulk = size + call.size, bulk + call.weight
-        return taken
-
-    async def _send(self, calls: list[Call], how: PeerCall[list[Group], list[list[Answer]]] = SUBMIT) -> None:
+    async def _send(self, calls: list[Call], how: Submit) -> None:
         live: list[Call] = []
         reason = self._given_up
         asking = asyncio.ensure_future(

@@ -250,6 +250,42 @@ async def test_who_has_had_its_turn_leaves_a_message_free(line: Line, forwarder:
     await asyncio.gather(*flood)
 
 
+@pytest.mark.parametrize("keys", [1, 8])
+async def test_who_sends_one_call_after_another_never_waits_for_a_flood(
+    line: Line, forwarder: Forwarder, clock: ManualClock, keys: int
+) -> None:
+    """The flood's messages are not answered, so the turn stands still."""
+    calls = (LATER_MESSAGES + 2) * LATER_ITEMS_MAX
+    flood = [submit(forwarder, by(f"flood {number % keys}", number)) for number in range(calls)]
+    await wake(clock)
+    for number in range(LATER_ITEMS_MAX):
+        sent = len(line.posts)
+        other = submit(forwarder, by("other", number))
+        flood.append(submit(forwarder, by("flood 0", number)))
+        await wake(clock)
+        [post] = line.posts[sent:]
+        assert await post.take() == [[by("other", number).sent]]
+        post.answer()
+        assert isinstance((await other)[0], Accepted)
+    forwarder.stop()
+    await asyncio.gather(*flood)
+
+
+async def test_callers_with_one_call_each_leave_messages_for_one_with_many(
+    line: Line, forwarder: Forwarder, clock: ManualClock
+) -> None:
+    calls = [submit(forwarder, by("many", 0))]
+    for number in range(MESSAGES_IN_FLIGHT + 1):
+        calls.append(submit(forwarder, item(f"single {number}")))
+        await wake(clock)
+    calls.append(submit(forwarder, by("many", 1)))
+    await wake(clock)
+    [post] = line.posts[MESSAGES_IN_FLIGHT:]
+    assert await post.take() == [[by("many", 1).sent]]
+    forwarder.stop()
+    await asyncio.gather(*calls)
+
+
 async def test_no_connection_means_not_admitted(line: Line, forwarder: Forwarder) -> None:
     call = submit(forwarder, item("a"), item("b"))
     (await line.came()).break_off()

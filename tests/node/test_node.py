@@ -67,6 +67,23 @@ def test_the_same_proposal_through_every_node_at_once_is_one_record(group: Group
     group.converge()
 
 
+def test_a_flood_through_a_follower_leaves_room_for_others(group: Group, leader: NodeHost, follower: NodeHost) -> None:
+    """Waiting is counted in entries of the log, so it is the same on every machine."""
+    group.latency = (0.001, 0.001)
+    flood = [
+        group.ask(host.name, group.create(f"{host.name}-{number}"))
+        for host in (leader, follower)
+        for number in range(450)
+    ]
+    group.run_until(flood[0].done)
+    waited: list[int] = []
+    while not all(asked.done() for asked in flood):
+        before = leader.node.raft.last_index
+        accepted(group.propose(follower.name, group.create(f"other-{len(waited)}", signer="op")))
+        waited.append(leader.node.raft.last_index - before)
+    assert max(waited) <= 3
+
+
 def test_an_isolated_leader_gives_no_final_refusal(group: Group) -> None:
     """It cannot know what the others have committed meanwhile, so it must not refuse because of its own HEAD."""
     old = group.leading()
