@@ -42,7 +42,7 @@ from rocksdict import (
 
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.process import lower_threads
+from cluster.runtime.process import idle_threads, lower_threads
 from cluster.security import owners
 from cluster.storage import endless_records
 
@@ -133,7 +133,8 @@ class RocksKeyValue:
             self._db = Rdict(str(path), _options(create), column_families=families)
         except Exception as error:
             refuse_open(path, error)
-        lower_threads("rocksdb:")  # they flush and compact for up to a second at a time, while callers wait
+        lower_threads("rocksdb:high")  # flushes: writes and snapshots wait for them, so they must not starve
+        idle_threads("rocksdb:low")  # compactions take a second or more, and can wait for minutes
         self._tables = {family: self._db.get_column_family(family.value) for family in Family}
         self._handles = {family: self._db.get_column_family_handle(family.value) for family in Family}
         # rocksdict stores its own settings in a plain file that RocksDB does not sync.
@@ -275,6 +276,7 @@ def _options(create: bool) -> Options:
     options.set_max_total_wal_size(256 * _MIB)
     options.set_max_background_jobs(2)
     options.set_level_zero_file_num_compaction_trigger(8)  # by default 4: a compaction writes all of a family anew
+    options.set_bytes_per_sync(_MIB)  # else a table file goes to the disk at once, and a sync of the log waits for it
     options.set_keep_log_file_num(3)
     options.set_max_log_file_size(8 * _MIB)
     return options
@@ -285,6 +287,7 @@ def _tables(family: Family) -> BlockBasedOptions:
     tables = BlockBasedOptions()
     # An index of one level stays in memory as a whole, and grows with the history. Of this one only the top does.
     tables.set_index_type(BlockBasedIndexType.two_level_index_search())
+    tables.set_block_size(16 << 10)  # records repeat much of each other: a third less disk than with 4 KiB
     if family is Family.LEDGER:
         # Each new proposal looks for its key here and does not find it. Without a filter, which takes 10 bits of memory
         # a key, that reads a block of every table.

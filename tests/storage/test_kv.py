@@ -176,10 +176,10 @@ def test_the_log_that_rocksdb_writes_about_itself_is_limited(tmp_path: Path) -> 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has priorities for threads")
 def test_threads_that_flush_and_compact_let_requests_go_first(tmp_path: Path) -> None:
     RocksKeyValue.create(tmp_path / "store").close()
-    threads = Path("/proc/self/task").iterdir()
-    niceness = {(one / "comm").read_text().strip(): os.getpriority(os.PRIO_PROCESS, int(one.name)) for one in threads}
+    threads = {(one / "comm").read_text().strip(): int(one.name) for one in Path("/proc/self/task").iterdir()}
     lower = min(os.getpriority(os.PRIO_PROCESS, 0) + 10, 19)  # Linux has no higher niceness than 19
-    assert niceness["rocksdb:low"] == niceness["rocksdb:high"] == lower
+    assert os.getpriority(os.PRIO_PROCESS, threads["rocksdb:high"]) == lower
+    assert os.sched_getscheduler(threads["rocksdb:low"]) == os.SCHED_IDLE
 
 
 def tables_made(store: Path) -> list[dict[str, Any]]:
@@ -200,12 +200,21 @@ def test_tables_of_the_ledger_know_which_keys_they_lack(tmp_path: Path) -> None:
     assert [store.get(Family.LEDGER, number.to_bytes(2)) for number in (999, 1_000)] == [b"x", None]
 
 
+def test_tables_go_to_the_disk_in_small_steps_and_are_compressed_in_large_ones(tmp_path: Path) -> None:
+    with closing(RocksKeyValue.create(tmp_path / "store")) as store:
+        overwrite(store, *(Put(Family.WAL, number.to_bytes(8), bytes(1_024)) for number in range(1_600)))
+        store.flush()
+    [made] = tables_made(tmp_path / "store")
+    assert 100 <= made["table_properties"]["num_data_blocks"] <= 110
+    assert "  bytes_per_sync=1048576\n" in max((tmp_path / "store").glob("OPTIONS-*")).read_text()
+
+
 @pytest.mark.parametrize("family", [Family.WAL, Family.DECISION, Family.LEDGER])
 def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: Family) -> None:
     """History stays for good, so a node would grow with it. A whole index takes more than 10 bytes a block."""
-    blocks = 5_000
+    blocks = 2_000
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
-        overwrite(store, *(Put(family, number.to_bytes(8), bytes(4_096)) for number in range(blocks)))
+        overwrite(store, *(Put(family, number.to_bytes(8), bytes(16_384)) for number in range(blocks)))
         store.flush()
         held = store._tables[family].property_int_value("rocksdb.estimate-table-readers-mem")
     assert held is not None
@@ -368,7 +377,7 @@ def test_a_damaged_part_of_an_index_hides_no_rows(tmp_path: Path, monkeypatch: p
         return tables
 
     monkeypatch.setattr(kv, "BlockBasedOptions", uncached)
-    rows = [(bytes(200) + number.to_bytes(2), bytes(4_096)) for number in range(100)]
+    rows = [(bytes(200) + number.to_bytes(2), bytes(16_384)) for number in range(100)]
     with closing(RocksKeyValue.create(tmp_path / "store")) as store:
         overwrite(store, *(Put(Family.WAL, *row) for row in rows))
         store.flush()
