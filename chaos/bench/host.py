@@ -1,16 +1,24 @@
-"""When the host of a virtual machine takes its processors away. Answers are slow then, whatever the nodes do."""
+"""How quick this machine is, moment by moment.
+
+The host of a virtual machine takes its processors away at times, or lets them share cores and caches with strangers.
+Answers are slow then, whatever the nodes do. /proc/stat shows only the first, so a fixed piece of work is timed, too.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import json
 import time
-from itertools import pairwise
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple
 
-WINDOW_SECONDS = 3.0
-STOLEN_MAX = 0.1
-"""A window is calm if the host took at most this share of the processors' time."""
+LOOK_SECONDS, LOOKS = 0.1, 20
+"""So many looks make a window."""
+CALM = 0.9
+"""The least speed at which the host counts as undisturbed, as a share of the usual one."""
 STAT = Path("/proc/stat")
+_WORK = {f"key-{number}": [number, str(number), {"of": number}] for number in range(100)}
 
 
 class Ticks(NamedTuple):
@@ -29,22 +37,49 @@ def ticks() -> Ticks:
     return Ticks(stolen, busy, busy + idle + disk)
 
 
-class Windows:
-    """Divides the time from now on into windows, and notes what the host took of each."""
+class Host:
+    """``speeds`` has one figure for each window that is over; 1 is the usual speed."""
 
     def __init__(self) -> None:
-        self._ticks, self._began = [ticks()], time.perf_counter()
+        self.speeds = [1.0]
+        self._usual = 1.0
 
-    def now(self) -> int:
-        """The number of the present window, from 0. Only this call begins a new one."""
-        if time.perf_counter() - self._began >= WINDOW_SECONDS:
-            self._ticks.append(ticks())
-            self._began = time.perf_counter()
-        return len(self._ticks) - 1
+    async def watch(self) -> None:
+        """Measure until cancelled."""
+        while True:
+            start, took = ticks(), []
+            for _ in range(LOOKS):
+                await asyncio.sleep(LOOK_SECONDS)
+                took.append(_work_seconds())
+            end = ticks()
+            stolen = (end.stolen - start.stolen) / max(1, end.total - start.total)
+            self.speeds.append((1 - stolen) / median(took) / self._usual)
 
-    def stolen(self) -> list[float]:
-        """For each window so far, the share of the processors' time that the host took."""
-        return [
-            (end.stolen - start.stolen) / max(1, end.total - start.total)
-            for start, end in pairwise([*self._ticks, ticks()])
-        ]
+    def take_as_usual(self) -> None:
+        """Compare from now on with the speed until now. Call it once."""
+        self._usual, self.speeds = median(self.speeds[1:]), [1.0]
+
+    @property
+    def window(self) -> int:
+        """The number of the present window."""
+        return len(self.speeds)
+
+    def since(self, window: int) -> float:
+        """The median speed from this window on."""
+        return median(self.speeds[window:] or self.speeds[-1:])
+
+    def allowance(self) -> float:
+        """The share of a load that fits the last window: all of it, unless the host was disturbed."""
+        return 1.0 if self.speeds[-1] >= CALM else self.speeds[-1]
+
+    def was_calm(self, window: int) -> bool:
+        """Whether the host left this window alone, and the one before it, whose requests may still have waited."""
+        return min(self.speeds[window - 1 : window + 1]) >= CALM
+
+
+def _work_seconds() -> float:
+    """Processor time of this thread, so that waiting for the nodes does not count. The first round fills the caches."""
+    json.loads(json.dumps(_WORK))
+    start = time.thread_time()
+    json.loads(json.dumps(_WORK))
+    return time.thread_time() - start

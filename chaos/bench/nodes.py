@@ -38,8 +38,9 @@ class Outcomes(msgspec.Struct):
 class Nodes(Steps):
     """A cluster on this machine, with the settings of ``swoosh init``."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, *, apart: bool = True) -> None:
         self._cluster = LiveCluster.create(directory, "--windows", "always_open")
+        self._cluster.apart = apart
         self._cluster.start(environment=ENVIRONMENT)
         super().__init__(self._cluster.key("operator"), self._cluster.key("policy"), self._cluster.cluster_id)
 
@@ -60,9 +61,9 @@ class Nodes(Steps):
         """``host:port`` of every node."""
         return [url.removeprefix("http://") for url in self._cluster.nodes.values()]
 
-    async def sample(self, into: Path) -> None:
+    async def sample(self, directory: Path) -> None:
         """Write down what the nodes use, until cancelled."""
-        await usage.sample(self._cluster, into)
+        await usage.sample(self._cluster, directory)
 
     async def leader(self) -> str:
         return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")

@@ -2,8 +2,11 @@
 
 First it finds the peak: the rate that the nodes hold for a minute, snapshots and their checks included. Then it sends
 70 % of that, changes and reads, for ten minutes: are the answers quick, does nothing pause, what grows?
-Then it sends five times the peak: does the rate hold? Times count from the moment at which a request was due, so a
-pause delays all requests that fall into it.
+Then it finds the peak again, and sends five times that: does the rate hold? Times count from the moment at which a
+request was due, so a pause delays all requests that fall into it.
+
+While the host is slower than it was for the first peak (host.py), the load shrinks with it. Else it would be above the
+peak, and what piles up would spoil the figures of the calm times, too.
 """
 
 from __future__ import annotations
@@ -19,9 +22,9 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.bench import host
 from chaos.bench.connection import connected
-from chaos.bench.load import Request, Unavailable, measure, percentile
+from chaos.bench.host import Host
+from chaos.bench.load import Figures, Request, Unavailable, measure, percentile
 from chaos.bench.nodes import Nodes
 from chaos.live import usage
 from chaos.output import append
@@ -42,9 +45,9 @@ class Seen(msgspec.Struct, frozen=True):
         answers_ms, refusals_ms: percentiles 50, 99 and 99.9 of the time until an answer and until a 503.
         refused: requests that got a 503.
         pause_ms: the longest time in which no answer came.
-        windows: for every few seconds, the share of the processors that the host of this machine took, and the longest
-            time until an answer.
-        calm_ms: as ``answers_ms``, for the requests that were sent while the host took little.
+        windows: for every few seconds, the speed of the host and the longest time until an answer.
+        calm: the share of the answers to requests that were sent while the host was calm.
+        calm_ms: as ``answers_ms``, for these.
     """
 
     rate: float
@@ -53,29 +56,38 @@ class Seen(msgspec.Struct, frozen=True):
     refused: int
     pause_ms: float
     windows: list[tuple[float, float]]
+    calm: float
     calm_ms: tuple[float, ...]
 
 
 async def conduct(seconds: float, directory: Path) -> None:
     """Measure and print."""
-    with closing(Nodes(directory / "swoosh")) as nodes:
+    host = Host()
+    with closing(Nodes(directory / "swoosh", apart=False)) as nodes:  # else one's compactions hold up the others
         async with _callers(nodes, [await nodes.leader()], CALLERS) as (changes, reads):
-            peak = (await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)).rate
-            print(f"peak: {peak:,.0f} changes per second", flush=True)
+            watching = asyncio.create_task(host.watch())
+            first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+            host.take_as_usual()
+            print(f"peak: {_told_peak(first)}", flush=True)
 
-            sampling = asyncio.create_task(nodes.sample(directory / "usage.jsonl"))
+            sampling = asyncio.create_task(nodes.sample(directory))
             mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
-            steady = await paced(mixed, SHARE * peak, seconds)
+            steady = await paced(mixed, SHARE * first.rate, seconds, host)
             sampling.cancel()
-            uses = usage.read(directory / "usage.jsonl")
+            uses = usage.read(directory)
             print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
             print(*usage.table(uses, ROWS), *usage.growth(uses), sep="\n", flush=True)
 
-        async with _callers(nodes, nodes.addresses, EXCESS_CALLERS) as (changes, _):
-            excess = await paced(changes, EXCESS * peak, EXCESS_SECONDS)
-            print(f"{EXCESS:g} times the peak: {told(excess)}", flush=True)
+            window = host.window
+            last = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+            print(f"peak after that: {_told_peak(last)}; the host had {host.since(window):.0%} of its speed")
 
-        append("steady", {"peak": peak, "steady": steady, "uses": uses, "excess": excess})
+        async with _callers(nodes, nodes.addresses, EXCESS_CALLERS) as (changes, _):
+            excess = await paced(changes, EXCESS * last.rate, EXCESS_SECONDS, host)
+            print(f"{EXCESS:g} times that: {told(excess)}", flush=True)
+
+        watching.cancel()
+        append("steady", {"peaks": (first, last), "steady": steady, "uses": uses, "excess": excess})
 
 
 @asynccontextmanager
@@ -87,18 +99,17 @@ async def _callers(nodes: Nodes, addresses: Sequence[str], count: int) -> AsyncI
         yield [partial(nodes.propose, *pair) for pair in pairs], [partial(nodes.read, *pair) for pair in pairs]
 
 
-async def paced(requests: Sequence[Request], rate: float, seconds: float) -> Seen:
+async def paced(requests: Sequence[Request], rate: float, seconds: float, host: Host) -> Seen:
     """Send so many requests a second, each by the next caller that is free."""
     free: asyncio.Queue[Request] = asyncio.Queue()
     for request in requests:
         free.put_nowait(request)
-    windows = host.Windows()
     answers: defaultdict[int, list[float]] = defaultdict(list)
     refusals: list[float] = []
     ended: list[float] = [time.perf_counter()]
 
     async def send(request: Request, due: float) -> None:
-        times = answers[windows.now()]
+        times = answers[host.window]
         try:
             await request()
         except Unavailable:
@@ -107,37 +118,43 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float) -> See
         times.append((ended[-1] - due) * 1_000)
         free.put_nowait(request)
 
-    start = time.perf_counter()
+    start = due = time.perf_counter()
+    first = host.window
     async with asyncio.TaskGroup() as sent:
-        for number in range(int(rate * seconds)):
-            due = start + number / rate
-            if due > time.perf_counter():
-                await asyncio.sleep(due - time.perf_counter())
-            if time.perf_counter() - start > seconds:
-                break
+        while (now := time.perf_counter()) < start + seconds:
+            if due > now:
+                await asyncio.sleep(due - now)
             sent.create_task(send(await free.get(), due))
-    took, stolen = ended[-1] - start, windows.stolen()
-    pause = max(late - early for early, late in pairwise(ended))
+            due += 1 / (rate * host.allowance())
+    windows = range(first, host.window)
+    count = sum(map(len, answers.values()))
+    calm = [each for window in filter(host.was_calm, windows) for each in answers[window]]
     return Seen(
-        rate=sum(map(len, answers.values())) / took,
+        rate=count / (ended[-1] - start),
         answers_ms=_percentiles(chain(*answers.values())),
         refusals_ms=_percentiles(refusals),
         refused=len(refusals),
-        pause_ms=pause * 1_000,
-        windows=[(share, max(answers[window], default=0.0)) for window, share in enumerate(stolen)],
-        calm_ms=_percentiles(chain(*(times for window, times in answers.items() if stolen[window] <= host.STOLEN_MAX))),
+        pause_ms=max(late - early for early, late in pairwise(ended)) * 1_000,
+        windows=[(host.speeds[window], max(answers[window], default=0.0)) for window in windows],
+        calm=len(calm) / max(1, count),
+        calm_ms=_percentiles(calm),
     )
 
 
 def told(seen: Seen) -> str:
-    """One line."""
+    """What callers saw, and in a second line what the host had to do with it."""
     refused = f"{seen.refused} times 503 after {_joined(seen.refusals_ms)} ms" if seen.refused else "no 503"
-    disturbed = sum(share > host.STOLEN_MAX for share, _ in seen.windows) / len(seen.windows)
-    stolen = f"; the host took processors away in {disturbed:.0%} of the time, else {_joined(seen.calm_ms)} ms"
+    speeds = sorted(speed for speed, _ in seen.windows)
     return (
         f"{seen.rate:,.0f} answers per second after {_joined(seen.answers_ms)} ms (50, 99 and 99.9 %), {refused}, "
-        f"longest pause {seen.pause_ms:.0f} ms{stolen if disturbed else ''}"
+        f"longest pause {seen.pause_ms:.0f} ms\n"
+        f"  the host had {percentile(speeds, 50):.0%} of its speed, and at worst {percentile(speeds, 0):.0%}; "
+        f"it was calm for {seen.calm:.0%} of the answers, which came after {_joined(seen.calm_ms) or '-'} ms"
     )
+
+
+def _told_peak(peak: Figures) -> str:
+    return f"{peak.rate:,.0f} changes per second, {peak.cpu_us:,.0f} µs of processor time each"
 
 
 def _joined(times: Sequence[float]) -> str:

@@ -47,6 +47,8 @@ class LiveCluster:
         """Environment variables of each node, used whenever it starts."""
         self.patience = 0.0
         """No wait for a node is shorter than so many seconds. With a long history, a new store takes minutes."""
+        self.apart = True
+        """As for a `Program`."""
         self._configs = {node["id"]: directory / node["config"] for node in document["nodes"]}
         self._running: dict[str, Program] = {}
 
@@ -89,7 +91,7 @@ class LiveCluster:
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
         for node in nodes or self.nodes:
             command = [*self.commands[node], *SWOOSH, "serve", "--config", self._configs[node], *options]
-            self._running[node] = Program(self.log(node), *command, variables=self.environment[node])
+            self._running[node] = Program(self.log(node), *command, variables=self.environment[node], apart=self.apart)
             self._running[node].start(**(environment or {}))
 
     swoosh = staticmethod(swoosh)

@@ -98,7 +98,11 @@ def unpacked(commit: str, folder: Path) -> Path:
 
 
 class Program:
-    """A command in a terminal of its own. Without a ``log`` it writes to ours. It listens on ``ports``, if any."""
+    """A command in a terminal of its own. Without a ``log`` it writes to ours. It listens on ``ports``, if any.
+
+    Linux shares the processors equally among terminals, whatever the priorities in them. So one that is not ``apart``
+    stays in ours, where its background work gives way to the other programs.
+    """
 
     def __init__(
         self,
@@ -108,10 +112,11 @@ class Program:
         host: str = LOOPBACK,
         cwd: Path | None = None,
         variables: Mapping[str, str] | None = None,
+        apart: bool = True,
     ) -> None:
         self.log, self.command = log, [str(word) for word in command]
         self._addresses = [(host, port) for port in ports]
-        self._cwd, self._variables = cwd, variables or {}
+        self._cwd, self._variables, self._apart = cwd, variables or {}, apart
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self, **variables: str) -> None:
@@ -124,7 +129,7 @@ class Program:
         with self.log.open("ab") if self.log else nullcontext() as log:
             self._process = subprocess.Popen(
                 self.command, cwd=self._cwd, env=told, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                start_new_session=True,
+                start_new_session=self._apart, process_group=None if self._apart else 0,
             )  # fmt: skip
         deadline = time.monotonic() + START_SECONDS
         while not all(map(answers, self._addresses)):

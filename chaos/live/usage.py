@@ -18,6 +18,7 @@ import msgspec
 
 from chaos.live.cluster import LiveCluster, resident_bytes, size_of
 
+FILE = "usage.jsonl"
 LOOK_SECONDS = 10.0
 FULL_SECONDS = 600.0
 """After so long, buffers are full."""
@@ -49,9 +50,9 @@ GROWING = ("memory_mib", "files", "threads")
 """What may not grow with time. History stays on disk for good, by design, and each of its tables stays open."""
 
 
-async def sample(cluster: LiveCluster, into: Path) -> None:
+async def sample(cluster: LiveCluster, directory: Path) -> None:
     """Look at each process until cancelled, and write down what was seen."""
-    with into.open("ab") as file:
+    with (directory / FILE).open("ab") as file:
         while True:
             for node in cluster.running:
                 with suppress(OSError, KeyError):  # it has just ended
@@ -61,8 +62,9 @@ async def sample(cluster: LiveCluster, into: Path) -> None:
             await asyncio.sleep(LOOK_SECONDS)
 
 
-def read(file: Path) -> list[Use]:
+def read(directory: Path) -> list[Use]:
     """What was seen; nothing if the run ended before."""
+    file = directory / FILE
     return [msgspec.json.decode(line, type=Use) for line in file.read_bytes().splitlines()] if file.exists() else []
 
 

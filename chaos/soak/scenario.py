@@ -25,7 +25,7 @@ from chaos.soak.acts import OPERATORS, RELEASED, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
 from chaos.soak.visitors import CONFIGURATION, visit
 
-NAME, USAGE = "soak", "usage.jsonl"
+NAME = "soak"
 ROUND_MINUTES = 40
 """In so long, every fault happens once."""
 REST_SECONDS_MIN = 5.0
@@ -52,7 +52,7 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
             await asyncio.sleep(CALM_SECONDS)
             await carry_out(nemesis, Step(do=Do.STOP, to=To.IN_TURN, times=len(nemesis.cluster.nodes), hold=0.0), None)
             others.append(asyncio.create_task(visit(nemesis.cluster, journal)))
-            others.append(asyncio.create_task(usage.sample(nemesis.cluster, directory / USAGE)))
+            others.append(asyncio.create_task(usage.sample(nemesis.cluster, directory)))
             if calm:
                 progress.begin(CALM)
                 await asyncio.sleep(hours * 3600)
@@ -75,7 +75,7 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
 
 def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
     """Judge also what only a soak promises, and tell the result, perhaps once more."""
-    uses = usage.read(directory / USAGE)
+    uses = usage.read(directory)
     result.wrong += [*promises.broken(result.steps, result.faults, result.started, result.ended), *usage.growth(uses)]
     missing = {step.do for step in result.plan.steps} - {fault.do for fault in result.faults}
     result.thin += [f"{each} never happened" for each in sorted(missing)]

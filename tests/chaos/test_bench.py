@@ -7,7 +7,6 @@ import math
 import os
 import subprocess
 import sys
-from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
@@ -62,18 +61,36 @@ async def test_requests_that_are_refused_or_too_late_complete_nothing(monkeypatc
     assert found.rate == 0.0
 
 
-async def test_answers_are_also_counted_without_the_time_that_the_host_disturbed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    now, stat = 0.0, tmp_path / "stat"
-    stat.write_text("cpu 0 0 0 0 0 0 0 0 0 0")
-    windows = iter([(4.0, 500, 0), (9.0, 700, 300), (5.0, 1_200, 310)])  # seconds, and ticks of work and of theft
+async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    work = [2.0, 2.0, 4.0, 2.0]
+    ticks = [host.Ticks(stolen, 0, 100 * number) for number, stolen in enumerate([0, 0, 0, 0, 0, 0, 0, 25, 25])]
+    watched = host.Host()
+
+    def look() -> host.Ticks:
+        if len(ticks) == 7:  # the first window is over
+            watched.take_as_usual()
+        return ticks.pop(0)
+
+    monkeypatch.setattr(host, "LOOKS", 1)
+    monkeypatch.setattr(host, "LOOK_SECONDS", 0.0)
+    monkeypatch.setattr(host, "ticks", look)
+    monkeypatch.setattr(host, "_work_seconds", lambda: work.pop(0))
+    with pytest.raises(IndexError):
+        await watched.watch()
+    assert watched.speeds == [1.0, 1.0, 0.5, 0.75]
+    assert (watched.since(2), watched.allowance()) == (0.625, 0.75)
+
+
+async def test_a_slow_host_gets_less_load_and_its_answers_are_counted_apart(monkeypatch: pytest.MonkeyPatch) -> None:
+    now, sent, watched = 0.0, [], host.Host()
+    windows = iter([(4.0, 0.95), (9.0, 0.5), (7.0, 1.0), (5.0, 1.0)])  # seconds until the answer, speed of the host
 
     async def request() -> int:
         nonlocal now
-        seconds, worked, stolen = next(windows)
+        sent.append(now)
+        seconds, speed = next(windows)
         now += seconds
-        stat.write_text(f"cpu {worked} 0 0 0 0 0 0 {stolen} 0 0")
+        watched.speeds.append(speed)
         return 1
 
     async def sleep(seconds: float) -> None:
@@ -82,13 +99,12 @@ async def test_answers_are_also_counted_without_the_time_that_the_host_disturbed
         await asyncio.sleep(0)
         now = max(now, due)
 
-    monkeypatch.setattr(host, "STAT", stat)
-    for module in (host, steady):
-        monkeypatch.setattr(module, "time", SimpleNamespace(perf_counter=lambda: now))
+    monkeypatch.setattr(steady, "time", SimpleNamespace(perf_counter=lambda: now))
     monkeypatch.setattr(steady, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
-    seen = await steady.paced([request], rate=0.1, seconds=30.0)
-    assert (seen.answers_ms[-1], seen.calm_ms[-1]) == (9_000, 5_000)
-    assert "the host took processors away in 33% of the time, else 5000/5000/5000 ms" in steady.told(seen)
+    seen = await steady.paced([request], rate=0.1, seconds=40.0, host=watched)
+    assert sent == [0.0, 10.0, 20.0, 40.0]
+    assert (seen.answers_ms[-1], seen.calm_ms[-1], seen.calm) == (9_000, 5_000, 0.5)
+    assert "at worst 50%; it was calm for 50% of the answers, which came after 5000/5000/5000 ms" in steady.told(seen)
 
 
 async def test_callers_that_waited_together_take_up_their_own_pace_again(monkeypatch: pytest.MonkeyPatch) -> None:
