@@ -1,4 +1,4 @@
-"""How quick this machine is, moment by moment.
+"""The machine that nodes and load share: how quick it is, moment by moment, and who gets which cores.
 
 The host of a virtual machine takes its processors away at times, or lets them share cores and caches with strangers.
 Answers are slow then, whatever the nodes do. /proc/stat shows only the first, so a fixed piece of work is timed, too.
@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import time
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from statistics import median
+from statistics import mean
 from typing import NamedTuple
 
 LOOK_SECONDS, LOOKS = 0.1, 20
@@ -38,26 +41,40 @@ def ticks() -> Ticks:
 
 
 class Host:
-    """``speeds`` has one figure for each window that is over; 1 is the usual speed."""
+    """``speeds`` has one figure for each window that is over, that of the slower of two cores; 1 is the usual."""
 
     def __init__(self) -> None:
         self.speeds = [1.0]
         self._usual = 1.0
+        self._cores = sorted(os.sched_getaffinity(0))
+
+    @contextmanager
+    def divided(self, one: int, others: Collection[int]) -> Iterator[None]:
+        """Give one process half of the cores, and the rest to the others and to this one."""
+        half, others = len(self._cores) // 2, [*others, os.getpid()]
+        _confine([one], self._cores[: half or 1])
+        _confine(others, self._cores[half:])
+        try:
+            yield
+        finally:
+            _confine([one, *others], self._cores)
 
     async def watch(self) -> None:
         """Measure until cancelled."""
         while True:
-            start, took = ticks(), []
+            start = ticks()
+            rates: dict[int, list[float]] = {self._cores[0]: [], self._cores[-1]: []}
             for _ in range(LOOKS):
                 await asyncio.sleep(LOOK_SECONDS)
-                took.append(_work_seconds())
+                for core, seen in rates.items():
+                    seen.append(1 / await asyncio.to_thread(_work_seconds, core))
             end = ticks()
             stolen = (end.stolen - start.stolen) / max(1, end.total - start.total)
-            self.speeds.append((1 - stolen) / median(took) / self._usual)
+            self.speeds.append((1 - stolen) * min(map(mean, rates.values())) / self._usual)
 
     def take_as_usual(self) -> None:
         """Compare from now on with the speed until now. Call it once."""
-        self._usual, self.speeds = median(self.speeds[1:]), [1.0]
+        self._usual, self.speeds = mean(self.speeds[1:]), [1.0]
 
     @property
     def window(self) -> int:
@@ -65,8 +82,8 @@ class Host:
         return len(self.speeds)
 
     def since(self, window: int) -> float:
-        """The median speed from this window on."""
-        return median(self.speeds[window:] or self.speeds[-1:])
+        """The mean speed from this window on."""
+        return mean(self.speeds[window:] or self.speeds[-1:])
 
     def allowance(self) -> float:
         """The share of a load that fits the last window: all of it, unless the host was disturbed."""
@@ -77,9 +94,20 @@ class Host:
         return min(self.speeds[window - 1 : window + 1]) >= CALM
 
 
-def _work_seconds() -> float:
+def _confine(processes: Collection[int], cores: Collection[int]) -> None:
+    for process in processes:
+        for thread in Path(f"/proc/{process}/task").glob("*"):
+            with suppress(ProcessLookupError):
+                os.sched_setaffinity(int(thread.name), cores)
+
+
+def _work_seconds(core: int) -> float:
     """Processor time of this thread, so that waiting for the nodes does not count. The first round fills the caches."""
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, [core])
     json.loads(json.dumps(_WORK))
     start = time.thread_time()
     json.loads(json.dumps(_WORK))
-    return time.thread_time() - start
+    took = time.thread_time() - start
+    os.sched_setaffinity(0, cores)
+    return took

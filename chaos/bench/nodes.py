@@ -68,6 +68,9 @@ class Nodes(Steps):
     async def leader(self) -> str:
         return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")
 
+    async def leader_pid(self) -> int:
+        return self._cluster.pid(await self._cluster.ready())
+
     async def restart(self, environment: Mapping[str, str]) -> None:
         """Start all nodes anew, with these further variables. Wait until each has checked the snapshot that it takes
         soon after a start."""

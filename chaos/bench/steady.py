@@ -5,6 +5,9 @@ First it finds the peak: the rate that the nodes hold for a minute, snapshots an
 Then it finds the peak again, and sends five times that: does the rate hold? Times count from the moment at which a
 request was due, so a pause delays all requests that fall into it.
 
+While it alone has callers, the leader gets half of the cores for itself, and all programs share one session. That is as
+near as one machine comes to a machine for each node: else the leader waits for the load and for others' compactions.
+
 While the host is slower than it was for the first peak (host.py), the load shrinks with it. Else it would be above the
 peak, and what piles up would spoil the figures of the calm times, too.
 """
@@ -63,24 +66,26 @@ class Seen(msgspec.Struct, frozen=True):
 async def conduct(seconds: float, directory: Path) -> None:
     """Measure and print."""
     host = Host()
-    with closing(Nodes(directory / "swoosh", apart=False)) as nodes:  # else one's compactions hold up the others
+    with closing(Nodes(directory / "swoosh", apart=False)) as nodes:
+        leader = await nodes.leader_pid()
         async with _callers(nodes, [await nodes.leader()], CALLERS) as (changes, reads):
-            watching = asyncio.create_task(host.watch())
-            first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
-            host.take_as_usual()
-            print(f"peak: {_told_peak(first)}", flush=True)
+            with host.divided(leader, set(nodes.pids) - {leader}):
+                watching = asyncio.create_task(host.watch())
+                first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+                host.take_as_usual()
+                print(f"peak: {_told_peak(first)}", flush=True)
 
-            sampling = asyncio.create_task(nodes.sample(directory))
-            mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
-            steady = await paced(mixed, SHARE * first.rate, seconds, host)
-            sampling.cancel()
-            uses = usage.read(directory)
-            print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
-            print(*usage.table(uses, ROWS), *usage.growth(uses), sep="\n", flush=True)
+                sampling = asyncio.create_task(nodes.sample(directory))
+                mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
+                steady = await paced(mixed, SHARE * first.rate, seconds, host)
+                sampling.cancel()
+                uses = usage.read(directory)
+                print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
+                print(*usage.table(uses, ROWS), *usage.growth(uses), sep="\n", flush=True)
 
-            window = host.window
-            last = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
-            print(f"peak after that: {_told_peak(last)}; the host had {host.since(window):.0%} of its speed")
+                window = host.window
+                last = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+                print(f"peak after that: {_told_peak(last)}; the host had {host.since(window):.0%} of its speed")
 
         async with _callers(nodes, nodes.addresses, EXCESS_CALLERS) as (changes, _):
             excess = await paced(changes, EXCESS * last.rate, EXCESS_SECONDS, host)

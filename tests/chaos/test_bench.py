@@ -62,8 +62,9 @@ async def test_requests_that_are_refused_or_too_late_complete_nothing(monkeypatc
 
 
 async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    work = [2.0, 2.0, 4.0, 2.0]
+    work = [2.0, 2.0, 2.0, 1.0, 2.0, 4.0, 2.0, 2.0]  # on two cores in turn
     ticks = [host.Ticks(stolen, 0, 100 * number) for number, stolen in enumerate([0, 0, 0, 0, 0, 0, 0, 25, 25])]
+    monkeypatch.setattr(os, "sched_getaffinity", lambda process: {0, 1})
     watched = host.Host()
 
     def look() -> host.Ticks:
@@ -74,11 +75,20 @@ async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(m
     monkeypatch.setattr(host, "LOOKS", 1)
     monkeypatch.setattr(host, "LOOK_SECONDS", 0.0)
     monkeypatch.setattr(host, "ticks", look)
-    monkeypatch.setattr(host, "_work_seconds", lambda: work.pop(0))
+    monkeypatch.setattr(host, "_work_seconds", lambda core: work.pop(0))
     with pytest.raises(IndexError):
         await watched.watch()
     assert watched.speeds == [1.0, 1.0, 0.5, 0.75]
     assert (watched.since(2), watched.allowance()) == (0.625, 0.75)
+
+
+def test_one_process_gets_half_of_the_cores_for_a_while() -> None:
+    cores = os.sched_getaffinity(0)
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
+        with host.Host().divided(other.pid, []):
+            its, ours = os.sched_getaffinity(other.pid), os.sched_getaffinity(0)
+        assert its | ours == cores == os.sched_getaffinity(other.pid) == os.sched_getaffinity(0)
+        assert len(cores) == 1 or not its & ours
 
 
 async def test_a_slow_host_gets_less_load_and_its_answers_are_counted_apart(monkeypatch: pytest.MonkeyPatch) -> None:
