@@ -27,7 +27,7 @@ LONG_SECONDS = 1_800.0
 GROWTH_MAX = 0.1
 """By how much a use may grow from the first to the last third of such a time."""
 FILLING = {"memory_mib": 96.0}
-"""What a use may grow by besides: three of RocksDB's caches fill with the first 1.5 million transitions."""
+"""What a use may grow by besides: RocksDB's caches, of 32 MiB each, fill over millions of transitions."""
 MIB = 1 << 20
 
 

@@ -287,7 +287,7 @@ def _tables(family: Family) -> BlockBasedOptions:
     tables = BlockBasedOptions()
     # An index of one level stays in memory as a whole, and grows with the history. Of this one only the top does.
     tables.set_index_type(BlockBasedIndexType.two_level_index_search())
-    tables.set_block_size(16 << 10)  # records repeat much of each other: a third less disk than with 4 KiB
+    tables.set_block_size(16 << 10)  # WAL records repeat much of each other, and take a third less than with 4 KiB
     if family is Family.LEDGER:
         # Each new proposal looks for its key here and does not find it. Without a filter, which takes 10 bits of memory
         # a key, that reads a block of every table.
