@@ -69,6 +69,7 @@ class Nodes(Steps):
         return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")
 
     async def leader_pid(self) -> int:
+        """The process id of the leader, once the cluster is ready."""
         return self._cluster.pid(await self._cluster.ready())
 
     async def restart(self, environment: Mapping[str, str]) -> None:

@@ -7,6 +7,7 @@ import math
 import os
 import subprocess
 import sys
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
@@ -59,6 +60,12 @@ async def test_requests_that_are_refused_or_too_late_complete_nothing(monkeypatc
 
     found = await measure([refused, too_late], [os.getpid()], 0.05)
     assert found.rate == 0.0
+
+
+def test_stolen_time_counts_as_busy_and_waiting_does_not(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(host, "STAT", tmp_path / "stat")
+    host.STAT.write_text("cpu 1 2 4 8 16 32 64 128 256 512")
+    assert host.ticks() == host.Ticks(stolen=128, busy=231, total=255)
 
 
 async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(monkeypatch: pytest.MonkeyPatch) -> None:
