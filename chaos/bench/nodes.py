@@ -66,11 +66,12 @@ class Nodes(Steps):
         await usage.sample(self._cluster, directory)
 
     async def leader(self) -> str:
-        return self._cluster.nodes[await self._cluster.ready()].removeprefix("http://")
+        return (await self.leading())[0]
 
-    async def leader_pid(self) -> int:
-        """The process id of the leader, once the cluster is ready."""
-        return self._cluster.pid(await self._cluster.ready())
+    async def leading(self) -> tuple[str, int]:
+        """``host:port`` and process id of the leader, once the cluster is ready."""
+        node = await self._cluster.ready()
+        return self._cluster.nodes[node].removeprefix("http://"), self._cluster.pid(node)
 
     async def restart(self, environment: Mapping[str, str]) -> None:
         """Start all nodes anew, with these further variables. Wait until each has checked the snapshot that it takes

@@ -67,25 +67,23 @@ async def conduct(seconds: float, directory: Path) -> None:
     """Measure and print."""
     host = Host()
     with closing(Nodes(directory / "swoosh", apart=False)) as nodes:
-        leader = await nodes.leader_pid()
-        async with _callers(nodes, [await nodes.leader()], CALLERS) as (changes, reads):
-            with host.divided(leader, set(nodes.pids) - {leader}):
-                watching = asyncio.create_task(host.watch())
-                first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
-                host.take_as_usual()
-                print(f"peak: {_told_peak(first)}", flush=True)
+        async with _leader_alone(nodes, host) as (changes, reads):
+            watching = asyncio.create_task(host.watch())
+            first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+            host.take_as_usual()
+            print(f"peak: {_told_peak(first)}", flush=True)
 
-                sampling = asyncio.create_task(nodes.sample(directory))
-                mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
-                steady = await paced(mixed, SHARE * first.rate, seconds, host)
-                sampling.cancel()
-                uses = usage.read(directory)
-                print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
-                print(*usage.table(uses, ROWS), *usage.growth(uses), sep="\n", flush=True)
+            sampling = asyncio.create_task(nodes.sample(directory))
+            mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
+            steady = await paced(mixed, SHARE * first.rate, seconds, host)
+            sampling.cancel()
+            uses = usage.read(directory)
+            print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
+            print(*usage.table(uses, ROWS), *usage.growth(uses), sep="\n", flush=True)
 
-                window = host.window
-                last = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
-                print(f"peak after that: {_told_peak(last)}; the host had {host.since(window):.0%} of its speed")
+            window = host.window
+            last = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+            print(f"peak after that: {_told_peak(last)}; the host had {host.since(window):.0%} of its speed")
 
         async with _callers(nodes, nodes.addresses, EXCESS_CALLERS) as (changes, _):
             excess = await paced(changes, EXCESS * last.rate, EXCESS_SECONDS, host)
@@ -93,6 +91,15 @@ async def conduct(seconds: float, directory: Path) -> None:
 
         watching.cancel()
         append("steady", {"peaks": (first, last), "steady": steady, "uses": uses, "excess": excess})
+
+
+@asynccontextmanager
+async def _leader_alone(nodes: Nodes, host: Host) -> AsyncIterator[tuple[list[Request], ...]]:
+    """Callers of the leader, which has cores of its own meanwhile."""
+    address, pid = await nodes.leading()
+    async with _callers(nodes, [address], CALLERS) as callers:
+        with host.divided(pid, set(nodes.pids) - {pid}):
+            yield callers
 
 
 @asynccontextmanager

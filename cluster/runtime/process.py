@@ -9,7 +9,7 @@ import os
 import resource
 import signal
 import sys
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,8 @@ _WORK_SECONDS = 0.02
 _REST_TIMES, _REST_SECONDS_MAX = 4, 1.0
 _GARBAGE_THRESHOLDS = (50_000, 20, 50)
 _LOWER_BY = 10
-"""In steps of niceness. On a busy core, a thread then gets about a tenth."""
+"""In steps of niceness. On a busy core, a thread then gets about a tenth. With the lowest priority it would get a
+hundredth, and its work could pile up."""
 _THREADS = Path("/proc/self/task")
 
 
@@ -75,33 +76,19 @@ def working_in(folder: Path, variable: str) -> Iterator[int]:
 def run_when_idle() -> None:
     """Use only processor time that no other process wants. For background work that is not urgent."""
     if sys.platform == "linux":
-        _idle(0)
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     else:
         os.nice(19)
 
 
 def lower_threads(name: str) -> None:
-    """Let the other threads of this process go before those whose name begins with ``name``."""
+    """Let the other threads of this process go before those whose name begins with ``name``. Only Linux has priorities
+    for threads."""
     niceness = os.getpriority(os.PRIO_PROCESS, 0) + _LOWER_BY
-    _for_threads(name, lambda thread: os.setpriority(os.PRIO_PROCESS, thread, niceness))
-
-
-def idle_threads(name: str) -> None:
-    """As `run_when_idle`, for the threads whose name begins with ``name``. Linux counts a core with only such work as
-    free, and sends a waking thread there; with a merely lower priority, it may queue that thread on a busy core."""
-    _for_threads(name, _idle)
-
-
-def _idle(thread: int) -> None:
-    os.sched_setscheduler(thread, os.SCHED_IDLE, os.sched_param(0))
-
-
-def _for_threads(name: str, do: Callable[[int], None]) -> None:
-    """Only Linux has priorities for threads."""
     for thread in _THREADS.iterdir() if _THREADS.exists() else ():
         with suppress(OSError):  # it has just ended
             if (thread / "comm").read_text().startswith(name):
-                do(int(thread.name))
+                os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
 
 
 @contextmanager

@@ -42,7 +42,7 @@ from rocksdict import (
 
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.process import idle_threads, lower_threads
+from cluster.runtime.process import lower_threads
 from cluster.security import owners
 from cluster.storage import endless_records
 
@@ -133,8 +133,9 @@ class RocksKeyValue:
             self._db = Rdict(str(path), _options(create), column_families=families)
         except Exception as error:
             refuse_open(path, error)
-        lower_threads("rocksdb:high")  # flushes: writes and snapshots wait for them, so they must not starve
-        idle_threads("rocksdb:low")  # compactions take a second or more, and can wait for minutes
+        # Callers go before flushes and compactions. But these need their share of a busy core, not only its idle time:
+        # RocksDB slows all writes down when 20 tables of a family wait for a compaction, and stops them at 36.
+        lower_threads("rocksdb:")
         self._tables = {family: self._db.get_column_family(family.value) for family in Family}
         self._handles = {family: self._db.get_column_family_handle(family.value) for family in Family}
         # rocksdict stores its own settings in a plain file that RocksDB does not sync.

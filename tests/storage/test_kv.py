@@ -174,12 +174,13 @@ def test_the_log_that_rocksdb_writes_about_itself_is_limited(tmp_path: Path) -> 
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has priorities for threads")
-def test_threads_that_flush_and_compact_let_requests_go_first(tmp_path: Path) -> None:
+def test_threads_that_flush_and_compact_let_requests_go_first_and_keep_a_share_of_a_busy_core(tmp_path: Path) -> None:
     RocksKeyValue.create(tmp_path / "store").close()
     threads = {(one / "comm").read_text().strip(): int(one.name) for one in Path("/proc/self/task").iterdir()}
     lower = min(os.getpriority(os.PRIO_PROCESS, 0) + 10, 19)  # Linux has no higher niceness than 19
-    assert os.getpriority(os.PRIO_PROCESS, threads["rocksdb:high"]) == lower
-    assert os.sched_getscheduler(threads["rocksdb:low"]) == os.SCHED_IDLE
+    for thread in (threads["rocksdb:high"], threads["rocksdb:low"]):
+        assert os.getpriority(os.PRIO_PROCESS, thread) == lower
+        assert os.sched_getscheduler(thread) == os.sched_getscheduler(0)  # with SCHED_IDLE, tables pile up
 
 
 def tables_made(store: Path) -> list[dict[str, Any]]:
