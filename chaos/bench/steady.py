@@ -166,7 +166,10 @@ def told(seen: Seen) -> str:
 
 
 def _told_peak(peak: Figures) -> str:
-    return f"{peak.rate:,.0f} changes per second, {peak.cpu_us:,.0f} µs of processor time each"
+    return (
+        f"{peak.rate:,.0f} changes per second, {peak.cpu_us:,.0f} µs of processor time each, "
+        f"while other programs took {peak.others:.0%} of a core"
+    )
 
 
 def _joined(times: Sequence[float]) -> str:

@@ -10,11 +10,12 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 
 from chaos.simulation.checks import Checks
 from chaos.simulation.cluster_state import are_ready, leader_of
 from chaos.simulation.context import Context
-from chaos.simulation.node import NodeHost, NodeProcess
+from chaos.simulation.node import SNAPSHOT_SECONDS, NodeHost, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.plan import Step
 from chaos.workload.solo import next_build, the_chart
@@ -23,6 +24,7 @@ from cluster.storage.kv import Family
 
 CALM_SECONDS = 2.0
 CLOCK_OFF_US = 500_000
+ORDER_SECONDS = 3 * SNAPSHOT_SECONDS
 
 
 class Faults:
@@ -67,6 +69,7 @@ class Faults:
                 self._rejoin(host)
             host.mend()
             host.sync_seconds = lambda: 0.0
+            host.busy_until = 0.0
             host.set_wall_offset(0)
             if host.process is not None:
                 host.process.kill_in = None
@@ -284,10 +287,20 @@ class Faults:
         if process is not None:
             process.run(lambda: process.node.spawn(_hand_over(process)))
 
+    def _do_busy(self, name: str, step: Step) -> None:
+        self._hosts[name].busy_until = self._loop.time() + step.seconds
+
     def _do_snapshot(self, name: str, step: Step) -> None:
         process = self._hosts[name].process
         if process is not None and process.listening and not process.frozen:
-            process.node.snapshots.request()
+            process.node.snapshots.order()
+            self._later(ORDER_SECONDS, partial(self._expect_snapshot, process, process.raft.applied_index))
+
+    def _expect_snapshot(self, process: NodeProcess, index: int) -> None:
+        """Busy cores are no excuse for a late snapshot. Any other fault is."""
+        newest = process.node.snapshots.newest
+        if self.counts.keys() <= {"busy", "snapshot"} and (newest is None or newest.last_applied_index < index):
+            self._checks.broken("late snapshot", f"{process.name} has not taken the one ordered at index {index}")
 
 
 async def _hand_over(process: NodeProcess) -> None:

@@ -65,6 +65,8 @@ class NodeHost(Host["NodeProcess"]):
         self.build = the_chart()
         """The charts of the version that is installed."""
         self.nearly_full = False
+        self.busy_until = 0.0
+        """Until then no core is idle, so no check of a snapshot ends."""
         self.disk_failed = False
         """The disk was slow, full or broken once, so the node may end itself for it."""
         self.damaged = False
@@ -186,6 +188,7 @@ class NodeProcess(Process):
             peers=PeerHttp(context, self.name, self.clock),
             send=OutsideHttp(context, host.systems.ask, self.clock, (self.name, host.starts)).send,
             free_bytes=lambda: 0 if host.nearly_full else 1 << 40,
+            check_snapshot=self._check_snapshot,
         )
         pace = Pace(
             checkpoint_entries=plan.checkpoint_every,
@@ -206,6 +209,11 @@ class NodeProcess(Process):
             await self.clock.sleep(KEY_SECONDS)
             with suppress(Misconfigured):  # the node does not know the new key yet
                 self.node.sign_with(context.node_keys[self.name])
+
+    async def _check_snapshot(self, *_: object) -> None:
+        """Only takes its time. `Checks` replays the log itself."""
+        while self._context.loop.time() < self.host.busy_until:
+            await self.clock.sleep(SNAPSHOT_SECONDS)
 
     async def stop(self) -> None:
         """Stop in order, as `swoosh serve` does on SIGTERM."""

@@ -216,6 +216,7 @@ def _hand_overs(draft: Draft) -> None:
 def _snapshots(draft: Draft) -> None:
     for _ in draft.times(1, 4):
         draft.add("snapshot", draft.node())
+        draft.add("busy", draft.node(), draft.between(0.5, 8.0))
 
 
 def _outages(draft: Draft) -> None:

@@ -43,7 +43,7 @@ from swoosh.errors import Corrupt
 
 ASK_SECONDS = 0.5
 SNAPSHOT_SECONDS = 10 * MIN_INTERVAL_SECONDS
-"""How long it waits for the node's next snapshot. A busy node takes a while to check the one before it."""
+"""How long it waits for the node's next snapshot. A slow disk, or a copy to another file system, takes a while."""
 ANSWER_SECONDS = 600.0
 """The node reads every new file once before it sends the first byte."""
 PIECE_BYTES = 1 << 20

@@ -96,7 +96,7 @@ async def post_snapshot(request: web.Request) -> web.Response:
     """Take a snapshot on this node: now, or once the minimum interval since the last one has passed."""
     node = request.app[NODE]
     await ordered(request, "snapshot")
-    node.snapshots.request()
+    node.snapshots.order()
     return done(node)
 
 

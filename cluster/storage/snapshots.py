@@ -11,8 +11,11 @@ read; afterwards it syncs the manifest and removes old snapshots, whose files no
 another file system than the store, it also copies the files there. The thread neither reads nor writes state.
 ``settle`` waits for it, so that the store is not closed while it works.
 
+Each snapshot is checked before the next is taken. A check uses only idle time, so on a busy node it can last as long as
+the load. Only a snapshot that an operator orders does not wait for it.
+
 A snapshot is complete once ``manifest.json`` has its final name. One without it was interrupted, and is removed. A
-snapshot that a peer is reading (snapshot_server.py) is kept until the peer is done.
+snapshot that a peer (snapshot_server.py) or a check needs is kept until they are done.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ import structlog
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, Handle
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.together import until_one_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
 from cluster.storage.snapshot_install import File, digest_of, piece_of
@@ -101,7 +105,9 @@ class Snapshots:
         self._first_after, self._apart = first_after, apart
         self._turn: Handle | None = None
         self._due = turns.next_section(self._newest_index)
-        self._asked = asyncio.Event()
+        self._asked, self._may_take, self._taken = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._needed: tuple[int, ...] = (self._newest_index,)
+        """The snapshots that the running check reads, or the one at which the next will begin."""
         self.verified = 0
         """The index of the newest snapshot that this process has taken and checked. No log entry before it is needed
         any more, not even for the next check."""
@@ -130,28 +136,51 @@ class Snapshots:
         return self._apart * self._turns.order(index)
 
     def request(self) -> None:
-        """Ask for a snapshot. It is taken now, or when the minimum interval has passed."""
+        """Ask for a snapshot. It is taken when the one before is checked and the minimum interval has passed."""
         self._asked.set()
 
+    def order(self) -> None:
+        """Ask for a snapshot that somebody waits for. It waits for the minimum interval, but not for a check."""
+        self._asked.set()
+        self._may_take.set()
+
     async def run(self, machine: Machine) -> None:
-        """Take a snapshot soon after the start, and then whenever one is requested, until cancelled."""
+        """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
         await self._clock.sleep(self._first_after + self._until_turn(machine.position.index))
-        self.request()
+        self.order()
+        await until_one_ends(self._keep_taking(machine), self._keep_checking())
+
+    async def _keep_taking(self, machine: Machine) -> None:
         while True:
             await self._asked.wait()
+            await self._may_take.wait()
             self._asked.clear()
+            self._may_take.clear()
             await self.take(machine)
-            if self._check is not None:
-                contradiction = await self._checked(self._check)
-                if contradiction is not None and self._on_contradiction is not None:
-                    await self._on_contradiction(contradiction)
-            self.verified = self._newest_index
+            self._taken.set()
             await self._clock.sleep(self._min_interval)
 
-    async def _checked(self, check: Check) -> str | None:
-        target, base = self._kept[-1], self._kept[-2] if len(self._kept) > 1 else None
-        replayed = self._turns.replays(base.last_applied_index if base else 0, target.last_applied_index)
-        return await check(self._path(base) if base else None, self._path(target), replayed)
+    async def _keep_checking(self) -> None:
+        while True:
+            await self._taken.wait()
+            self._taken.clear()
+            if self._newest_index > self.verified:
+                await self._check_newest()
+            await self._clock.sleep(self._min_interval)
+            if not self._taken.is_set():
+                self._may_take.set()
+
+    async def _check_newest(self) -> None:
+        """Check the newest snapshot against the last one that was checked, which covers any in between."""
+        *older, target = (manifest.last_applied_index for manifest in self._kept)
+        base = max((index for index in older if index <= self._needed[-1]), default=0)
+        self._needed = (base, target)
+        if self._check is not None:
+            earlier = self._shelf.path(base) if base else None
+            contradiction = await self._check(earlier, self._shelf.path(target), self._turns.replays(base, target))
+            if contradiction is not None and self._on_contradiction is not None:
+                await self._on_contradiction(contradiction)
+        self._needed, self.verified = (target,), target
 
     async def take(self, machine: Machine) -> Manifest:
         """Take a snapshot now. If nothing was applied since the newest one, return that one instead.
@@ -169,7 +198,7 @@ class Snapshots:
         index = manifest.last_applied_index
         if self._kept and index <= self._newest_index:
             return self._kept[-1]
-        kept = [*(old for old in self._kept[: 1 - KEPT] if self._is_lent(old.last_applied_index))]
+        kept = [*(old for old in self._kept[: 1 - KEPT] if self._is_in_use(old.last_applied_index))]
         kept += [*self._kept[1 - KEPT :], manifest]
         self._store.keep_snapshot(index, snapshot.encode(manifest), oldest=kept[0].last_applied_index)
         self._shelf.checkpoint(self._store.kv, index)
@@ -184,8 +213,8 @@ class Snapshots:
         """Return when no work on the store is left. Call it after cancelling ``run`` and before closing the store."""
         await self._shelf.settle()
 
-    def _path(self, manifest: Manifest) -> Path:
-        return self._shelf.path(manifest.last_applied_index)
+    def _is_in_use(self, index: int) -> bool:
+        return index in self._needed or self._is_lent(index)
 
 
 class DirectoryShelf:

@@ -321,14 +321,14 @@ class Desk:
 
 
 class FakeSnapshots:
-    """Makes no snapshots, and counts the requests for one."""
+    """Makes no snapshots, and counts the orders for one."""
 
     newest = None
 
     def __init__(self) -> None:
         self.asked = 0
 
-    def request(self) -> None:
+    def order(self) -> None:
         self.asked += 1
 
     def kept(self) -> list[Manifest]:

@@ -6,7 +6,7 @@ import asyncio
 import errno
 import os
 import shutil
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
@@ -233,6 +233,39 @@ async def test_each_snapshot_is_checked_and_every_other_replayed() -> None:
         (Path("11"), Path("21"), False),
         (Path("21"), Path("32"), True),
     ]
+
+
+async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_leaves_nothing_out() -> None:
+    """A check gets only idle time. Under steady load it lasts for hours, and backups must not."""
+    seen: list[tuple[Path | None, Path]] = []
+    may_end = asyncio.Semaphore(1)
+
+    async def check(base: Path | None, target: Path, replayed: bool) -> None:
+        seen.append((base, target))
+        await may_end.acquire()
+
+    async def a_minute_after(upto: int, ask: Callable[[], None] = lambda: None) -> list[int]:
+        node.apply(upto)
+        ask()
+        await turns(50)
+        node.clock.advance(61.0)
+        await turns(50)
+        return node.indexes()
+
+    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(section=10), check=check)
+    node.apply(5)
+    async with node.running():
+        await node.newest(5)
+        assert await a_minute_after(11) == [5, 11]
+        assert await a_minute_after(21) == [5, 11], "one that is merely due waits for the check"
+        assert await a_minute_after(22, node.snapshots.order) == [5, 11, 22]
+        assert await a_minute_after(23, node.snapshots.order) == [5, 11, 22, 23]
+        assert await a_minute_after(24, node.snapshots.order) == [5, 11, 23, 24], "the check reads the first two"
+        assert node.snapshots.verified == 5, "the log stays for the checks to come"
+        assert await a_minute_after(31, may_end.release) == [5, 11, 23, 24]
+        assert node.snapshots.verified == 11
+        assert await a_minute_after(32, may_end.release) == [24, 32]
+    assert seen == [(None, Path("5")), (Path("5"), Path("11")), (Path("11"), Path("24")), (Path("24"), Path("32"))]
 
 
 # --- on disk ----------------------------------------------------------------------------------------------------------
