@@ -244,6 +244,8 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
         seen.append((base, target))
         await may_end.acquire()
 
+    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(section=10), check=check)
+
     async def a_minute_after(upto: int, ask: Callable[[], None] = lambda: None) -> list[int]:
         node.apply(upto)
         ask()
@@ -252,7 +254,6 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
         await turns(50)
         return node.indexes()
 
-    node = Node(MemoryKeyValue(), MemoryShelf(), turns=Turns(section=10), check=check)
     node.apply(5)
     async with node.running():
         await node.newest(5)
