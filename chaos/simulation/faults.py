@@ -25,6 +25,7 @@ from cluster.storage.kv import Family
 CALM_SECONDS = 2.0
 CLOCK_OFF_US = 500_000
 ORDER_SECONDS = 3 * SNAPSHOT_SECONDS
+"""An ordered snapshot must exist after this time."""
 
 
 class Faults:

@@ -105,7 +105,11 @@ class Snapshots:
         self._first_after, self._apart = first_after, apart
         self._turn: Handle | None = None
         self._due = turns.next_section(self._newest_index)
-        self._asked, self._may_take, self._taken = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._asked = asyncio.Event()
+        self._may_take = asyncio.Event()
+        """Set when the checks have caught up, or by an order. A snapshot that is asked for waits for it."""
+        self._taken = asyncio.Event()
+        """Set while a snapshot waits for its check to begin."""
         self._needed: tuple[int, ...] = (self._newest_index,)
         """The snapshots that the running check reads, or the one at which the next will begin."""
         self.verified = 0
