@@ -20,7 +20,7 @@ import msgspec
 
 from swoosh import limits
 from swoosh import text as text_file
-from swoosh.errors import Malformed
+from swoosh.errors import UNREADABLE, Malformed
 
 _Path = tuple[Any, ...]
 """The place of a value: the text the path begins with, or the parent's path and a name or position."""
@@ -84,7 +84,7 @@ def _parse_compact(data: bytes) -> Any:
         if len(_encoder.encode(value)) != len(data):
             return None
         check(value)
-    except (msgspec.DecodeError, RecursionError, Malformed, ValueError):
+    except (*UNREADABLE, Malformed, ValueError):
         return None
     return value
 

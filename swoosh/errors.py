@@ -16,9 +16,12 @@ import msgspec
 
 from swoosh.outcome import Code
 
-UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
-"""What msgspec raises for text that others wrote: of another form, not in UTF-8, or nested too deeply. How deep that is
-depends on the process, so nothing that decides about log entries may catch this.
+UNDECODABLE = (msgspec.DecodeError, UnicodeDecodeError)
+"""What msgspec raises for bytes of another form, or with a string that is not in UTF-8. Every process agrees on it."""
+
+UNREADABLE = (*UNDECODABLE, RecursionError)
+"""The same, or nested too deeply: for bytes that others wrote or that may be damaged. How deep is too deep depends on
+the process, so nothing that decides about log entries may catch this.
 """
 
 

@@ -18,7 +18,7 @@ import msgspec
 from msgspec import Meta
 
 from swoosh import limits
-from swoosh.errors import Malformed
+from swoosh.errors import UNDECODABLE, Malformed
 from swoosh.hashing import digest
 from swoosh.hlc import duration_text
 from swoosh.merkle import MerkleMap
@@ -184,7 +184,7 @@ def decode(sent: bytes) -> Fact:
     """
     try:
         fact = _decoder.decode(sent)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except UNDECODABLE as error:
         raise Malformed(f"fact: {error}") from None
     if fact.kind not in KINDS:
         raise Malformed(f"fact: unknown kind {fact.kind[:40]!r}; the kinds are {', '.join(sorted(KINDS))}")

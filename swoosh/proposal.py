@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import addresses, canonical, limits, principal
-from swoosh.errors import Malformed
+from swoosh.errors import UNDECODABLE, Malformed
 from swoosh.hashing import GENESIS, digest, normalise
 from swoosh.hlc import HLC
 from swoosh.outcome import Code
@@ -79,7 +79,7 @@ def decode(sent: bytes) -> Proposal:
         return _decoder.decode(sent)
     except msgspec.ValidationError as error:
         raise Malformed(f"proposal: {error}") from None
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except UNDECODABLE as error:
         raise Malformed(f"proposal: not valid JSON: {error}") from None
 
 

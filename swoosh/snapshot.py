@@ -11,7 +11,7 @@ import msgspec
 from msgspec import field
 
 from swoosh import canonical
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.hlc import HLC, ZERO
 from swoosh.machine import Machine
 
@@ -58,7 +58,7 @@ def decode(data: bytes) -> Manifest:
     """
     try:
         manifest = msgspec.json.decode(data, type=Manifest)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except UNREADABLE as error:
         raise Corrupt(f"snapshot manifest does not decode: {error}") from None
     if manifest.format != FORMAT:
         raise Corrupt(f"snapshot of format {manifest.format}; this build reads format {FORMAT}")

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from swoosh import canonical, decision
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.hashing import PREFIX, digest, digest_hex
 from swoosh.state import Project, ProjectRegions
 from swoosh.wal import WalRecord
@@ -87,7 +87,7 @@ def check(data: bytes | None, record: WalRecord, dr_id: str) -> None:
         return
     try:
         held = msgspec.json.decode(data, type=SubmissionRecord)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except UNREADABLE as error:
         raise Corrupt(f"submission record does not decode: {error}") from None
     fields = {name: value for name, value in msgspec.to_builtins(held).items() if name != "submission_id"}
     found = PREFIX + digest_hex("submission", canonical.encode(fields))

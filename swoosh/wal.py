@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from swoosh import canonical
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.hashing import PREFIX, digest_hex
 from swoosh.outcome import GuardOutcome
 
@@ -55,7 +55,7 @@ def decode(data: bytes) -> WalRecord:
     """
     try:
         return msgspec.json.decode(data, type=WalRecord)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except UNREADABLE as error:
         raise Corrupt(f"WAL record does not decode: {error}") from None
 
 

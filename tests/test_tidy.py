@@ -179,6 +179,12 @@ PLACES = (
         advice="let chart.py read it",
     ),
     Place(
+        thing="the error of decoding",
+        names=r"msgspec\.DecodeError",
+        homes=("swoosh/errors.py",),
+        advice="catch UNREADABLE or UNDECODABLE, because msgspec raises other errors too",
+    ),
+    Place(
         thing="time",
         names=rf"time|{WALL_CLOCK}",
         homes=("cluster/runtime/clock.py", "swoosh/client/"),
@@ -548,6 +554,7 @@ def planted(text: str) -> Source:
     [
         ("hashing", "from hashlib import sha256"),
         ("YAML", "import yaml as y"),
+        ("the error of decoding", "import msgspec\ntry: pass\nexcept msgspec.DecodeError: pass"),
         ("time", "import datetime as dt\nnow = dt.datetime.now()"),
         ("timers", "import asyncio\nasyncio.get_running_loop().call_later(1, print)"),
         ("randomness", "import os\nkey = os.urandom(8)"),

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+import re
+from collections.abc import Iterator, Sequence
 
 MARKS = (
     *(b"\x00", b"\xff", b"\xff\xff\xff\xff", b"\x80", b"\r\n", b"\n", b"\t", b'"', b"\\", b"{", b"}", b"[", b"]", b","),
     *(b"0", b"-1", b"9" * 30, b"1e999", b"null", b"true", b"\xed\xa0\x80", "é\u202e\u2028".encode(), b"#", b"[" * 2000),
 )
+DEEP = b'{"deep":' + b"[" * 100_000 + b"]" * 100_000 + b","
 
 
 def damaged(examples: Sequence[bytes], chance: random.Random) -> bytes:
@@ -31,3 +33,12 @@ def damaged(examples: Sequence[bytes], chance: random.Random) -> bytes:
             case _:
                 data[at:end] = chance.choice(MARKS)
     return bytes(data)
+
+
+def spoiled(example: bytes) -> Iterator[bytes]:
+    """The example with what chance seldom hits, in one place after the other: a word that is not in UTF-8, and an
+    unknown member that is nested too deeply."""
+    for word in re.finditer(rb"[A-Za-z]{2,}", example):
+        yield example[: word.start()] + b"\xfe" + example[word.start() + 1 :]
+    for opening in re.finditer(rb'{"', example):
+        yield example[: opening.start()] + DEEP + example[opening.start() + 1 :]

@@ -5,12 +5,17 @@ To add a parser, add a row.
 
 from __future__ import annotations
 
+import asyncio
+import gzip
 import json
+import tarfile
 from collections.abc import Callable, Sequence
 from functools import cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
+
+import msgspec
 
 import swoosh
 from chaos.workload.solo import Solo, the_chart
@@ -18,6 +23,7 @@ from cluster import config
 from cluster.agents import checklist
 from cluster.http import short_way
 from cluster.http.whoosh.forges import FORGES, Forge
+from cluster.integrity.stored import fields_of
 from cluster.providers import hmmm_votes, lenient
 from cluster.raft import wire
 from cluster.raft.journal import check_row
@@ -26,19 +32,23 @@ from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import Access, Provider, shared_secret
 from cluster.security.certificates import not_after
 from cluster.security.secret_files import SecretError
-from cluster.storage import backup
+from cluster.storage import backup, history
 from cluster.storage.kv import Family
-from swoosh import canonical, entry, facts, genesis, hlc, principal, proposal, snapshot
+from cluster.storage.snapshot_install import OFFER_NAME, READY_NAME, DirectoryPlace, Ready
+from swoosh import canonical, entry, facts, genesis, hlc, principal, proposal, snapshot, wal
 from swoosh.chart import load_chart
 from swoosh.errors import SwooshError
 
 ROOT = Path(swoosh.__file__).parents[1]
 RELEASED = ROOT / "tests" / "released"
+BACKUP = RELEASED / "backup-1.tar.gz"
 HASH = "sha256-" + "0" * 64
 JWT = (
     "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJhZGEiLCJleHAiOjE5MDAwMDAwMDB9."
     "c2lnbmF0dXJlLW9mLXNvbWVib2R5LWVsc2Utb3Itbm9ib2R5"
 )
+OF_THE_REDUCER = (SwooshError, RecursionError)
+"""The reducer's parsers may not catch a RecursionError: see ``UNREADABLE``. Admission has bounded the depth before."""
 
 
 class Parser(NamedTuple):
@@ -64,10 +74,16 @@ def _file(read: Callable[[Path], object], name: str = "file") -> Callable[[bytes
     def from_disk(data: bytes) -> object:
         with TemporaryDirectory(prefix="swoosh-fuzz-") as directory:
             path = Path(directory, name)
+            path.parent.mkdir(exist_ok=True)
             path.write_bytes(data)
             return read(path)
 
     return from_disk
+
+
+def _zipped(read: Callable[[bytes], object]) -> Callable[[bytes], object]:
+    """For parsers of compressed files: damage to such a file seldom gets past its checksum."""
+    return lambda data: read(gzip.compress(data, 0))
 
 
 @cache
@@ -88,6 +104,30 @@ def _proposals() -> list[bytes]:
 
 def _facts() -> list[bytes]:
     return [_solo().fact_item("health", "atlas", {"status": "green"}).sent]
+
+
+def _records() -> list[bytes]:
+    again = Solo(the_chart())
+    return [data for logged in _solo().log for _, data in again.feed(*logged).records]
+
+
+def _head_of_backup(data: bytes) -> object:
+    member = tarfile.TarInfo(backup.HEAD)
+    member.size = len(data)
+    return _zipped(_file(backup.contents_of))(member.tobuf() + data + bytes(3 * tarfile.BLOCKSIZE))
+
+
+def _state_of_history(path: Path) -> object:
+    return history.state_of(history.Part(path.parent, history.Mark(0, 0), ()), frozenset({"atlas"}))
+
+
+def _states_of_history() -> list[bytes]:
+    opening = history.Opening(_solo().machine.position, (b"{}",))
+    return [b"".join(map(history.frame_of, (history.FORMAT, opening, "atlas", [(("atlas", "tasks"), b"{}")])))]
+
+
+def _place(data: Path) -> DirectoryPlace:
+    return DirectoryPlace(data, check=lambda *_: asyncio.sleep(0))
 
 
 def _messages() -> list[bytes]:
@@ -157,10 +197,25 @@ PARSERS = {
         snapshot.decode, lambda: [snapshot.encode(snapshot.describe(_solo().machine, hlc.HLC(0, 0)))]
     ),
     "genesis": Parser(genesis.decode, lambda: [genesis.encode(_solo().genesis)]),
-    "backup": Parser(_file(backup.examine), lambda: [(RELEASED / "backup-1.tar.gz").read_bytes()]),
+    "offer of a snapshot": Parser(
+        _file(lambda path: _place(path.parents[1]).offered(), f"incoming/{OFFER_NAME}"),
+        lambda: [msgspec.json.encode(backup.contents_of(BACKUP).offer)],
+    ),
+    "note of a received snapshot": Parser(
+        _file(lambda path: _place(path.parent).ready(), READY_NAME),
+        lambda: [msgspec.json.encode(Ready(backup.contents_of(BACKUP).offer.manifest, "store-1"))],
+    ),
+    "record": Parser(wal.decode, _records),
+    "stored object": Parser(fields_of, _records),
+    "state in the history": Parser(_zipped(_file(_state_of_history, "state.gz")), _states_of_history),
+    "backup": Parser(_file(backup.examine), lambda: [BACKUP.read_bytes()]),
+    "archive in a backup": Parser(
+        _zipped(_file(backup.examine)), lambda: [gzip.decompress(BACKUP.read_bytes())[: 12 * tarfile.BLOCKSIZE]]
+    ),
+    "head of a backup": Parser(_head_of_backup, lambda: [msgspec.json.encode(backup.contents_of(BACKUP))]),
     "JSON of a request": Parser(canonical.parse, _proposals),
-    "proposal": Parser(lambda data: proposal.normal(proposal.decode(data)), _proposals),
-    "fact": Parser(facts.decode, _facts),
+    "proposal": Parser(lambda data: proposal.normal(proposal.decode(data)), _proposals, OF_THE_REDUCER),
+    "fact": Parser(facts.decode, _facts, OF_THE_REDUCER),
     "headers of a request": Parser(short_way.ordinary, lambda: [b"Host: x\r\nContent-Length: 12\r\nAccept: */*"]),
     "time": Parser(_text(hlc.parse_time), lambda: [b"2026-12-22T03:20:15.409+00:00", b"2026-12-22T03:20:15Z"]),
     "logical time": Parser(_text(hlc.HLC.parse), lambda: [b"2026-12-22T03:20:15.409+00:00#0"]),

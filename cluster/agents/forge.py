@@ -14,6 +14,7 @@ from urllib.parse import quote, urlencode, urlsplit
 import msgspec
 
 from swoosh.client.transport import HttpTransport, Lost, NotSent, Transport
+from swoosh.errors import UNREADABLE
 
 SECONDS = 30.0
 _API = {"github": "/api/v3", "gitlab": "/api/v4", "gitea": "/api/v1"}
@@ -128,7 +129,7 @@ class _Wire:
             reply = await self._transport.request(method, url, headers=self._headers, body=data, timeout=SECONDS)
             if reply.status < 400:
                 return msgspec.json.decode(reply.body, type=answer)
-        except (NotSent, Lost, ValueError) as error:
+        except (NotSent, Lost, ValueError, *UNREADABLE) as error:
             raise ForgeError(f"{method} {url}: {error}") from None
         raise ForgeError(f"{method} {url}: HTTP {reply.status} {reply.body[:_SAID_BYTES].decode(errors='replace')}")
 

@@ -14,7 +14,7 @@ import msgspec
 from cluster.integrity.stored import Finding, Subject, short
 from cluster.storage.store import Store
 from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
-from swoosh.errors import Corrupt, Malformed
+from swoosh.errors import UNREADABLE, Corrupt, Malformed
 from swoosh.state import GENESIS_HASH
 from swoosh.wal import WalRecord
 
@@ -125,7 +125,7 @@ def _derived(record: WalRecord, record_hash: str, prev_dr: str, kept: bytes | No
     """
     try:
         redactions = msgspec.json.decode(kept or b"{}", type=_Redacted).redactions
-    except msgspec.DecodeError as error:
+    except UNREADABLE as error:
         raise Corrupt(f"decision record does not decode: {error}") from None
     return decision.derive(record, record_hash, prev_dr, sorted(redactions, key=lambda path: -path.count(".")))
 

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-import msgspec
-
 from cluster.integrity.checkpoints import is_due
 from cluster.integrity.stored import Finding, Subject, fields_of, log, short
 from cluster.storage.history import Entry
@@ -18,7 +16,7 @@ from swoosh import entry as log_entry
 from swoosh import submission
 from swoosh.catalog import Registry
 from swoosh.entry import NOTES, CheckpointItem, ProposalItem, signers_of
-from swoosh.errors import Corrupt
+from swoosh.errors import UNDECODABLE, Corrupt
 from swoosh.machine import Applied, Source
 from swoosh.outcome import Refused
 
@@ -56,7 +54,7 @@ def _strangers(entry: Entry, registry: Registry) -> Iterator[Finding]:
     try:
         items = () if data is None else log_entry.decode(data).items
         signers = [() if isinstance(item, NOTES) else signers_of(item) for item in items]
-    except (Corrupt, msgspec.DecodeError):
+    except (Corrupt, *UNDECODABLE):
         return  # verify_signatures reports this
     for number, (item, names) in enumerate(zip(items, signers, strict=True)):
         unsigned = isinstance(item, ProposalItem) and item.trusted

@@ -16,7 +16,7 @@ from cluster.storage.store import ORIGIN, Store
 from cluster.storage.sync_marker import MemoryWitness
 from swoosh import genesis
 from swoosh.chart import Chart
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.genesis import Genesis
 from swoosh.machine import Machine, MemorySource, Source
 
@@ -101,7 +101,7 @@ def fields_of(sent: bytes) -> dict[str, Any]:
     """The fields of a stored JSON object. Raises Corrupt if it is none."""
     try:
         return msgspec.json.decode(sent, type=dict[str, Any])
-    except msgspec.DecodeError as error:
+    except UNREADABLE as error:
         raise Corrupt(f"object does not decode: {error}") from None
 
 

@@ -18,7 +18,7 @@ from collections.abc import Iterable
 import msgspec
 
 from swoosh.chart import Chart
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.machine import Applied, Layer
 from swoosh.wal import WalRecord
 
@@ -75,5 +75,5 @@ class ProjectQuota:
 def _decode(data: bytes) -> _First:
     try:
         return msgspec.json.decode(data, type=_First)
-    except msgspec.DecodeError as error:
+    except UNREADABLE as error:
         raise Corrupt(f"WAL record does not decode: {error}") from None

@@ -26,7 +26,7 @@ import msgspec
 from cluster.storage import history, kv
 from cluster.storage.history import Mark
 from cluster.storage.snapshot_install import READ_BYTES, File, Offer
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.hashing import digest_file
 
 FORMAT = 1
@@ -37,7 +37,7 @@ SUFFIX = ".tar.gz"
 DAY_SECONDS = 86_400
 LEVEL = 1
 """Higher levels take several times as long, for a few percent less."""
-_UNREADABLE = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError)
+_NO_ARCHIVE = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError)
 
 
 class Contents(msgspec.Struct, frozen=True):
@@ -211,7 +211,7 @@ def _opened(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]:
     try:
         with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|") as members:
             yield plain, members
-    except _UNREADABLE as error:
+    except _NO_ARCHIVE as error:
         raise Corrupt(f"{path} is no SWOOSH backup, or is cut or damaged: {error}") from None
 
 
@@ -226,7 +226,7 @@ def _contents(path: Path, members: tarfile.TarFile) -> Contents:
         if found != FORMAT:
             raise Corrupt(f"{path} has format {found}; this release reads format {FORMAT}: use a newer one")
         contents = msgspec.json.decode(data, type=Contents)
-    except msgspec.DecodeError as error:
+    except UNREADABLE as error:
         raise Corrupt(f"{path} is damaged: {HEAD}: {error}") from None
     contents.offer.check()
     if strange := [file.name for file in contents.history if not history.is_name(file.name) or file.size < 0]:

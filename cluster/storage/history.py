@@ -34,7 +34,7 @@ import msgspec
 from cluster.storage import kv
 from cluster.storage.store import Store
 from swoosh import canonical
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.machine import Position
 from swoosh.state import Row
 
@@ -274,7 +274,7 @@ def _read(path: Path) -> Iterator[Iterator[bytes]]:
 def _decoded(data: bytes, kind: Any) -> Any:
     try:
         return msgspec.msgpack.decode(data, type=kind)
-    except msgspec.DecodeError as error:
+    except UNREADABLE as error:
         raise Corrupt(f"a value does not decode: {error}") from None
 
 

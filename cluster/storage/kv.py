@@ -379,7 +379,7 @@ class MemoryKeyValue:
         return msgspec.msgpack.encode([[family, *row] for family in Family for row in self.iterate(family)])
 
     def load(self, data: bytes) -> None:
-        """Fill an empty store from a dump, durably. Raises msgspec.DecodeError."""
+        """Fill an empty store from a dump, durably. Raises one of ``UNREADABLE``."""
         batch = Batch()
         for family, key, value in msgspec.msgpack.decode(data, type=list[tuple[Family, bytes, bytes]]):
             batch.put(family, key, value)

@@ -33,7 +33,7 @@ from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue, StoreMissing
-from swoosh.errors import Corrupt
+from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.hashing import digest_file
 from swoosh.snapshot import Manifest
 
@@ -129,7 +129,7 @@ class DirectoryPlace:
         """The checkpoint being received, or None. One that was removed only in part is none."""
         try:
             offer = msgspec.json.decode((self._incoming / OFFER_NAME).read_bytes(), type=Offer)
-        except (OSError, msgspec.DecodeError):
+        except (OSError, *UNREADABLE):
             return None
         return offer if all((self._incoming / file.name).exists() for file in offer.files) else None
 
@@ -240,7 +240,7 @@ class DirectoryPlace:
             return msgspec.json.decode(path.read_bytes(), type=Ready)
         except FileNotFoundError:
             return None
-        except (OSError, msgspec.DecodeError) as error:
+        except (OSError, *UNREADABLE) as error:
             exits.fatal(ExitCode.DAMAGED, "install.ready cannot be read", path=str(path), error=str(error))
 
 

@@ -26,7 +26,7 @@ from cluster.storage import layout
 from cluster.storage.kv import Batch, Family, KeyValue
 from swoosh import canonical, idempotency, state, submission
 from swoosh.entry import CheckpointItem, DeliveredItem, MarkItem, PassedOverItem
-from swoosh.errors import Corrupt
+from swoosh.errors import UNDECODABLE, Corrupt
 from swoosh.facts import Known
 from swoosh.hlc import HLC, ZERO
 from swoosh.idempotency import LedgerEntry
@@ -403,7 +403,7 @@ def _pack_applied(position: Position, last_hlc: HLC) -> bytes:
 def _decoding(project_id: str) -> Iterator[None]:
     try:
         yield
-    except (KeyError, TypeError, msgspec.DecodeError) as error:
+    except (KeyError, TypeError, *UNDECODABLE) as error:
         raise Corrupt(f"project {project_id} does not decode: {error!r}") from None
 
 
@@ -422,7 +422,7 @@ def _concerns(note: bytes, project_id: str | None, signer: str | None) -> bool:
 def _decoded(what: str, data: bytes, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(data, type=kind)
-    except msgspec.DecodeError as error:
+    except UNDECODABLE as error:
         raise Corrupt(f"{what} does not decode: {error}") from None
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import random
+from itertools import islice
 
 import pytest
 
-from chaos.fuzz.damage import damaged
+from chaos.fuzz.damage import damaged, spoiled
 from chaos.fuzz.parsers import PARSERS, Parser, fault
 
 TIMES = 300
@@ -19,6 +20,13 @@ def test_damaged_input_is_refused_in_words(name: str) -> None:
     examples = parser.examples()
     for data in (*examples, *(damaged(examples, chance) for _ in range(SLOW.get(name, TIMES)))):
         assert fault(parser, data) is None, data[:500]
+
+
+@pytest.mark.parametrize("name", PARSERS)
+def test_foreign_bytes_and_deep_nesting_are_refused_in_words(name: str) -> None:
+    for example in PARSERS[name].examples():
+        for data in islice(spoiled(example), SLOW.get(name)):
+            assert fault(PARSERS[name], data) is None, data[:500]
 
 
 def test_a_parser_that_fails_is_found() -> None:
