@@ -23,6 +23,7 @@ from pathlib import Path
 
 from chaos.live.cluster import LiveCluster
 from chaos.live.programs import LOOPBACK, Unfit
+from cluster.network.closing import close_port
 
 PREFIX = "swx"
 CHUNK = 64 * 1024
@@ -232,10 +233,8 @@ class Proxies:
 
     async def close(self) -> None:
         self._is_closed = True
-        for _ in range(3):  # a connection that asyncio is just accepting would stay open if its server closed now
-            await asyncio.sleep(0)
         for server in self._servers:
-            server.close()
+            await close_port(server)
         for task in self._carrying:
             task.cancel()
         await asyncio.gather(*self._carrying, return_exceptions=True)

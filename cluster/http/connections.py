@@ -18,6 +18,7 @@ from aiohttp.http import HttpProcessingError
 from aiohttp.http_exceptions import LineTooLong
 
 from cluster.http import responses
+from cluster.network.closing import close_port
 from swoosh.outcome import Code
 
 PHRASES = (
@@ -99,7 +100,7 @@ async def listening(
         try:
             yield server.sockets[0].getsockname()[1]
         finally:
-            server.close()
+            await close_port(server)
     finally:
         await runner.cleanup()
 

@@ -20,6 +20,7 @@ from cluster.http.connections import Handler, handlers
 from cluster.http.door import Door
 from cluster.http.request import Limits
 from cluster.http.short_way import ShortWay, run
+from cluster.network.closing import close_port
 from cluster.runtime.clock import Clock, Handle
 
 HEAD_LINE_BYTES = 8_190
@@ -73,7 +74,7 @@ class Listener:
     async def drain(self, seconds: float) -> None:
         """Accept no new connections, and return once every current request is answered, or after `seconds`."""
         if self._server is not None:
-            self._server.close()
+            await close_port(self._server)
         deadline = self._clock.monotonic() + seconds
         while any(connection.busy for connection in self._connections) and self._clock.monotonic() < deadline:
             await self._clock.sleep(DRAIN_SECONDS)
@@ -81,7 +82,7 @@ class Listener:
     async def stop(self) -> None:
         """Accept no new connections, finish the current requests, and close."""
         if self._server is not None:
-            self._server.close()
+            await close_port(self._server)
         await self._runner.cleanup()
 
     def _admit(self, handler: Handler) -> asyncio.BaseProtocol:

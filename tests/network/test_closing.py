@@ -1,0 +1,46 @@
+"""A port that closes leaves no connection open, in whichever turn of the loop the connection arrived."""
+
+import asyncio
+import gc
+import socket
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+
+import pytest
+import uvloop
+from aiohttp import web
+
+from cluster.http.connections import listening
+from tests.helpers.desk import Desk
+from tests.helpers.terminal import port_of
+
+Port = AbstractAsyncContextManager[int]
+
+
+@asynccontextmanager
+async def public_port() -> AsyncIterator[int]:
+    async with port_of(Desk()) as listener:
+        yield listener.port
+
+
+def plain_port() -> Port:
+    return listening(web.Application(), "127.0.0.1", 0)
+
+
+@pytest.mark.parametrize("turns", range(6))
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+@pytest.mark.parametrize("opened", [public_port, plain_port])
+def test_a_connection_ends_with_its_port(opened: Callable[[], Port], run: Callable[..., None], turns: int) -> None:
+    async def connect_and_close() -> None:
+        with socket.socket() as caller:
+            async with opened() as port:
+                caller.connect(("127.0.0.1", port))
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+            caller.setblocking(False)
+            with suppress(ConnectionResetError):
+                async with asyncio.timeout(10):
+                    assert await asyncio.get_running_loop().sock_recv(caller, 1) == b""
+
+    run(connect_and_close())
+    gc.collect(1)  # it warns of a socket that nobody has closed, and a warning fails the test
