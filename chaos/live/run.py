@@ -35,6 +35,7 @@ from chaos.live.traffic import BRIEFLY, Traffic
 from cluster.providers.broker import Access
 from cluster.providers.nats import Nats
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.together import end_all
 from cluster.standins.backbeat import Score, Span, play
 from swoosh.client import Policy
 
@@ -217,7 +218,7 @@ async def world(
             playing = asyncio.ensure_future(
                 play(Nats(Access()), url, score, SystemClock(), span=span, complain=unheard)
             )
-            stack.callback(playing.cancel)
+            stack.push_async_callback(end_all, [playing])
             for variables in cluster.environment.values():
                 variables |= {"SWOOSH_BACKBEAT_URL": url, "SWOOSH_BACKBEAT_CLUSTER": score.cluster}
         servers = {do: kind(network.host) for do, kind in SERVERS.items() if do in plan.faults}

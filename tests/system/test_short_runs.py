@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
 from chaos.live import LiveCluster, rehearsal
 from chaos.live.beats import SCORE, conduct
+from chaos.live.plan import Do, Plan, Step
 from chaos.live.programs import Unfit
+from chaos.live.run import world
 from chaos.output import Ending
 from chaos.power import scenario as power
 from tests.helpers.needs import needs
@@ -21,6 +24,15 @@ async def test_real_nodes_keep_the_windows_of_a_real_broker(tmp_path: Path) -> N
     result = await conduct(24, SCORE._replace(tempo_bpm=75.0, bar=2), tmp_path)
     assert result.ending is Ending.HELD and result.beats >= 24, result
     assert result.accepted["reverb"] >= 6 and result.leaders >= 2
+
+
+@needs("nats-server")
+async def test_the_source_of_beats_ends_with_its_run(tmp_path: Path) -> None:
+    """Otherwise the loop may end before its connection is closed."""
+    before = asyncio.all_tasks()
+    async with world(Plan(why="It has a broker.", steps=(Step(do=Do.STOP_BROKER),)), tmp_path):
+        assert asyncio.all_tasks() > before
+    assert asyncio.all_tasks() == before
 
 
 async def test_what_was_acknowledged_survives_lost_power(tmp_path: Path) -> None:
