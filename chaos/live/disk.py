@@ -79,7 +79,7 @@ class Disk:
     def fill(self) -> int:
         """Fill the free space. Returns the number of bytes written."""
         free = os.statvfs(self.home).f_bavail * os.statvfs(self.home).f_frsize
-        with self._ballast.open("wb") as file:
+        with suppress(OSError), self._ballast.open("wb") as file:  # the node may have taken some of it since
             os.posix_fallocate(file.fileno(), 0, max(1, free - 64 * 1024))
         with suppress(OSError), self._ballast.open("ab") as file:
             while True:

@@ -11,6 +11,7 @@ import os
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from shutil import which
@@ -71,15 +72,32 @@ def test_without_a_plan_all_are_listed(words: tuple[str, ...], code: int) -> Non
     assert done.returncode == code and "kill-leader" in done.stdout + done.stderr
 
 
-def test_power_comes_back_while_others_hold_the_disk(tmp_path: Path) -> None:
+@pytest.fixture
+def disk(tmp_path: Path) -> Iterator[Disk]:
     home = tmp_path / "home"
     home.mkdir()
     (home / "synced").touch()
     try:
-        disk = Disk(home, size_mb=64)
+        made = Disk(home, size_mb=64)
     except Unfit as reason:
         pytest.skip(str(reason))
-    with closing(disk), subprocess.Popen(["unshare", "--mount", "cat"], stdin=subprocess.PIPE) as other:
+    with closing(made):
+        yield made
+
+
+def test_a_disk_is_filled_while_its_node_writes(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    measured = os.statvfs(disk.home)
+    (disk.home / "written-since").write_bytes(bytes(1 << 20))
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "statvfs", lambda _: measured)
+        disk.fill()
+    with pytest.raises(OSError, match="No space left"):
+        (disk.home / "one-more").write_bytes(bytes(64 << 10))
+
+
+def test_power_comes_back_while_others_hold_the_disk(disk: Disk) -> None:
+    home = disk.home
+    with subprocess.Popen(["unshare", "--mount", "cat"], stdin=subprocess.PIPE) as other:
         while not os.path.samefile(f"/proc/{other.pid}/exe", which("cat") or ""):
             time.sleep(0.01)
         (home / "not-synced").touch()
