@@ -30,6 +30,8 @@ HISTORY = "%h %s, by %(trailers:key=Done-by,valueonly,separator=%x20)"
 TRIES = 20
 """On a slow machine, a healthy agent may be late more often than the three times that are usual."""
 CHAPTERS = ("Once upon a time", "The wood", "The wolf", "The bridge", "The king", "The feast", "The night", "The end")
+COVER = {"author", "motto"}
+"""The tasks that change the same line."""
 PLAN = "".join(
     [
         *(f"- [ ] Write the chapter “{title}” {{#chapter-{number}}}\n" for number, title in enumerate(CHAPTERS, 1)),
@@ -133,16 +135,16 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
             return await nodes.wait_for(what, look, PATIENCE_SECONDS)
 
         await until("the tasks", lambda seen: seen if seen.tasks else None)
-        killed, frozen = book.agents("--name", "unlucky"), book.agents("--name", "sleepy")
-        book.agents("--count", "3", "--name", "writer")
-        book.agents("--review", "--name", "editor")
-
+        killed = book.agents("--name", "unlucky")  # one after the other, so that tasks are left for each
         task = await until("unlucky to work", partial(_held_by, "unlucky"))
         killed.close()
         say(f"! unlucky is killed while it works on {task}")
+        frozen = book.agents("--name", "sleepy")
         task = await until("sleepy to work", partial(_held_by, "sleepy"))
         os.killpg(frozen.pid, signal.SIGSTOP)
         say(f"! sleepy freezes while it works on {task}")
+        book.agents("--count", "3", "--name", "writer")
+        await until("a writer to work", partial(_held_by, "writer"))
         leader = await nodes.wait_for("a leader", partial(_leader, nodes))
         os.kill(_pid_of(str(home.folder / "cluster" / leader / "swoosh.toml")), signal.SIGKILL)
         say(f"! {leader}, which leads the nodes, is killed")
@@ -150,11 +152,15 @@ async def play(book: Book, say: Callable[[str], None], *, shown: bool = False) -
         await until("the task of sleepy to come back", lambda seen: None if _held_by("sleepy", seen) else seen)
         os.killpg(frozen.pid, signal.SIGCONT)
         say(f"! sleepy wakes up; it has lost {task}")
+
+        # Nothing is merged without the editor. So both changes of the cover rest on the same line, and must conflict.
+        await until("both changes of the cover", lambda seen: seen if set(seen.in_state("DONE")) >= COVER else None)
+        book.agents("--review", "--name", "editor")
         return await until("the book", lambda seen: seen if all(t.is_finished for t in seen.tasks.values()) else None)
 
 
 def _held_by(agent: str, seen: Seen) -> str | None:
-    return next((name for name, task in seen.tasks.items() if (task.state, task.agent) == ("CLAIMED", agent)), None)
+    return next((name for name in seen.in_state("CLAIMED") if seen.tasks[name].agent.startswith(agent)), None)
 
 
 async def _leader(nodes: LiveCluster) -> str | None:

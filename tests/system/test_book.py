@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.demo.book import CHAPTERS, Book, play
+from chaos.demo.book import CHAPTERS, COVER, Book, play
 
 pytestmark = pytest.mark.timeout(400)
 
@@ -26,9 +26,10 @@ async def test_agents_write_a_book_while_much_goes_wrong(tmp_path: Path) -> None
 
     for name, task in seen.tasks.items():
         assert book.git("merge-base", task.commit, target) == task.commit, f"the work on {name} is in the result"
-        assert book.git("log", "-1", "--format=%an", task.commit) == task.agent, "the history says who did it"
+        done_by = book.git("log", "-1", "--format=%(trailers:key=Done-by,valueonly)", task.merged)
+        assert done_by == task.agent, "the history says who did it"  # a killed agent may have written the commit
     assert any("lacks its heading" in reason for reason in seen.tasks["chapter-7"].reasons)
-    assert any("conflicts with" in reason for name in ("author", "motto") for reason in seen.tasks[name].reasons)
+    assert any("conflicts with" in reason for name in COVER for reason in seen.tasks[name].reasons)
 
     book.git("switch", "--quiet", "--detach", target)
     subprocess.run(["make", "test"], cwd=book.top, check=True)
