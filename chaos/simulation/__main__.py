@@ -164,7 +164,7 @@ def _by_test(name: str) -> tuple[str, str] | None:
     test = MUTANTS[name].directed
     if not test:
         return None
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "chaos.simulation.plant_mutant", test]
+    command = [sys.executable, "-m", "pytest", "-qx", "-p", "chaos.simulation.plant_mutant", test]
     done = subprocess.run(command, env=os.environ | {VARIABLE: name}, capture_output=True, check=False)
     return (f"`{test}`", "fails") if done.returncode == 1 else None
 

@@ -2,12 +2,13 @@
 
 If a simulator finds nothing, either there are no bugs or it cannot see them. Each mutant here breaks one rule, as a
 careless change might, and `python -m chaos.simulation mutants` runs seeds until a check fails. Some bugs need a
-schedule that random runs practically never reach; these name the directed test that shows them. A mutant stays in its
-process until the process ends, so that process does nothing else.
+schedule that random runs practically never reach, or a real socket or file; these name the directed test that shows
+them. A mutant stays in its process until the process ends, so that process does nothing else.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,6 +19,7 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from chaos.simulation.process import CURRENT
+from cluster.http import connections, listener
 from cluster.integrity import restore
 from cluster.integrity.scrubber import Scrubber
 from cluster.node.forwarder import Call
@@ -31,7 +33,7 @@ from cluster.raft.journal import Journal
 from cluster.raft.message_filter import Guard
 from cluster.raft.replica import Replica
 from cluster.raft.skew import Skew
-from cluster.storage import layout
+from cluster.storage import backup, layout
 from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
 from swoosh import machine, parts, reducer
 from swoosh.hashing import digest
@@ -327,6 +329,21 @@ def _sleep_through_a_void_license() -> None:
     _replace(kaching, "LOOK_SECONDS", lambda _: 60.0)
 
 
+# --- sockets and files ------------------------------------------------------------------------------------------------
+
+
+def _close_a_port_at_once() -> None:
+    async def close_port(server: asyncio.Server) -> None:
+        server.close()
+
+    for module in (connections, listener):
+        _replace(module, "close_port", lambda _: close_port)
+
+
+def _expect_only_utf_8() -> None:
+    _replace(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
+
+
 MUTANTS: dict[str, Mutant] = {
     "skip-the-barrier": Mutant("a synced batch is not synced", _skip_the_barrier),
     "acknowledge-before-commit": Mutant("accepted is said when the entry is appended", _acknowledge_before_commit),
@@ -392,6 +409,16 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "sleep-through-a-void-license": Mutant(
         "a leader looks at its license only once a minute", _sleep_through_a_void_license
+    ),
+    "close-a-port-at-once": Mutant(
+        "a connection that arrives as its port closes stays open",
+        _close_a_port_at_once,
+        "tests/network/test_closing.py::test_a_connection_ends_with_its_port",
+    ),
+    "expect-only-utf-8": Mutant(
+        "a backup with other bytes in its text ends in a traceback",
+        _expect_only_utf_8,
+        "tests/chaos/test_parsers.py::test_foreign_bytes_and_deep_nesting_are_refused_in_words",
     ),
 }
 
