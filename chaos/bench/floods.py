@@ -39,6 +39,8 @@ LIMIT, PACE = 2, 1
 """Proposals a second: what each node takes where a limit is set, and what each of the others sends."""
 ROUNDS = 5
 WARM_UP_SECONDS, QUIET_SECONDS, FLOOD_SECONDS, AFTER_SECONDS = 2.0, 5.0, 10.0, 3.0
+ONSET_SECONDS = 1.0
+"""All connections of a flood send their first request at once. No limit holds those back before it has read them."""
 WINDOW_SECONDS, AS_BEFORE = 0.5, 1.33
 """After a flood, all is as before once the others wait at most so many times as long in such a window."""
 
@@ -82,13 +84,17 @@ class Waited(msgspec.Struct, frozen=True):
     accepted: float = 0.0
     turned_away: float = 0.0
 
+    def __str__(self) -> str:
+        return f"{self.median_ms:.1f}/{self.p99_ms:.0f} ms"
+
 
 class Round(msgspec.Struct, frozen=True):
-    """The others' waiting before and during a flood, and the seconds after it until all was as before; infinite if that
-    was not seen."""
+    """The others' waiting before a flood, during all of it, and after its onset. Then the seconds after its end until
+    all was as before; infinite if that was not seen."""
 
     before: Waited
     during: Waited
+    after_onset: Waited
     over_s: float
 
     @property
@@ -231,8 +237,9 @@ async def _round(nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequ
     during = msgspec.structs.replace(
         others.waited(seen.start, seen.end), accepted=seen.accepted, turned_away=seen.refused
     )
+    after_onset = others.waited(seen.start + ONSET_SECONDS, seen.end)
     await asyncio.sleep(AFTER_SECONDS)
-    return Round(before, during, others.recovery(seen.end, time.perf_counter(), before))
+    return Round(before, during, after_onset, others.recovery(seen.end, time.perf_counter(), before))
 
 
 def _elsewhere(go: Callable[[], Coroutine[Any, Any, Flooded]]) -> Flooded:
@@ -251,12 +258,12 @@ def told(cost: Cost) -> str:
     """One line."""
     rounds = sorted(cost.rounds, key=lambda each: each.rise)
     middle, over = rounds[len(rounds) // 2], median(each.over_s for each in rounds)
-    before, during = middle.before, middle.during
+    during = middle.during
     limited = f", {cost.limit} = {LIMIT}" if cost.limit else ""
     return (
         f"{cost.by} floods{limited}: others wait {middle.rise:+.0%} ({rounds[0].rise:+.0%} to {rounds[-1].rise:+.0%}), "
-        f"{during.median_ms:.1f}/{during.p99_ms:.0f} ms (50 and 99 %), before {before.median_ms:.1f}/"
-        f"{before.p99_ms:.0f} ms, {sum(each.during.refused for each in rounds)} times refused; the flood gets "
+        f"{during} (50 and 99 %), {middle.after_onset} after its first {ONSET_SECONDS:g} s, before {middle.before}, "
+        f"{sum(each.during.refused for each in rounds)} times refused; the flood gets "
         f"{during.accepted:,.0f} steps and {during.turned_away:,.0f} refusals a second; "
         + (f"all is as before after {over:.1f} s" if over < math.inf else "all was not as before when the round ended")
     )

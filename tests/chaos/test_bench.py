@@ -152,11 +152,12 @@ async def test_callers_that_waited_together_take_up_their_own_pace_again(monkeyp
 
 def test_of_the_rounds_of_a_flood_the_middle_one_is_told() -> None:
     rounds = [
-        floods.Round(floods.Waited(before, 20.0, 0), floods.Waited(during, 40.0, 1), over)
+        floods.Round(floods.Waited(before, 20.0, 0), floods.Waited(during, 40.0, 1), floods.Waited(5.5, 25.0, 0), over)
         for before, during, over in [(10.0, 30.0, math.inf), (5.0, 6.0, 0.5), (10.0, 9.0, 0.0)]
     ]
     line = floods.told(floods.Cost("one caller", "", rounds))
     assert line.startswith("one caller floods: others wait +20% (-10% to +200%), 6.0/40 ms")
+    assert "5.5/25 ms after its first 1 s, before 5.0/20 ms" in line
     assert "3 times refused" in line and line.endswith("all is as before after 0.5 s")
 
 
