@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from chaos.bench import host
+from chaos.live import host
 
 WARM_UP_SECONDS = 0.5
 ANSWER_SECONDS = 30.0

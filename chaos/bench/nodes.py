@@ -15,6 +15,7 @@ from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.steps import Outcome, Steps, learn
 from chaos.live import LiveCluster, usage
+from chaos.live.host import Host
 from swoosh import canonical
 from swoosh.client import Accepted, Key
 from swoosh.hashing import GENESIS
@@ -61,9 +62,9 @@ class Nodes(Steps):
         """``host:port`` of every node."""
         return [url.removeprefix("http://") for url in self._cluster.nodes.values()]
 
-    async def sample(self, directory: Path) -> None:
+    async def sample(self, directory: Path, host: Host) -> None:
         """Write down what the nodes use, until cancelled."""
-        await usage.sample(self._cluster, directory)
+        await usage.sample(self._cluster, directory, host)
 
     async def leader(self) -> str:
         return (await self.leading())[0]

@@ -8,7 +8,7 @@ request was due, so a pause delays all requests that fall into it.
 While it alone has callers, the leader gets half of the cores for itself, and all programs share one session. That is as
 near as one machine comes to a machine for each node: else the leader waits for the load and for others' compactions.
 
-While the host is slower than it was for the first peak (host.py), the load shrinks with it. Else it would be above the
+While the host is slower than for the first peak (live/host.py), the load shrinks with it. Else it would be above the
 peak, and what piles up would spoil the figures of the calm times, too.
 """
 
@@ -26,10 +26,10 @@ from pathlib import Path
 import msgspec
 
 from chaos.bench.connection import connected
-from chaos.bench.host import Host
 from chaos.bench.load import Figures, Request, Unavailable, measure, percentile
 from chaos.bench.nodes import Nodes
 from chaos.live import usage
+from chaos.live.host import Host
 from chaos.output import append
 
 CALLERS, EXCESS_CALLERS = 512, 2_700
@@ -73,7 +73,7 @@ async def conduct(seconds: float, directory: Path) -> None:
             host.take_as_usual()
             print(f"peak: {_told_peak(first)}", flush=True)
 
-            sampling = asyncio.create_task(nodes.sample(directory))
+            sampling = asyncio.create_task(nodes.sample(directory, host))
             mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
             steady = await paced(mixed, SHARE * first.rate, seconds, host)
             sampling.cancel()

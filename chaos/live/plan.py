@@ -133,6 +133,7 @@ class Minimum(_Document, frozen=True, kw_only=True):
     Attributes:
         per_second: acknowledgements before the first fault.
         nodes: how many acknowledged something.
+        effects: how often each kind of fault had an effect.
     """
 
     per_second: float = 5.0
@@ -140,6 +141,7 @@ class Minimum(_Document, frozen=True, kw_only=True):
     unknown: int = 0
     reads: int = 20
     nodes: int = 2
+    effects: int = 1
 
 
 class Plan(_Document, frozen=True, kw_only=True):

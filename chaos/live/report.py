@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import chain, count, pairwise
 from pathlib import Path
 
 from chaos.live.result import Result, Sample, percentiles
@@ -13,6 +13,9 @@ from chaos.output import OUT, Ending, append
 WIDTH, LABEL, LANE, BAR, CURVE = 960, 90, 34, 10, 90
 COLOURS = {"leader": "#2a7", "follower": "#9cb", "candidate": "#fb4", "cold": "#bbb", "silent": "#eee"}
 FAULT = "#c33"
+NAMED_FAULTS_MAX = 20
+"""The names of more faults would cover each other. Pointing at a bar still shows its name."""
+MARKS_MAX = 16
 ENDINGS = {
     Ending.HELD: ("held", "#2a7", "Nothing that was promised was broken."),
     Ending.VIOLATED: ("violated", "#c33", "A promise was broken:"),
@@ -27,8 +30,8 @@ svg text { font: 11px system-ui, sans-serif; fill: #444 } svg { display: block; 
 """
 
 
-def tell(result: Result, more: str = "", *, again: Path | None = None) -> Ending:
-    """Print how a run ended, add it to ``out/chaos.jsonl``, and write its page, which ends with ``more``.
+def tell(result: Result, pictures: str = "", more: str = "", *, again: Path | None = None) -> Ending:
+    """Print how a run ended, add it to ``out/chaos.jsonl``, and write its `page`.
 
     ``again``: the run was told before, and this new page is for its directory.
     """
@@ -37,7 +40,7 @@ def tell(result: Result, more: str = "", *, again: Path | None = None) -> Ending
     if again is None:
         append("chaos", summary)
         file.parent.mkdir(exist_ok=True)
-    file.write_text(page(result, more), encoding="utf-8")
+    file.write_text(page(result, pictures, more), encoding="utf-8")
     for line in (*result.wrong, *result.thin, *(f"skipped: {reason}" for reason in result.skipped)):
         print(f"  {line}")
     print(f"  {summary['told']}")
@@ -46,16 +49,17 @@ def tell(result: Result, more: str = "", *, again: Path | None = None) -> Ending
     return result.ending
 
 
-def page(result: Result, more: str = "") -> str:
-    """The whole document. ``more`` is HTML for its end."""
+def page(result: Result, pictures: str = "", more: str = "") -> str:
+    """The whole document. ``pictures`` is HTML that goes below the first picture, ``more`` at the end."""
     name, colour, says = ENDINGS[result.ending]
     parts = [
         f"<!doctype html><meta charset=utf-8><title>{_e(result.plan.name)}: {name}</title><style>{STYLE}</style>",
         f'<h1>{_e(result.plan.name)} <span class=verdict style="background:{colour}">{name}</span></h1>',
         f"<p>{_e(result.plan.why)}</p><p>{says}</p>",
-        _items(result.wrong or result.thin),
+        _items([*result.wrong, *result.thin]),
         "<h2>What happened when</h2>",
         timeline(result),
+        pictures,
         "<h2>What was done</h2>",
         _faults(result),
         _items([f"skipped: {reason}" for reason in result.skipped]),
@@ -82,7 +86,7 @@ def timeline(result: Result) -> str:
     height = CURVE + LANE * len(result.nodes) + 30
     return (
         f'<svg viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img">'
-        + "".join((*_curve(result), *_lanes(result), *_bars(result), *_new_leaders(result), *_axis(result, height)))
+        + "".join((*_curve(result), *_lanes(result), *_bars(result), *_new_leaders(result), *axis(result, height)))
         + "</svg>"
         + "<p>"
         + " ".join(f'<span style="background:{colour}">&emsp;</span> {role}' for role, colour in COLOURS.items())
@@ -126,7 +130,8 @@ def _bars(result: Result) -> Iterator[str]:
             y = _y(result, node) + 20 - BAR // 2
             title = f"{fault.do} {fault.said} {fault.exits.get(node, '')}"
             yield _rectangle(x_of(result, fault.start), y, x_of(result, fault.end), BAR, FAULT, title)
-            yield f'<text x="{x_of(result, fault.start)}" y="{y - 2}">{_e(fault.do)}</text>'
+            if len(result.faults) <= NAMED_FAULTS_MAX:
+                yield f'<text x="{x_of(result, fault.start)}" y="{y - 2}">{_e(fault.do)}</text>'
 
 
 def _new_leaders(result: Result) -> Iterator[str]:
@@ -150,11 +155,14 @@ def _curve(result: Result) -> Iterator[str]:
     yield f'<text x="0" y="14">{most}/s</text><text x="0" y="{CURVE - 14}">0/s</text>'
 
 
-def _axis(result: Result, height: int) -> Iterator[str]:
+def axis(result: Result, height: int) -> Iterator[str]:
+    """The time of the run, along the bottom of a picture."""
     seconds = result.ended - result.started
-    step = next((step for step in (5, 10, 30, 60, 120, 300) if seconds / step <= 16), 600)
-    for second in range(0, int(seconds) + 1, step):
-        yield f'<text x="{x_of(result, result.started + second)}" y="{height - 8}">{second} s</text>'
+    steps = chain((5, 10, 30, 60, 120, 300, 600, 1_800), count(3_600, 3_600))
+    step = next(step for step in steps if seconds / step <= MARKS_MAX)
+    size, unit = next(each for each in ((3_600, "h"), (60, "min"), (1, "s")) if step >= each[0])
+    for second in range(0, int(seconds - step / 2) + 1, step):
+        yield f'<text x="{x_of(result, result.started + second)}" y="{height - 8}">{second // size} {unit}</text>'
 
 
 def _rectangle(start: float, y: float, end: float, height: float, colour: str, title: str) -> str:
@@ -186,7 +194,7 @@ def _faults(result: Result) -> str:
 
 
 def _counts(result: Result) -> str:
-    rows = (f"<tr><td>{_e(name)}<td class=n>{count}" for name, count in {**result.told, **result.counts}.items())
+    rows = (f"<tr><td>{_e(name)}<td class=n>{number}" for name, number in {**result.told, **result.counts}.items())
     return f"<table>{''.join(rows)}</table>"
 
 

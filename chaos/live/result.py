@@ -14,7 +14,7 @@ import msgspec
 from chaos.checker.agreement import Dump, Findings, check
 from chaos.checker.history import Attempt, Event, Verdict, tally
 from chaos.live.nemesis import Fault
-from chaos.live.plan import Minimum, Plan
+from chaos.live.plan import Do, Minimum, Plan
 from chaos.output import Ending
 from cluster.config import packaged_chart
 
@@ -42,6 +42,7 @@ class Run(msgspec.Struct, kw_only=True):
         mended: when the last fault was over.
         skipped: what this machine could not do.
         troubles: what nodes should have done and did not, so that the run ended early.
+        accidents: errors of the run's own code. What happened before one is still judged.
     """
 
     plan: Plan
@@ -58,6 +59,7 @@ class Run(msgspec.Struct, kw_only=True):
     samples: list[Sample]
     skipped: list[str]
     troubles: list[str] = []
+    accidents: list[str] = []
 
 
 class Result(Run, kw_only=True):
@@ -86,8 +88,8 @@ class Result(Run, kw_only=True):
 
     @property
     def acknowledged_at(self) -> list[float]:
-        """When each step was acknowledged."""
-        return [step.end for step in self.steps]
+        """When each step was acknowledged, in order."""
+        return sorted(step.end for step in self.steps)
 
     @property
     def ending(self) -> Ending:
@@ -134,7 +136,7 @@ def judge(run: Run, history: Sequence[Event], dumps: Mapping[str, Dump]) -> Resu
             *violations(found, run.faults, recovery, run.plan.recovered_within),
             *(unanswered(history) if run.plan.answered else ()),
         ],
-        thin=shortfalls(history, run.faults, run.plan.minimum, run.started),
+        thin=[*run.accidents, *shortfalls(history, run.faults, run.plan.minimum, run.started)],
         counts=dict(found.counts),
         told={str(name): count for name, count in tally(history).items()},
         recovery=recovery,
@@ -205,8 +207,16 @@ def shortfalls(events: Sequence[Event], faults: Sequence[Fault], minimum: Minimu
     calm = sum(attempt.end < first for attempt in accepted(events)) / max(first - started, 0.1)
     if calm < minimum.per_second:
         thin.append(f"{calm:.1f} acknowledgements a second before the first fault, {minimum.per_second:g} are needed")
-    effective = {fault.do for fault in faults if fault.effective}
-    return thin + [fault.shortfall for fault in faults if fault.do not in effective]
+    return thin + [
+        f"effects of {do}: {had}, at least {minimum.effects} are needed"
+        for do, had in too_seldom(faults, minimum).items()
+    ]
+
+
+def too_seldom(faults: Sequence[Fault], minimum: Minimum) -> dict[Do, int]:
+    """The kinds among these faults that had too few effects, and how many."""
+    effects = Counter(fault.do for fault in faults if fault.effective)
+    return {fault.do: effects[fault.do] for fault in faults if effects[fault.do] < minimum.effects}
 
 
 def roles_of(reports: Mapping[str, Mapping[str, object]], nodes: Sequence[str]) -> dict[str, str]:

@@ -10,6 +10,7 @@ import asyncio
 import os
 import platform
 import time
+import traceback
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import UTC, datetime
@@ -73,11 +74,12 @@ async def conduct(
         await cluster.ready()
         samples: list[Sample] = []
         troubles: list[str] = []
+        accidents: list[str] = []
         started = time.monotonic()
         async with at_work(cluster, directory / HISTORY, plan, seed) as journal:
             sampling = asyncio.create_task(_sample(cluster, samples))
             try:
-                await (drive(nemesis, journal) if drive else nemesis.run(plan.steps))
+                accidents = await _accidents(drive(nemesis, journal) if drive else nemesis.run(plan.steps), nemesis)
                 await _until_acknowledged(journal, _mended(nemesis))
                 await cluster.ready()
                 await asyncio.sleep(CALM_SECONDS)
@@ -110,6 +112,7 @@ async def conduct(
             samples=samples,
             skipped=nemesis.skipped,
             troubles=troubles,
+            accidents=accidents,
         )
         recording.keep(dumps, directory / RECORDS)
         (directory / RUN).write_bytes(msgspec.json.encode(run))
@@ -148,6 +151,19 @@ async def dumped(cluster: LiveCluster) -> dict[str, Dump]:
     agreement = (await cluster.agreed(nodes=len(cluster.running))).agreement()
     assert agreement is not None
     return {node: await exported(cluster.nodes[node], agreement.at_index) for node in cluster.running}
+
+
+async def _accidents(faults: Awaitable[None], nemesis: Nemesis) -> list[str]:
+    """Let the faults happen. An error in their code ends them, but must not cost the verdict on the hours before it."""
+    try:
+        await faults
+    except Trouble:
+        raise
+    except Exception as error:
+        accident = f"the run's own code failed: {error!r}"
+        nemesis.teller.warn(f"{accident}\n{traceback.format_exc()}")
+        return [accident]
+    return []
 
 
 def _mended(nemesis: Nemesis) -> float:

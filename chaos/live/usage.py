@@ -8,15 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import time
+from bisect import bisect
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import groupby
+from itertools import groupby, pairwise
 from pathlib import Path
 from statistics import mean, median
 
 import msgspec
 
 from chaos.live.cluster import LiveCluster, resident_bytes, size_of
+from chaos.live.host import Host
 
 FILE = "usage.jsonl"
 LOOK_SECONDS = 10.0
@@ -33,7 +35,8 @@ MIB = 1 << 20
 
 class Use(msgspec.Struct, frozen=True):
     """What one process uses. ``at`` is monotonic seconds, ``disk_mib`` its node's home, ``busy_s`` processor time so
-    far. ``tables`` are the open table files of RocksDB, ``files`` all other open files."""
+    far. ``tables`` are the open table files of RocksDB, ``files`` all other open files. ``speed`` is the host's since
+    the look before, in any unit."""
 
     at: float
     node: str
@@ -44,22 +47,24 @@ class Use(msgspec.Struct, frozen=True):
     disk_mib: float
     busy_s: float = 0.0
     tables: int = 0
+    speed: float = 1.0
 
 
 GROWING = ("memory_mib", "files", "threads")
 """What may not grow with time. History stays on disk for good, by design, and each of its tables stays open."""
 
 
-async def sample(cluster: LiveCluster, directory: Path) -> None:
-    """Look at each process until cancelled, and write down what was seen."""
+async def sample(cluster: LiveCluster, directory: Path, host: Host) -> None:
+    """Look at each process until cancelled, and write down what was seen. Somebody has to watch the ``host``."""
     with (directory / FILE).open("ab") as file:
         while True:
+            window = host.window
+            await asyncio.sleep(LOOK_SECONDS)
             for node in cluster.running:
                 with suppress(OSError, KeyError):  # it has just ended
                     use = await asyncio.to_thread(_look, cluster.home(node), node, cluster.pid(node))
-                    file.write(msgspec.json.encode(use) + b"\n")
+                    file.write(msgspec.json.encode(msgspec.structs.replace(use, speed=host.since(window))) + b"\n")
             file.flush()
-            await asyncio.sleep(LOOK_SECONDS)
 
 
 def read(directory: Path) -> list[Use]:
@@ -87,16 +92,30 @@ def _clock_of(pid: int) -> int:
     return ~pid << 3 | 2
 
 
-def growth(uses: Sequence[Use]) -> Iterator[str]:
-    """What grew for as long as a process ran."""
-    for (node, pid), group in groupby(sorted(uses, key=lambda use: (use.node, use.pid, use.at)), _process):
-        seen = list(group)
+def processes(uses: Sequence[Use]) -> Iterator[list[Use]]:
+    """What was seen of each process, in order."""
+    for _, seen in groupby(sorted(uses, key=lambda use: use.node), lambda use: (use.node, use.pid)):
+        yield list(seen)
+
+
+def step_ms(part: Sequence[Use], steps: Sequence[float], speed: float) -> float:
+    """Processor time of a process for each step, as if the host had kept this ``speed``. ``steps`` are the moments at
+    which steps were accepted, in order."""
+    count = bisect(steps, part[-1].at) - bisect(steps, part[0].at)
+    busy = sum((use.busy_s - before.busy_s) * use.speed for before, use in pairwise(part)) / speed
+    return busy / count * 1_000 if count else 0.0
+
+
+def growth(uses: Sequence[Use], steps: Sequence[float] = ()) -> Iterator[str]:
+    """What grew for as long as a process ran. ``steps`` as in `step_ms`."""
+    for seen in processes(uses):
+        node, pid, speed = seen[0].node, seen[0].pid, mean(use.speed for use in seen)
         full = [use for use in seen if use.at >= seen[0].at + FULL_SECONDS]
         if not full or full[-1].at - full[0].at < LONG_SECONDS:
             continue
         parts = full[: len(full) // 3], full[-(len(full) // 3) :]
         grown = {name: [median(getattr(use, name) for use in part) for part in parts] for name in GROWING}
-        grown["processor time, ms a second,"] = [_busy_ms(part) for part in parts]
+        grown["processor time, µs a step,"] = [step_ms(part, steps, speed) * 1_000 for part in parts]
         for name, (first, last) in grown.items():
             if last > first * (1 + GROWTH_MAX) + FILLING.get(name, 0):
                 hours = (full[-1].at - full[0].at) / 3600
@@ -122,7 +141,3 @@ def table(uses: Sequence[Use], rows: int) -> Iterator[str]:
 
 def _busy_ms(part: Sequence[Use]) -> float:
     return (part[-1].busy_s - part[0].busy_s) / (part[-1].at - part[0].at) * 1_000
-
-
-def _process(use: Use) -> tuple[str, int]:
-    return use.node, use.pid

@@ -24,7 +24,7 @@ from swoosh.client import Key
 
 NODES = 3
 RELEASED = "c39c37d"
-"""The last release, 0.5.0. The cluster begins with its statechart; with a newer one its nodes would judge nothing."""
+"""An earlier release, 0.5.0. The cluster begins with its statechart; with a newer one its nodes would judge nothing."""
 BACKUP_SECONDS = 1_800.0
 """A backup takes only the time that busy nodes leave it, and the longer the history, the more."""
 BESIDE = (
@@ -124,7 +124,7 @@ async def _restore_a_backup(nemesis: Nemesis) -> None:
 
 
 async def _change_versions(nemesis: Nemesis) -> None:
-    """Every node goes back to the release before, one after the other, and then all return."""
+    """Every node goes back to an earlier release, one after the other, and then all return."""
     cluster = nemesis.cluster
     folder, todays = cluster.directory.parent / RELEASED, dict(cluster.commands)
     if not folder.exists():
@@ -142,5 +142,5 @@ OPERATORS: Mapping[str, Callable[[Nemesis], Awaitable[None]]] = {
     "renew the certificates": _renew_certificates,
     "renew the keys": _renew_keys,
     "restore a backup beside it": _restore_a_backup,
-    "go back to the release before, and return": _change_versions,
+    "go back to an earlier release, and return": _change_versions,
 }

@@ -1,27 +1,65 @@
-"""What the report of a soak has beside that of a plan: pictures of what the nodes used, and the log."""
+"""What the report of a soak has beside that of a plan: waiting and uses over time, the visitors, and the log."""
 
 from __future__ import annotations
 
 import html
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from statistics import mean
 
-from chaos.live.report import WIDTH, x_of
-from chaos.live.result import Result
+from chaos.live import usage
+from chaos.live.report import WIDTH, axis, x_of
+from chaos.live.result import Result, percentiles
 from chaos.live.usage import Use
 from chaos.soak.progress import Said
+from chaos.soak.visitors import Served
 
-HEIGHT = 80
+HEIGHT, TOP, BOTTOM = 110, 12, 85
+POINTS = 200
+"""Waiting is drawn for so many equal parts of the run."""
+LOOKS = 6
+"""Processor time is drawn for so many looks together."""
 COLOURS = ("#36a", "#2a7", "#e90", "#c33", "#939")
 DRAWN = {"memory_mib": "memory, MiB", "files": "files besides tables", "threads": "threads", "disk_mib": "disk, MiB"}
 
+Curves = Mapping[str, Sequence[tuple[float, float]]]
+"""By name: moments, in order, and the value at each."""
 
-def uses(result: Result, seen: Sequence[Use]) -> str:
-    """One curve for each node, and one picture for each use."""
-    pictures = "".join(f"<h3>{title}</h3>{_drawn(result, seen, name)}" for name, title in DRAWN.items())
-    colours = " ".join(
-        f'<span style="color:{colour}">{node}</span>' for node, colour in zip(result.nodes, COLOURS, strict=False)
-    )
-    return f"<h2>What the nodes used</h2><p>{colours}</p>{pictures}"
+
+def over_time(result: Result, seen: Sequence[Use]) -> str:
+    """How long steps took, and one picture for each use with a curve for each node."""
+    pictures = {"waiting for a step, ms": waiting(result), "processor time, ms a step": _costs(result, seen)}
+    for name, title in DRAWN.items():
+        pictures[title] = {
+            node: [(use.at, getattr(use, name)) for use in seen if use.node == node] for node in result.nodes
+        }
+    return "".join(_drawn(result, title, curves) for title, curves in pictures.items())
+
+
+def waiting(result: Result) -> Curves:
+    """Milliseconds until half, and until 99 % of the steps were accepted."""
+    width = (result.ended - result.started) / POINTS
+    parts = defaultdict(list)
+    for step in result.steps:
+        parts[step.start // width * width].append((step.end - step.start) * 1_000)
+    marks = {at: percentiles(parts[at]) for at in sorted(parts)}
+    return {f"{share} %": [(at, each[share]) for at, each in marks.items()] for share in (50, 99)}
+
+
+def _costs(result: Result, seen: Sequence[Use]) -> Curves:
+    curves: dict[str, list[tuple[float, float]]] = {node: [] for node in result.nodes}
+    steps, speed = result.acknowledged_at, mean([use.speed for use in seen] or [1.0])
+    for process in usage.processes(seen):
+        for end in range(LOOKS, len(process), LOOKS):
+            part = process[end - LOOKS : end + 1]
+            curves[part[-1].node].append((part[-1].at, usage.step_ms(part, steps, speed)))
+    return curves
+
+
+def visits(served: Served) -> str:
+    """How often each kind of visitor got what it came for."""
+    rows = (f"<tr><td>{who}<td class=n>{len(moments)}" for who, moments in served.items())
+    return f"<h2>How often others were served</h2><table>{''.join(rows)}</table>"
 
 
 def log(result: Result, lines: Sequence[Said]) -> str:
@@ -34,15 +72,12 @@ def log(result: Result, lines: Sequence[Said]) -> str:
     return f"<h2>Log</h2><table>{''.join(rows)}</table>"
 
 
-def _drawn(result: Result, seen: Sequence[Use], name: str) -> str:
-    most = max((getattr(use, name) for use in seen), default=0) or 1
-    lines = []
-    for node, colour in zip(result.nodes, COLOURS, strict=False):
-        points = " ".join(
-            f"{x_of(result, use.at)},{HEIGHT - 5 - (HEIGHT - 20) * getattr(use, name) / most:.1f}"
-            for use in seen
-            if use.node == node
-        )
-        lines.append(f'<polyline points="{points}" fill="none" stroke="{colour}"/>')
-    texts = f'<text x="0" y="16">{most:.0f}</text><text x="0" y="{HEIGHT - 4}">0</text>'
-    return f'<svg viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}" height="{HEIGHT}">{texts}{"".join(lines)}</svg>'
+def _drawn(result: Result, title: str, curves: Curves) -> str:
+    most = max((value for curve in curves.values() for _, value in curve), default=0) or 1
+    names, shapes = "", f'<text x="0" y="{TOP}">{most:,.1f}</text><text x="0" y="{BOTTOM}">0</text>'
+    for (name, curve), colour in zip(curves.items(), COLOURS, strict=False):
+        points = " ".join(f"{x_of(result, at)},{BOTTOM - (BOTTOM - TOP) * value / most:.1f}" for at, value in curve)
+        shapes += f'<polyline points="{points}" fill="none" stroke="{colour}"/>'
+        names += f' &ensp;<span style="color:{colour}">{name}</span>'
+    shapes += "".join(axis(result, HEIGHT))
+    return f'<p><b>{title}</b>{names}</p><svg viewBox="0 0 {WIDTH} {HEIGHT}" width="{WIDTH}">{shapes}</svg>'

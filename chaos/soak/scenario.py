@@ -1,6 +1,7 @@
 """A soak from start to verdict: a plan without an end, its visitors, and what the nodes used.
 
-The run proves something only if every fault of the deck happened, and it was not thinner than a plan of minutes may be.
+The run proves something only if each kind of fault had as many effects as there were rounds, all visitors were served
+throughout, and it was not thinner than a plan of minutes may be.
 """
 
 from __future__ import annotations
@@ -14,22 +15,26 @@ from pathlib import Path
 
 from chaos.checker.recording import Journal
 from chaos.live import report, usage
+from chaos.live.host import Host
 from chaos.live.nemesis import Nemesis
-from chaos.live.plan import Do, Plan, Step, To
+from chaos.live.plan import Do, Minimum, Plan, Step, To
 from chaos.live.programs import Unfit, unpacked
-from chaos.live.result import Result
+from chaos.live.result import Result, too_seldom
 from chaos.live.run import conduct as carry_out_plan
 from chaos.output import Ending
-from chaos.soak import picture, promises
+from chaos.soak import picture, promises, visitors
 from chaos.soak.acts import OPERATORS, RELEASED, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
-from chaos.soak.visitors import CONFIGURATION, visit
+from cluster.runtime.together import until_one_ends
 
 NAME = "soak"
 ROUND_MINUTES = 40
 """In so long, every fault happens once."""
 REST_SECONDS_MIN = 5.0
 PAIR_SHARE = 0.3
+FURTHER_TRIES = 2
+"""Some faults have an effect only by chance. At the end they get up to so many more tries for each round."""
+ROWS = 6
 DISK_MB_AN_HOUR = 4096
 CALM_SECONDS, PATIENCE_SECONDS = 10.0, 600.0
 WHY = "Whatever breaks, one after the other or together: no accepted step is lost, and nothing grows."
@@ -38,31 +43,26 @@ WHY = "Whatever breaks, one after the other or together: no accepted step is los
 async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False) -> Ending:
     """Let everything happen for so many hours, and judge it. If it is to be ``calm``, nothing breaks."""
     found = () if calm else tuple(steps())
-    disk_mb = DISK_MB_AN_HOUR * ceil(hours)
-    plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=disk_mb)
+    disk_mb, minimum = DISK_MB_AN_HOUR * ceil(hours), Minimum(effects=1 if calm else rounds(hours))
+    plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=disk_mb, minimum=minimum)
     progress, released = Progress(hours, directory / LOG), None
     with suppress(Unfit):
         released = await asyncio.to_thread(unpacked, RELEASED, directory / RELEASED)
 
     async def drive(nemesis: Nemesis, journal: Journal) -> None:
         nemesis.teller, nemesis.cluster.patience = progress, PATIENCE_SECONDS
-        nemesis.cluster.configure(CONFIGURATION)
-        others = [asyncio.create_task(progress.follow(nemesis, journal))]
-        try:
-            await asyncio.sleep(CALM_SECONDS)
-            await carry_out(nemesis, Step(do=Do.STOP, to=To.IN_TURN, times=len(nemesis.cluster.nodes), hold=0.0), None)
-            others.append(asyncio.create_task(visit(nemesis.cluster, journal)))
-            others.append(asyncio.create_task(usage.sample(nemesis.cluster, directory)))
-            if calm:
-                progress.begin(CALM)
-                await asyncio.sleep(hours * 3600)
-            else:
-                await _deal(nemesis, plan, random.Random(seed), hours, progress)
-        finally:
-            for other in others:
-                other.cancel()
-                with suppress(asyncio.CancelledError):
-                    await other
+        await until_one_ends(progress.follow(nemesis, journal), go_on(nemesis, journal))
+
+    async def go_on(nemesis: Nemesis, journal: Journal) -> None:
+        await _open_to_visitors(nemesis)
+        progress.begin(CALM)
+        host = Host()
+        await until_one_ends(
+            asyncio.sleep(hours * 3600) if calm else _deal(nemesis, plan, random.Random(seed), hours, progress),
+            visitors.visit(nemesis.cluster, journal, directory),
+            usage.sample(nemesis.cluster, directory, host),
+            host.watch(),
+        )
 
     command = f"make soak HOURS={hours:g} {'CALM=1' if calm else f'SEED={seed}'}"
     return tell(
@@ -75,17 +75,31 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
 
 def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
     """Judge also what only a soak promises, and tell the result, perhaps once more."""
-    uses = usage.read(directory)
-    result.wrong += [*promises.broken(result.steps, result.faults, result.started, result.ended), *usage.growth(uses)]
-    missing = {step.do for step in result.plan.steps} - {fault.do for fault in result.faults}
+    uses, served = usage.read(directory), visitors.read(directory)
+    result.wrong += promises.broken(result.steps, result.faults, result.started, result.ended)
+    result.wrong += usage.growth(uses, result.acknowledged_at)
+    missing = result.plan.faults - {fault.do for fault in result.faults}
     result.thin += [f"{each} never happened" for each in sorted(missing)]
-    more = picture.uses(result, uses) + picture.log(result, read(directory / LOG))
-    return report.tell(result, more, again=directory if again else None)
+    result.thin += visitors.unserved(served, result.started, result.ended)
+    if not result.plan.steps:  # else the table would mix up processes
+        print(*usage.table(uses, ROWS), sep="\n")
+    more = picture.visits(served) + picture.log(result, read(directory / LOG))
+    return report.tell(result, picture.over_time(result, uses), more, again=directory if again else None)
 
 
 def rounds(hours: float) -> int:
     """How often every fault happens in a run of so many hours."""
     return max(1, int(hours * 60 // ROUND_MINUTES))
+
+
+async def _open_to_visitors(nemesis: Nemesis) -> None:
+    """Restart the nodes in turn, with the settings that visitors need."""
+    cluster = nemesis.cluster
+    cluster.configure(visitors.CONFIGURATION)
+    for variables in cluster.environment.values():
+        variables.update(visitors.ENVIRONMENT)
+    await asyncio.sleep(CALM_SECONDS)
+    await carry_out(nemesis, Step(do=Do.STOP, to=To.IN_TURN, times=len(cluster.nodes), hold=0.0), None)
 
 
 async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: float, progress: Progress) -> None:
@@ -108,3 +122,13 @@ async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: floa
             progress.begin(CALM)
             due = began + hours * 3600 * (number + (place + 1) / len(cards)) / total
             await asyncio.sleep(max(REST_SECONDS_MIN, due - time.monotonic()))
+    await _make_up(nemesis, plan, progress)
+
+
+async def _make_up(nemesis: Nemesis, plan: Plan, progress: Progress) -> None:
+    """Repeat the faults that had too few effects."""
+    for step in plan.steps * FURTHER_TRIES * plan.minimum.effects:
+        if step.do in too_seldom(nemesis.faults, plan.minimum):
+            progress.begin(f"{step.do} ({step.to}) once more")
+            await carry_out(nemesis, step, None)
+            await asyncio.sleep(REST_SECONDS_MIN)

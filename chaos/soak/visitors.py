@@ -1,6 +1,7 @@
 """Who else uses a cluster during a soak: agents with a board, callers of WHOOSH, people with open pages, watchers.
 
-They go on whatever happens, and judge nothing: that is done with what the other callers write down.
+They go on whatever happens. Steps on the board go into the history, so none may be lost. All visitors note
+when they were served, because a run proves nothing about those that had nothing to do, or were turned away.
 """
 
 from __future__ import annotations
@@ -8,21 +9,31 @@ from __future__ import annotations
 import asyncio
 import itertools
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
+from enum import StrEnum
+from functools import partial
+from pathlib import Path
+from typing import Any
 
 import aiohttp
+import msgspec
 
 from chaos.checker.history import Attempt
 from chaos.checker.recording import Journal
 from chaos.live import legacy
 from chaos.live.cluster import LiveCluster
 from chaos.live.traffic import SHARED, told
-from swoosh.client import Accepted, ClientError
+from swoosh.client import Accepted, Client, ClientError, Outcome
 from swoosh.client.tasks import Board
 from swoosh.proposal import inputs_hash
 
+FILE = "served.json"
+UNSERVED_SECONDS_MAX = 600.0
+"""Longer than any row of faults keeps visitors away."""
 BOARD = "board"
+TASKS = 50
+"""A board keeps its finished tasks. So these are done again and again: with ever new ones, the load would grow."""
 AGENTS = ("agent-1", "agent-2", "agent-3")
 WORK_SECONDS = 0.3
 VISIT_SECONDS = 1.0
@@ -38,18 +49,55 @@ PAGES = (
 )
 CONFIGURATION = '[whoosh]\nanonymous = ["developer", "service"]\nrate_per_minute = 0'
 """What nodes need so that callers of WHOOSH can do without tokens."""
+ENVIRONMENT = {"SWOOSH_PROJECTS_PER_SIGNER": "0"}
+"""Those callers count as one signer, which would have used up its projects within two hours."""
 
 
-async def visit(cluster: LiveCluster, journal: Journal) -> None:
-    """Use the cluster until cancelled."""
-    async with asyncio.TaskGroup() as group:
-        group.create_task(_plan(cluster, journal))
-        for name in AGENTS:
-            group.create_task(_again(lambda name=name: _work(cluster, name)))  # type: ignore[misc]
-        for node in cluster.nodes:
-            group.create_task(_again(lambda node=node: _look(cluster, node)))  # type: ignore[misc]
-            group.create_task(_again(lambda node=node: _watch(cluster, node)))  # type: ignore[misc]
-        group.create_task(_again(lambda: _call_whoosh(cluster)))
+class Visitor(StrEnum):
+    """The kinds of visitors."""
+
+    AGENTS = "agents"
+    PAGES = "open pages"
+    WATCHERS = "watchers"
+    WHOOSH = "callers of WHOOSH"
+
+
+Served = dict[Visitor, list[float]]
+"""When each kind got what it came for, in monotonic seconds."""
+
+
+async def visit(cluster: LiveCluster, journal: Journal, directory: Path) -> None:
+    """Use the cluster until cancelled, and then write down who was served when."""
+    served = _nobody_yet()
+    try:
+        async with asyncio.TaskGroup() as group:
+            group.create_task(_plan(cluster, journal))
+            for name in AGENTS:
+                group.create_task(_again(partial(_work, cluster, journal, name, served[Visitor.AGENTS])))
+            for node in cluster.nodes:
+                group.create_task(_again(partial(_look, cluster, node, served[Visitor.PAGES])))
+                group.create_task(_again(partial(_watch, cluster, node, served[Visitor.WATCHERS])))
+            group.create_task(_again(partial(_call_whoosh, cluster, served[Visitor.WHOOSH])))
+    finally:
+        (directory / FILE).write_bytes(msgspec.json.encode(served))
+
+
+def _nobody_yet() -> Served:
+    return {who: [] for who in Visitor}
+
+
+def read(directory: Path) -> Served:
+    """Who was served when; nothing if the run ended before visitors came."""
+    file = directory / FILE
+    return msgspec.json.decode(file.read_bytes(), type=Served) if file.exists() else {}
+
+
+def unserved(served: Served, start: float, end: float) -> Iterator[str]:
+    """The kinds of visitors that were never served, or not for a long time."""
+    for who, moments in served.items():
+        seconds, since = max((late - early, early) for early, late in itertools.pairwise([start, *moments, end]))
+        if not moments or seconds > UNSERVED_SECONDS_MAX:
+            yield f"{who} were not served for {seconds:.0f} s, from second {since - start:.0f} on"
 
 
 async def _again(visit: Callable[[], Awaitable[None]]) -> None:
@@ -59,29 +107,49 @@ async def _again(visit: Callable[[], Awaitable[None]]) -> None:
         await asyncio.sleep(VISIT_SECONDS)
 
 
+class RecordedBoard(Board):
+    """The board of a soak. Its steps go into the history, as if sent to this node."""
+
+    def __init__(self, client: Client, journal: Journal, node: str) -> None:
+        super().__init__(client, BOARD)
+        self._journal, self._node = journal, node
+
+    async def create(self) -> None:
+        """Make its project, however many tries that takes."""
+        while not isinstance(await self._step("PROJECT_CREATED", BOARD, brief="soak"), Accepted):
+            await asyncio.sleep(VISIT_SECONDS)
+
+    async def _step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
+        start = time.monotonic()
+        outcome = await super()._step(transition, idem_key, **inputs)
+        asked = (BOARD, outcome.idem_key, transition, inputs_hash(inputs), self._node, start)
+        self._journal.add(Attempt(*asked, time.monotonic(), **told(outcome)))
+        return outcome
+
+
 async def _plan(cluster: LiveCluster, journal: Journal) -> None:
-    """Make the project, and put a task on its board now and then."""
+    """Make the board, and keep its agents busy."""
     async with cluster.client("operator") as client:
-        inputs, start = {"brief": "soak"}, time.monotonic()
-        made = await client.propose("PROJECT_CREATED", inputs=inputs, project=BOARD, idem_key=BOARD)
-        asked = (BOARD, BOARD, "PROJECT_CREATED", inputs_hash(inputs), next(iter(cluster.nodes)), start)
-        journal.add(Attempt(*asked, time.monotonic(), **told(made)))
-        board, numbers = Board(client, BOARD), itertools.count()
-
-        async def add() -> None:
-            known = (await board.read()).tasks
-            for name in [name for name, task in known.items() if task.state == "ACCEPTED"]:
-                await board.drop(name, "nobody merges here")
-            if len(known) < 50:
-                await board.add([{"id": f"task-{next(numbers)}-{time.time_ns()}", "title": "Write a page"}])
-
-        await _again(add)
+        board = RecordedBoard(client, journal, next(iter(cluster.nodes)))
+        await board.create()
+        await _again(partial(_supply, board))
 
 
-async def _work(cluster: LiveCluster, name: str) -> None:
+async def _supply(board: Board) -> None:
+    """Report accepted work as merged, and open one more task."""
+    seen = await board.read()
+    for task in seen.in_state("ACCEPTED"):
+        await board.merged(task, seen.tasks[task].commit, seen.tasks[task].commit)
+    if len(seen.tasks) < TASKS:
+        await board.add([{"id": f"task-{len(seen.tasks)}", "title": "Write a page"}])
+    elif finished := seen.in_state("MERGED", "STUCK"):
+        await board.reopen(finished[0], "once more")
+
+
+async def _work(cluster: LiveCluster, journal: Journal, name: str, served: list[float]) -> None:
     """Claim a task, do it, and judge the work of others."""
     async with cluster.client(name) as client:
-        board = Board(client, BOARD)
+        board = RecordedBoard(client, journal, next(iter(cluster.nodes)))
         while True:
             seen = await board.read()
             for task in seen.in_state("DONE"):
@@ -89,31 +157,39 @@ async def _work(cluster: LiveCluster, name: str) -> None:
             for task in seen.ready[:1]:
                 if isinstance(await board.claim(task, agent=name, seconds=30), Accepted):
                     await asyncio.sleep(WORK_SECONDS)
-                    await board.done(task, commit="0" * 40, branch=f"work/{task}")
+                    done = await board.done(task, commit=f"{time.time_ns():040x}", branch=f"work/{task}")
+                    if isinstance(done, Accepted):
+                        served.append(time.monotonic())
             await asyncio.sleep(WORK_SECONDS)
 
 
-async def _look(cluster: LiveCluster, node: str) -> None:
+async def _look(cluster: LiveCluster, node: str, served: list[float]) -> None:
     """Read what an open page reads."""
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(ANSWER_SECONDS)) as session:
         for path in itertools.cycle(PAGES):
             async with session.get(cluster.nodes[node] + path.format(project=SHARED)) as answer:
-                await answer.read()
+                await _receive(answer, served)
             await asyncio.sleep(VISIT_SECONDS)
 
 
-async def _watch(cluster: LiveCluster, node: str) -> None:
+async def _watch(cluster: LiveCluster, node: str, served: list[float]) -> None:
     """Follow a project through one node."""
     async with cluster.client(via=[node]) as client:
         async for _ in client.watch(SHARED):
-            pass
+            served.append(time.monotonic())
 
 
-async def _call_whoosh(cluster: LiveCluster) -> None:
+async def _call_whoosh(cluster: LiveCluster, served: list[float]) -> None:
     """Ask for a new project now and then, as WHOOSH's callers do."""
     async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(ANSWER_SECONDS)) as session:
         for node in itertools.cycle(cluster.nodes.values()):
             ask = legacy.project("whoosh", time.time_ns())
             async with session.post(node + ask.path, data=ask.body, headers=ask.headers) as answer:
-                await answer.read()
+                await _receive(answer, served)
             await asyncio.sleep(WHOOSH_SECONDS)
+
+
+async def _receive(answer: aiohttp.ClientResponse, served: list[float]) -> None:
+    await answer.read()
+    if answer.ok:
+        served.append(time.monotonic())

@@ -14,12 +14,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from chaos.bench import core, floods, host, load, steady
+from chaos.bench import core, floods, load, steady
 from chaos.bench.compare import Found, medians, table
 from chaos.bench.connection import Answer, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
 from chaos.bench.restate_service import changed
 from chaos.bench.steps import POLICY, task_steps
+from chaos.live import host
 
 FIGURES = Figures(rate=1_000.0, p50_ms=2.0, p99_ms=8.0, cpu_us=500.0, background=0.25, others=0.0)
 

@@ -350,7 +350,8 @@ def test_a_run_with_too_little_in_it_is_invalid() -> None:
         "reads": result.shortfalls(PLENTY, [KILLED], replace(ENOUGH, reads=1), 0.0),
         "nodes": result.shortfalls([replace(each, node="node-1") for each in PLENTY], [KILLED], ENOUGH, 0.0),
         "no fault": result.shortfalls(PLENTY, [], ENOUGH, 0.0),
-        "no effect": result.shortfalls(PLENTY, [replace(KILLED, effective=False)], ENOUGH, 0.0),
+        "effects of kill: 2, at least 3": result.shortfalls(PLENTY, [KILLED] * 2, replace(ENOUGH, effects=3), 0.0),
+        "effects of kill: 0": result.shortfalls(PLENTY, [replace(KILLED, effective=False)], ENOUGH, 0.0),
     }
     for said, [reason] in reasons.items():
         assert said in reason
@@ -421,6 +422,14 @@ def test_the_picture_has_a_lane_for_each_node_a_bar_for_each_fault_and_a_mark_fo
     assert sorted(titles) == ["follower", "follower", "kill  DISK", "leader", "leader", "silent"]
     texts = [text.firstChild.data for text in picture.getElementsByTagName("text")]  # type: ignore[union-attr]
     assert [node for node in NODES if node in texts] == list(NODES) and texts.count("▼") == 1
+
+
+@pytest.mark.parametrize(("hours", "last"), [(0.01, "30 s"), (2, "110 min"), (10, "9 h"), (72, "65 h")])
+def test_the_picture_of_a_long_run_stays_readable(run: Result, hours: float, last: str) -> None:
+    long = replace(run, ended=hours * 3600, faults=[KILLED] * 300)
+    marks = list(report.axis(long, 100))
+    assert 5 < len(marks) <= report.MARKS_MAX and f">{last}<" in marks[-1]
+    assert "kill</text>" in report.timeline(run) and "kill</text>" not in report.timeline(long)
 
 
 def test_a_failed_run_shows_it_first_in_its_exit_code_and_in_one_line(run: Result) -> None:

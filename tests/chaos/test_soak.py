@@ -7,6 +7,7 @@ import io
 import random
 import time
 from collections import Counter
+from collections.abc import Sequence
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,9 +20,9 @@ from msgspec.structs import replace
 from chaos.checker.history import Attempt, Verdict
 from chaos.live import servers, usage
 from chaos.live.nemesis import Fault
-from chaos.live.plan import Do, Plan, To
+from chaos.live.plan import Do, Minimum, Plan, Step, To
 from chaos.live.programs import LOOPBACK, Trouble
-from chaos.soak import acts, progress, promises, scenario
+from chaos.soak import acts, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
 
 KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)
@@ -86,11 +87,19 @@ def test_what_grows_for_hours_is_named() -> None:
     assert line.startswith("memory_mib of node-1 (process 7) grew from ")
     [line] = usage.growth(used(3, files=20))
     assert "files" in line
-    steady = used(3, busy_s=360)
-    assert list(usage.growth(steady)) == []
+
+
+def test_processor_time_counts_for_each_step_and_at_one_speed_of_the_host() -> None:
+    steady, steps = used(3, busy_s=360), range(3 * 3600)
+    assert usage.step_ms(steady, steps, 1.0) == pytest.approx(100)
+    assert list(usage.growth(steady, steps)) == []
     busier = [replace(use, busy_s=use.busy_s * (1 + use.at / 36_000)) for use in steady]
-    [line] = usage.growth(busier)
+    [line] = usage.growth(busier, steps)
     assert line.startswith("processor time")
+    [line] = usage.growth(steady, [at for at in steps if at < 5_400 or at % 2])
+    assert "grew from 100000 to 200000" in line, "as busy as before, for half of the steps"
+    slower_host = [replace(use, speed=1 / (1 + use.at / 18_000)) for use in busier]
+    assert list(usage.growth(slower_host, steps)) == []
 
 
 def test_uses_are_told_for_each_part_of_the_time() -> None:
@@ -132,9 +141,46 @@ async def test_everything_happens_once_in_forty_minutes(
     monkeypatch.setattr(scenario, "OPERATORS", operators)
     monkeypatch.setattr(scenario, "asyncio", SimpleNamespace(sleep=AsyncMock()))
     plan = Plan(why="", steps=tuple(acts.steps()))
-    await scenario._deal(Mock(), plan, random.Random(0), hours, Progress(hours, tmp_path / "log", io.StringIO()))
+    told = Progress(hours, tmp_path / "log", io.StringIO())
+    await scenario._deal(Mock(faults=[]), plan, random.Random(0), hours, told)
     assert Counter(call.args[1] for call in carry_out.await_args_list) == dict.fromkeys(plan.steps, times)
     assert {each.await_count for each in operators.values()} == {times}
+
+
+@pytest.mark.parametrize(("effects", "tries"), [([False, True, True], 2), ([False] * 9, 6)])
+async def test_a_fault_with_too_few_effects_is_repeated(
+    monkeypatch: pytest.MonkeyPatch, effects: list[bool], tries: int
+) -> None:
+    faults = [KILL, KILL, replace(KILL, effective=False), *[replace(KILL, do=Do.PAUSE)] * 3]
+    luck = iter(effects)
+
+    async def carry_out(nemesis: Mock, step: Step, other: None) -> None:
+        faults.append(replace(KILL, do=step.do, effective=next(luck)))
+
+    monkeypatch.setattr(scenario, "carry_out", carry_out)
+    monkeypatch.setattr(scenario, "REST_SECONDS_MIN", 0.0)
+    plan = Plan(why="", steps=(Step(do=Do.PAUSE), Step(do=Do.KILL)), minimum=Minimum(effects=3))
+    await scenario._make_up(Mock(faults=faults), plan, Mock())
+    assert [fault.do for fault in faults[6:]] == [Do.KILL] * tries
+
+
+@pytest.mark.parametrize(
+    ("moments", "end", "said"),
+    [
+        (range(0, 7_200, 300), 7_200, []),
+        (range(51), 7_200, ["agents were not served for 7150 s, from second 50 on"]),
+        ([100, 900], 1_000, ["agents were not served for 800 s, from second 100 on"]),
+        ([], 30, ["agents were not served for 30 s, from second 0 on"]),
+    ],
+)
+def test_visitors_that_were_not_served_are_named(moments: Sequence[float], end: float, said: list[str]) -> None:
+    assert list(visitors.unserved({visitors.Visitor.AGENTS: list(moments)}, 0.0, end)) == said
+
+
+def test_the_picture_shows_when_steps_were_slow() -> None:
+    curves = picture.waiting(Mock(started=0.0, ended=300.0, steps=[*history(), step(152.5, 2.0)]))
+    assert {round(ms) for _, ms in curves["50 %"]} == {50}
+    assert [(at, ms) for at, ms in curves["99 %"] if ms > 51] == [(150.0, 2_000.0)]
 
 
 async def test_a_record_that_the_sink_never_gets_is_named(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,54 @@
+"""A soak on real nodes, with all its visitors. It is too short to judge waiting times, so no test here does."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from chaos import output
+from chaos.checker import recording
+from chaos.live import report
+from chaos.live.result import Run, judge
+from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
+from chaos.output import Ending
+from chaos.soak import scenario, visitors
+
+TASKS = 2
+
+
+@pytest.mark.timeout(300)
+async def test_agents_work_until_a_soak_breaks_off_and_their_steps_are_judged(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    served = visitors._nobody_yet()
+
+    async def break_off(*_: object) -> None:
+        while not all(served.values()) or len(served[visitors.Visitor.AGENTS]) < 3 * TASKS:
+            await asyncio.sleep(0.1)
+        raise OSError("no loop device")
+
+    monkeypatch.setattr(visitors, "_nobody_yet", lambda: served)
+    monkeypatch.setattr(visitors, "TASKS", TASKS)
+    monkeypatch.setattr(scenario, "CALM_SECONDS", 3.0)
+    monkeypatch.setattr(scenario, "steps", list)
+    monkeypatch.setattr(scenario, "_deal", break_off)
+    for module in (output, report):
+        monkeypatch.setattr(module, "OUT", tmp_path)
+    assert await scenario.conduct(1, 0, tmp_path, proxies=True) is not Ending.HELD
+
+    result = judged_again(tmp_path)
+    assert result.wrong == [] and "the run's own code failed: OSError('no loop device')" in result.thin
+    assert visitors.read(tmp_path) == served
+    page = (tmp_path / "chaos/soak-0.html").read_text()
+    assert all(words in page for words in ("waiting for a step", "callers of WHOOSH", "in break_off"))
+
+    run = msgspec.json.decode((tmp_path / RUN).read_bytes(), type=Run)
+    without_tasks = {
+        node: {**dump, visitors.BOARD: dump[visitors.BOARD].splitlines()[0]}
+        for node, dump in recording.kept(tmp_path / RECORDS).items()
+    }
+    wrong = judge(run, recording.history(tmp_path / HISTORY), without_tasks).wrong
+    assert wrong[0].startswith("board: acknowledged and lost")
