@@ -31,6 +31,12 @@ DASHBOARDS = {
     "Promises": (
         Panel("Steps that could not be taken; 0.1 % are allowed", "percentunit", _over("swoosh:unavailable:ratio5m")),
         Panel("Steps that took longer than 250 ms; 1 % are allowed", "percentunit", _over("swoosh:slow:ratio5m")),
+        Panel("Steps that took longer than 1 s; 0.1 % are allowed", "percentunit", _over("swoosh:very_slow:ratio5m")),
+        Panel(
+            "Time until steps are taken again; 10 s are allowed",
+            "s",
+            {"longest in 5 min": "max_over_time(swoosh:outage:seconds{$job}[5m])"},
+        ),
         Panel("Nodes disagree", "short", {"halted": "max(swoosh_halted{$job})"}),
         Panel("Oldest record not delivered", "s", {"oldest": "max(swoosh_outbox_oldest_seconds{$job}) or vector(0)"}),
     ),

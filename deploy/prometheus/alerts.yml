@@ -125,9 +125,8 @@ groups:
           summary: "The provider {{ $labels.provider }} has a problem; /health of the leader names it."
           runbook: docs/troubleshooting.md
 
-  # What callers may count on: of 1,000 steps, 999 are taken or refused for a reason of their own, and of 100, 99 are
-  # accepted within 250 ms. An alert means that a month's allowance is used up within two days, or within five. In a quiet
-  # night a single step is a large part, so there must be ten of them.
+  # What callers may count on: docs/operations.md#monitoring. An alert means that a month's allowance is used up within two
+  # days, or within five. In a quiet night a single step is a large part, so there must be ten of them.
   - name: swoosh-promises
     rules:
       - record: swoosh:unavailable:rate5m
@@ -145,6 +144,29 @@ groups:
           - sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="0.25"}[5m]))
       - record: swoosh:slow:ratio5m
         expr: swoosh:slow:rate5m / (sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="+Inf"}[5m])) > 0)
+      - record: swoosh:very_slow:rate5m
+        expr: >-
+          sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="+Inf"}[5m]))
+          - sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="1.0"}[5m]))
+      - record: swoosh:very_slow:ratio5m
+        expr: swoosh:very_slow:rate5m / (sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="+Inf"}[5m])) > 0)
+      # Dead nodes count no refusals, so outages are counted by time: since when has no leader been ready?
+      - record: swoosh:served:timestamp
+        expr: >-
+          max by (job) (swoosh_raft_role{role="leader"} == 1 and on (job, instance) swoosh_ready == 1) * time()
+          or (swoosh:served:timestamp and on (job) up)
+      - record: swoosh:outage:seconds
+        expr: time() - swoosh:served:timestamp
+      - record: swoosh:outage:ratio5m
+        expr: sum_over_time((swoosh:outage:seconds > bool 0)[5m:5s]) / 60
+      - alert: SwooshOutages
+        expr: >-
+          (sum_over_time(swoosh:outage:ratio5m[1h:1m]) / 60 > 0.0144 and swoosh:outage:ratio5m > 0.0144)
+          or (sum_over_time(swoosh:outage:ratio5m[6h:5m]) / 72 > 0.006 and avg_over_time(swoosh:outage:ratio5m[30m]) > 0.006)
+        labels: {severity: warning}
+        annotations:
+          summary: No leader was ready for {{ $value | humanizePercentage }} of the time of late.
+          runbook: docs/troubleshooting.md#no-leader
       - alert: SwooshUnavailable
         expr: >-
           (avg_over_time(swoosh:unavailable:ratio5m[1h]) > 0.0144 and swoosh:unavailable:ratio5m > 0.0144
@@ -164,4 +186,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Too many steps take longer than 250 ms, {{ $value | humanizePercentage }} of late.
+          runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
+      - alert: SwooshVerySlow
+        expr: >-
+          (avg_over_time(swoosh:very_slow:ratio5m[1h]) > 0.0144 and swoosh:very_slow:ratio5m > 0.0144
+          and avg_over_time(swoosh:very_slow:rate5m[1h]) * 3600 > 10)
+          or (avg_over_time(swoosh:very_slow:ratio5m[6h]) > 0.006 and avg_over_time(swoosh:very_slow:ratio5m[30m]) > 0.006
+          and avg_over_time(swoosh:very_slow:rate5m[6h]) * 21600 > 10)
+        labels: {severity: warning}
+        annotations:
+          summary: Too many steps take longer than a second, {{ $value | humanizePercentage }} of late.
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full

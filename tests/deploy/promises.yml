@@ -10,9 +10,10 @@ tests:
       - {series: 'swoosh_refusals_total{job="swoosh", instance="a", code="STALE_STATE"}', values: 0+900x400}
       - {series: 'swoosh_refusals_total{job="swoosh", instance="a", code="NO_LEADER"}', values: 0+3x400}
       - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="0.25"}', values: 0+5980x400}
+      - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="1.0"}', values: 0+5997x400}
       - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="+Inf"}', values: 0+6000x400}
     promql_expr_test:
-      - {expr: 'count(ALERTS{alertname=~"SwooshUnavailable|SwooshSlow"})', eval_time: 6h, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname=~"SwooshUnavailable|SwooshSlow|SwooshVerySlow"})', eval_time: 6h, exp_samples: []}
 
   - name: one refusal and one slow step in a quiet night
     interval: 1m
@@ -21,9 +22,10 @@ tests:
       - {series: 'swoosh_transition_total{job="swoosh", instance="a", transition="T"}', values: 0x340 1x60}
       - {series: 'swoosh_refusals_total{job="swoosh", instance="a", code="NO_LEADER"}', values: 0x340 1x60}
       - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="0.25"}', values: 0x400}
+      - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="1.0"}', values: 0x400}
       - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="+Inf"}', values: 0x340 1x60}
     promql_expr_test:
-      - {expr: 'count_over_time(ALERTS{alertname=~"SwooshUnavailable|SwooshSlow"}[6h])', eval_time: 6h, exp_samples: []}
+      - {expr: 'count_over_time(ALERTS{alertname=~"SwooshUnavailable|SwooshSlow|SwooshVerySlow"}[6h])', eval_time: 6h, exp_samples: []}
 
   - name: promises that burn
     interval: 1m
@@ -31,6 +33,7 @@ tests:
       - {series: 'swoosh_transition_total{job="swoosh", instance="a", transition="T"}', values: 0+6000x400}
       - {series: 'swoosh_refusals_total{job="swoosh", instance="a", code="NO_LEADER"}', values: 0x60 0+60x340}
       - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="0.25"}', values: 0+5000x400}
+      - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="1.0"}', values: 0+5940x400}
       - {series: 'swoosh_state_advance_latency_seconds_bucket{job="swoosh", instance="a", le="+Inf"}', values: 0+6000x400}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -38,3 +41,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="SwooshUnavailable"}', value: 1}
           - {labels: '{alertname="SwooshSlow"}', value: 1}
+          - {labels: '{alertname="SwooshVerySlow"}', value: 1}
+
+  - name: the only leader dies for five minutes, so nobody counts refusals
+    interval: 1m
+    input_series:
+      - {series: 'up{job="swoosh", instance="a"}', values: 1x60 0x4 1x60}
+      - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 1x60 stale _x4 1x60}
+      - {series: 'swoosh_raft_role{job="swoosh", instance="a", role="leader"}', values: 1x60 stale _x4 1x60}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SwooshOutages"})', eval_time: 60m, exp_samples: []}
+      - {expr: 'max(swoosh:outage:seconds)', eval_time: 65m, exp_samples: [{labels: '{}', value: 300}]}
+      - {expr: 'max(swoosh:outage:seconds)', eval_time: 66m, exp_samples: [{labels: '{}', value: 0}]}
+      - {expr: 'count(ALERTS{alertname="SwooshOutages"})', eval_time: 66m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="SwooshOutages"})', eval_time: 105m, exp_samples: []}

@@ -63,6 +63,12 @@ async def test_every_panel_has_data_and_lost_nodes_alarm(cluster: LiveCluster, s
     cluster.kill(second)
     await until(lambda: alarm("SwooshNoLeader", "SwooshNodeNotReady"))
 
+    async def outage_is_timed() -> bool:
+        data = await prometheus.ask("query", query="swoosh:outage:seconds > 1")
+        return bool(data and data["result"])
+
+    await until(outage_is_timed)
+
 
 @pytest.mark.timeout(240)
 async def test_faults_that_leave_the_cluster_running_alarm(start: Start, tmp_path: Path) -> None:
