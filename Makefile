@@ -72,6 +72,11 @@ sim: $(STAMP) ## Whole nodes under seeded faults on virtual time (FROM= SEEDS= N
 sim-mutants: $(STAMP) ## Does the simulation see planted bugs?
 	@$(BIN)/python -m chaos.simulation mutants
 
+.PHONY: sim-hours
+sim-hours: HOURS = 10
+sim-hours: $(STAMP) ## Ten calm hours on virtual time: does a node hold more and more? (HOURS=)
+	@$(BIN)/python -m chaos.simulation hours --hours $(HOURS)
+
 TRANSITIONS ?= 100000
 
 .PHONY: growth

@@ -5,6 +5,7 @@
     shrink SEED [--nodes 3]                             the smallest plan that shows the same violation
     plan SEED [--nodes 3]                               what a seed stands for
     mutants [NAME ...] [--seeds 1000]                   does it see the bugs that are planted on purpose?
+    hours [--hours 10]                                  does a node hold more and more as time passes?
 
 `seeds` adds its totals to out/simulation.jsonl, `mutants` each planted bug to out/mutants.jsonl.
 
@@ -23,8 +24,8 @@ from collections import Counter
 from pathlib import Path
 
 from chaos import output
+from chaos.simulation import hours, report
 from chaos.simulation import plan as plans
-from chaos.simulation import report
 from chaos.simulation.many import run_all
 from chaos.simulation.mutants import MUTANTS, VARIABLE, plant
 from chaos.simulation.plan import Plan
@@ -54,6 +55,7 @@ def main(arguments: list[str]) -> int:
     planted.add_argument("names", nargs="*", choices=[[], *MUTANTS])
     planted.add_argument("--seeds", type=int, default=1000)
     planted.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
+    commands.add_parser("hours").add_argument("--hours", type=float, default=10.0)
     asked = parser.parse_args(arguments)
     match asked.command:
         case "seeds":
@@ -64,6 +66,8 @@ def main(arguments: list[str]) -> int:
             return _shrink(_plan(asked.what, asked.nodes))
         case "mutants":
             return _mutants(asked.names or list(MUTANTS), asked.seeds, asked.jobs)
+        case "hours":
+            return hours.conduct(asked.hours)
         case _:
             print(plans.dump(_plan(asked.what, asked.nodes)), end="")
             return 0

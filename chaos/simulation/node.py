@@ -105,7 +105,7 @@ class NodeHost(Host["NodeProcess"]):
             self.name,
             context.cluster_id,
             timing=Timing(heartbeat=context.plan.heartbeat),
-            scrub_period=SCRUB_SECONDS,
+            scrub_period=SCRUB_SECONDS * context.plan.rarer,
             keep=Keep(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
             rate_per_signer=0,
@@ -193,7 +193,7 @@ class NodeProcess(Process):
         pace = Pace(
             checkpoint_entries=plan.checkpoint_every,
             snapshot_entries=plan.snapshot_every,
-            snapshot_seconds=SNAPSHOT_SECONDS,
+            snapshot_seconds=SNAPSHOT_SECONDS * plan.rarer,
             first_snapshot_seconds=SNAPSHOT_SECONDS,
             snapshots_apart_seconds=SNAPSHOT_SECONDS / 10,
             log_entries_in_memory=64,

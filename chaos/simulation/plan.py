@@ -64,6 +64,8 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     checkpoint_every: int = 10
     keep_entries: int = 10_000
     """Of the log, behind the newest snapshot."""
+    rarer: int = 1
+    """Nodes take snapshots and scrub their stores so many times more rarely than a run of seconds needs."""
     wall_offsets_us: tuple[int, ...] = ()
     steps: tuple[Step, ...] = ()
 
@@ -288,7 +290,7 @@ def make(seed: int, nodes: int = 3) -> Plan:
     enabled = [kind for kind in KINDS if chance.random() < 0.35]
     for kind in enabled:
         KINDS[kind](draft)
-    _calls(draft)
+    add_calls(draft, chance.uniform(*CALLS_A_SECOND), SECONDS)
     lossy = chance.random() < 0.4
     shares = [round(chance.uniform(0.0, 0.15), 3) if lossy else 0.0 for _ in range(3)]
     skewed = chance.random() < 0.3
@@ -306,12 +308,10 @@ def make(seed: int, nodes: int = 3) -> Plan:
     )
 
 
-def _calls(draft: Draft) -> None:
-    """The operations of all clients, at irregular intervals."""
-    chance = draft.chance
-    rate = chance.uniform(*CALLS_A_SECOND)
-    moment = 0.0
-    while (moment := moment + chance.expovariate(rate)) < SECONDS:
+def add_calls(draft: Draft, rate: float, seconds: float) -> None:
+    """The operations of all clients, about ``rate`` a second, at irregular intervals."""
+    chance, moment = draft.chance, 0.0
+    while (moment := moment + chance.expovariate(rate)) < seconds:
         kind = chance.choices(tuple(CALLS), tuple(CALLS.values()))[0]
         client = f"c{chance.randrange(CLIENTS)}"
         draft.add(kind, client, at=moment, project=f"p{chance.randrange(PROJECTS)}")

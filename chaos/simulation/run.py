@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -110,6 +110,10 @@ class Simulation:
             self._hosts[name].set_wall_offset(offset)
         self._faults = Faults(context, self._hosts, self._systems, self._checks)
         self._is_healed = False
+
+    def look_at(self, moment: float, look: Callable[[Mapping[str, NodeHost]], None]) -> None:
+        """Show the nodes to ``look``, so many seconds after they were first started."""
+        self._loop.call_at(moment, look, self._hosts)
 
     # --- both phases --------------------------------------------------------------------------------------------------
 

@@ -115,7 +115,7 @@ class RecordedBoard(Board):
         self._journal, self._node = journal, node
 
     async def create(self) -> None:
-        """Make its project, however many tries that takes."""
+        """Make its project, and repeat that until it is accepted."""
         while not isinstance(await self._step("PROJECT_CREATED", BOARD, brief="soak"), Accepted):
             await asyncio.sleep(VISIT_SECONDS)
 

@@ -1,0 +1,82 @@
+"""``make sim-hours``: does a node hold more and more as time passes?
+
+Real nodes show within an hour what grows with each step (bench/steady.py). What grows with each heartbeat, license or
+snapshot shows only after many hours, and virtual time has those in minutes. This counts the Python objects that a node
+can reach, with its tasks and timers. It cannot see into RocksDB, sockets or the variables of modules.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from types import FunctionType, ModuleType
+
+from chaos.output import Ending
+from chaos.simulation.node import NodeHost, NodeProcess
+from chaos.simulation.plan import Draft, Plan, add_calls
+from chaos.simulation.run import Simulation
+from cluster.storage.kv import MemoryKeyValue
+
+SEED, NODES, CALLS_A_SECOND = 1, 3, 0.1
+LOOKS = 10
+KIB = 1 << 10
+GROWTH_BYTES_MAX = 256 * KIB
+"""From the middle of a run to its end. Lists of what happened last still fill, such as that of refused keys."""
+
+Held = Counter[str]
+"""Bytes, by the type of the objects."""
+
+
+def conduct(hours: float) -> Ending:
+    """Let the time pass without a fault, tell what each node holds meanwhile, and judge it."""
+    plan = _plan(hours * 3600)
+    seen: dict[str, list[Held]] = {name: [] for name in plan.names}
+
+    def look(hosts: Mapping[str, NodeHost]) -> None:
+        for name, host in hosts.items():
+            assert host.process is not None
+            seen[name].append(held_by(host.process))
+        sizes = ", ".join(f"{name} {each[-1].total() // KIB:,}" for name, each in seen.items())
+        print(f"  after {hours * len(seen[plan.names[0]]) / LOOKS:g} h: {sizes} KiB", flush=True)
+
+    with closing(Simulation(plan)) as simulation:
+        for number in range(1, LOOKS + 1):
+            simulation.look_at(plan.seconds * number / LOOKS, look)
+        violation = simulation.go()
+    wrong = [str(violation)] if violation else [f"{name} {how}" for name in seen if (how := growth(seen[name]))]
+    ending = Ending.VIOLATED if wrong else Ending.HELD
+    print(*wrong, f"hours: {ending.name}", sep="\n")
+    return ending
+
+
+def _plan(seconds: float) -> Plan:
+    draft = Draft(SEED, NODES)
+    add_calls(draft, CALLS_A_SECOND, seconds)
+    steps = tuple(draft.steps)
+    return Plan(SEED, NODES, seconds, heartbeat=0.15, snapshot_every=1_000, keep_entries=100, rarer=600, steps=steps)
+
+
+def growth(seen: Sequence[Held]) -> str:
+    """What grew in the second half of a run; empty if that is little."""
+    middle, last = seen[len(seen) // 2 - 1], seen[-1]
+    if (more := last.total() - middle.total()) <= GROWTH_BYTES_MAX:
+        return ""
+    return f"grew by {more // KIB:,} KiB, most in: {', '.join(kind for kind, _ in (last - middle).most_common(3))}"
+
+
+def held_by(process: NodeProcess) -> Held:
+    """All that a process reaches without passing through the simulation, its disk, or code."""
+    held: Held = Counter()
+    known: set[int] = set()
+    waiting = [*vars(process).values(), *(timer.callback for timer in process.clock.timers)]
+    while waiting:
+        each = waiting.pop()
+        is_outside = type(each).__module__.startswith("chaos.") or isinstance(each, MemoryKeyValue | ModuleType | type)
+        if id(each) not in known and not is_outside:
+            known.add(id(each))
+            held[type(each).__name__] += sys.getsizeof(each)
+            waiting += (each.__closure__ or ()) if isinstance(each, FunctionType) else gc.get_referents(each)
+    return held
