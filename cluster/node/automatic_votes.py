@@ -20,6 +20,7 @@ import structlog
 
 from cluster.providers.hmmm_votes import Polled
 from cluster.providers.provider import NodeSigner
+from cluster.providers.watchlist import Watchlist
 from cluster.runtime.clock import Bell
 from swoosh import quorum
 from swoosh.catalog import Registry
@@ -63,22 +64,22 @@ class AutomaticVotes:
 
     def __init__(self, signer: NodeSigner, hand: Hand) -> None:
         self._signer, self._hand, self._machine, self._clock = signer, hand, signer.machine, signer.clock
-        self._watched: dict[str, None] = {}
+        self._watched = Watchlist()
         self._bell = Bell()
         self._said: dict[str, tuple[Poll, float]] = {}
         """The last vote on each project, and when it was sent."""
 
     def on_applied(self, applied: Applied) -> None:
         """Look again at the projects that changed: a council may be forming there."""
-        self._watched.update(dict.fromkeys(record.project for record, _ in applied.records))
+        self._watched.wake(record.project for record, _ in applied.records)
         if self._watched:
             self._bell.ring()
 
     async def run(self) -> None:
         """Vote until cancelled."""
-        self._watched.update(dict.fromkeys(self._machine.project_ids()))
+        self._watched.wake(self._machine.project_ids())
         while True:
-            for number, project_id in enumerate(list(self._watched), 1):
+            for number, project_id in enumerate(self._watched.turn(), 1):
                 await self._look(project_id)
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)
@@ -89,11 +90,14 @@ class AutomaticVotes:
     async def _look(self, project_id: str) -> None:
         council = self._forming(project_id)
         if council is None:
-            self._watched.pop(project_id, None)
+            self._watched.drop(project_id)
             self._said.pop(project_id, None)
             return
         asked = self._asked(project_id, council)
-        if asked is None or not self._is_due(project_id, asked):
+        if asked is None:
+            self._watched.rest(project_id)
+            return
+        if not self._is_due(project_id, asked):
             return
         self._said[project_id] = (asked, self._clock.monotonic())
         polled = await self._hand(project_id, self._signer.vote(asked), self._clock.monotonic() + POLL_SECONDS)

@@ -29,6 +29,7 @@ from cluster.network.outbound import Blocked, Busy, Call, Outside, Unreachable, 
 from cluster.providers.provider import Leadership, is_aging
 from cluster.providers.role_profiles import Profile
 from cluster.providers.task_pool import Errands
+from cluster.providers.watchlist import Watchlist
 from cluster.providers.whoosh_settings import PREFIX, Whoosh, council_address
 from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import Entropy
@@ -91,7 +92,7 @@ class Agents:
 
     def _begin(self) -> None:
         """Start with no memory: a new leader knows only what is committed."""
-        self._watched: dict[str, None] = {}
+        self._watched = Watchlist()
         self._board: MerkleMap[Known] = MerkleMap()
         self._agents: dict[str, Known] = {}
         self._faults: dict[str, str] = {}
@@ -103,7 +104,7 @@ class Agents:
         """Ask agents and renew their facts, until cancelled."""
         errands = Errands(leadership.clock, self._entropy)
         self._begin()
-        self._watched.update(dict.fromkeys(leadership.machine.project_ids()))
+        self._watched.wake(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
         try:
             while True:
@@ -118,14 +119,14 @@ class Agents:
 
     def _on_applied(self, applied: Applied) -> None:
         """Look again at the projects that changed: a council may be forming there."""
-        self._watched.update(dict.fromkeys(record.project for record, _ in applied.records))
+        self._watched.wake(record.project for record, _ in applied.records)
 
     # --- due tasks ----------------------------------------------------------------------------------------------------
 
     async def _look(self, leadership: Leadership, errands: Errands) -> None:
         present = self._present(leadership)
         wanted: dict[str, Errand] = dict(self._renewals(leadership, present))
-        for number, project_id in enumerate(list(self._watched), 1):
+        for number, project_id in enumerate(self._watched.turn(), 1):
             opening = self._asking(leadership, project_id)
             if opening is not None:
                 wanted.update(self._questions(opening, present))
@@ -167,10 +168,11 @@ class Agents:
         """
         opening = opening_of(leadership, project_id)
         if opening is None:
-            self._watched.pop(project_id, None)
+            self._watched.drop(project_id)
             self._over.pop(project_id, None)
         elif opening.roles and opening.is_over(leadership.now_ms):
             self._note_over(opening)
+            self._watched.rest(project_id)
         elif opening.roles:
             return opening
         return None

@@ -11,12 +11,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import count
 from typing import Any
+from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import msgspec
 import pytest
 
 from cluster.network.outbound import Call, Outbound, Reply
+from cluster.node import automatic_votes
+from cluster.providers import agents, watchlist
 from cluster.providers.agents import Agents
 from cluster.providers.provider import Provider
 from cluster.providers.whoosh_settings import Whoosh
@@ -24,6 +27,7 @@ from cluster.runtime.randomness import SeededEntropy
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Code, FactAccepted, Refused
 from swoosh.proposal import to_sent
+from swoosh.regions.council import poll
 from swoosh.state import ProjectRegions, as_project
 from tests.helpers.group import Group, NodeHost, accepted
 from tests.helpers.secrets import nothing_redacted
@@ -168,4 +172,25 @@ def test_a_council_forms_if_the_leader_dies_at_any_point_after_the_last_claim(st
         leader.kill_within(steps)
         group.run_until(lambda: not leader.alive)
         group.run_until(lambda: group.leader() is not None)
+        seated(group)
+
+
+def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(watchlist, "RESTING_EACH_TURN", 1)
+    forsaken, seconds = [f"forsaken-{number}" for number in range(12)], 4.0
+    inputs = {"brief": "a story", "planned_roles": list(ROLES), "formation": {"until_ms": 1}}
+    with town(1) as (group, _):
+        for name in forsaken:
+            document = group._now(group.people.document("PROJECT_CREATED", inputs, project=name))
+            accepted(group.propose(group.leading().name, group.people.item(document)))
+        group.loop.run_until_complete(asyncio.sleep(seconds))
+        by_leader, by_all = Mock(wraps=poll), Mock(wraps=poll)
+        monkeypatch.setattr(agents, "poll", by_leader)
+        monkeypatch.setattr(automatic_votes, "poll", by_all)
+        group.loop.run_until_complete(asyncio.sleep(seconds))
+        for looks, nodes in ((by_leader, 1), (by_all, 3)):
+            assert {call.args[0] for call in looks.call_args_list} == set(forsaken)
+            assert looks.call_count <= nodes * (seconds / agents.LOOK_SECONDS + 1)
+        monkeypatch.setattr(watchlist, "RESTING_EACH_TURN", 0)  # so only its own changes can wake a council
+        create(group)
         seated(group)
