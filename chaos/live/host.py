@@ -110,4 +110,4 @@ def _work_seconds(core: int) -> float:
     json.loads(json.dumps(_WORK))
     took = time.thread_time() - start
     os.sched_setaffinity(0, cores)
-    return took
+    return took or _work_seconds(core)  # on a virtual machine, this clock sometimes stands still

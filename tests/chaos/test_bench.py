@@ -203,3 +203,8 @@ def test_the_core_accepts_what_it_is_measured_with(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(core, "ROUNDS", 1)
     for case in (core.claims(4), core.completions(3, 20), core.many_projects(3, 5)):
         assert len(case.entries) >= 3 and core.measured(case) > 0
+
+
+def test_work_that_seems_to_take_no_time_is_timed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(host, "time", SimpleNamespace(thread_time=iter([1.0, 1.0, 1.0, 1.5]).__next__))
+    assert host._work_seconds(min(os.sched_getaffinity(0))) == 0.5
