@@ -115,7 +115,7 @@ class Result(Run, kw_only=True):
             "thin": self.thin,
             "told": self.told,
             "checked": self.counts,
-            "ops_per_s": round(len(self.acknowledged_at) / max(self.ended - self.started, 0.1), 1),
+            "ops_per_s": round(len(self.steps) / max(self.ended - self.started, 0.1), 1),
             "latency_ms": {f"p{at}": round(value * 1000, 1) for at, value in percentiles(self.latencies).items()},
             "recovery_s": None if self.recovery is None else round(self.recovery, 2),
             "gap_s": {f"p{at}": round(value, 2) for at, value in percentiles(_known(self.gaps)).items()},

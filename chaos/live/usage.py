@@ -107,7 +107,7 @@ def step_ms(part: Sequence[Use], steps: Sequence[float], speed: float) -> float:
 
 
 def growth(uses: Sequence[Use], steps: Sequence[float] = ()) -> Iterator[str]:
-    """What grew for as long as a process ran. ``steps`` as in `step_ms`."""
+    """What grew for as long as a process ran. ``steps`` as in `step_ms`; a load that keeps its pace needs none."""
     for seen in processes(uses):
         node, pid, speed = seen[0].node, seen[0].pid, mean(use.speed for use in seen)
         full = [use for use in seen if use.at >= seen[0].at + FULL_SECONDS]
@@ -115,7 +115,10 @@ def growth(uses: Sequence[Use], steps: Sequence[float] = ()) -> Iterator[str]:
             continue
         parts = full[: len(full) // 3], full[-(len(full) // 3) :]
         grown = {name: [median(getattr(use, name) for use in part) for part in parts] for name in GROWING}
-        grown["processor time, µs a step,"] = [step_ms(part, steps, speed) * 1_000 for part in parts]
+        if steps:
+            grown["processor time, µs a step,"] = [step_ms(part, steps, speed) * 1_000 for part in parts]
+        else:
+            grown["processor time, ms a second,"] = [_busy_ms(part) for part in parts]
         for name, (first, last) in grown.items():
             if last > first * (1 + GROWTH_MAX) + FILLING.get(name, 0):
                 hours = (full[-1].at - full[0].at) / 3600

@@ -94,6 +94,9 @@ def test_processor_time_counts_for_each_step_and_at_one_speed_of_the_host() -> N
     assert usage.step_ms(steady, steps, 1.0) == pytest.approx(100)
     assert list(usage.growth(steady, steps)) == []
     busier = [replace(use, busy_s=use.busy_s * (1 + use.at / 36_000)) for use in steady]
+    assert list(usage.growth(steady)) == []
+    [line] = usage.growth(busier)
+    assert line.startswith("processor time, ms a second")
     [line] = usage.growth(busier, steps)
     assert line.startswith("processor time")
     [line] = usage.growth(steady, [at for at in steps if at < 5_400 or at % 2])
