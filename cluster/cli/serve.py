@@ -255,10 +255,11 @@ async def run(
         listener = await stack.enter_async_context(_public_port(settings, clock, make_app))
         await node.start()
         stack.push_async_callback(node.stop)
+        stopped = stop_signal()
         await stack.enter_async_context(_peer_port(settings, credentials, genesis, node, transport, roll))
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
-        await stop_signal()
+        await stopped
         _log.info("stopping")
         await node.hand_over()
         await listener.end_streams()

@@ -154,9 +154,10 @@ async def _up(repository: Path, wanted: Rules, lists: tuple[Path, ...], where: W
         if where.join and where.key:
             await _join(home, where.join, where.key, where)
         nodes = _cluster(home, where)
+        stopped = stop_signal()
         if nodes:
             say("Starting. This takes a few seconds.")
-        parts = [stop_signal(), _work(home, nodes, wanted, base, entries), *([nodes.run()] if nodes else [])]
+        parts = [stopped, _work(home, nodes, wanted, base, entries), *([nodes.run()] if nodes else [])]
         await until_one_ends(*parts)
     say("Stopped. `swoosh up` goes on from here.")
 

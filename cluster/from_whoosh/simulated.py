@@ -288,9 +288,8 @@ def main(
     clock = SystemClock()
     listening = socket.create_server((host, port))
     whoosh = Whoosh(Records(database, roles), Behaviour(plant, late_seconds), clock)
-    click.echo(f"WHOOSH at http://{host}:{listening.getsockname()[1]}")
 
     async def made() -> web.Application:
         return application(whoosh, clock)
 
-    serve(made(), listening)
+    serve(made(), listening, f"WHOOSH at http://{host}:{listening.getsockname()[1]}")

@@ -240,9 +240,10 @@ async def serve(
         OSError: the address cannot be bound.
     """
     proxy = Proxy(endpoints, policy, clock)
+    stopped = stop_signal()
     try:
         async with listening(proxy.app(), host or None, port, farewell=FAREWELL_SECONDS, auto_decompress=False):
             say(f"listening on {host}:{port}, before {', '.join(endpoints)}")
-            await stop_signal()
+            await stopped
     finally:
         await proxy.close()

@@ -9,7 +9,7 @@ import os
 import resource
 import signal
 import sys
-from collections.abc import Coroutine, Iterator
+from collections.abc import Awaitable, Coroutine, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -132,13 +132,16 @@ def prefer_short_waits() -> None:
     gc.set_threshold(*_GARBAGE_THRESHOLDS)
 
 
-async def stop_signal() -> None:
-    """Wait for the first SIGTERM or SIGINT."""
+def stop_signal() -> Awaitable[object]:
+    """Catch SIGTERM and SIGINT from now on; the result waits for the first one.
+
+    Call it before the program serves anybody or says that it does: a script may answer with a signal at once.
+    """
     told = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, told.set)
-    await told.wait()
+    return loop.create_task(told.wait())
 
 
 async def until_stopped(work: Coroutine[Any, Any, None]) -> None:

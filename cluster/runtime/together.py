@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Coroutine
+from collections.abc import Awaitable, Collection
 from typing import Any
 
 
-async def until_one_ends(*parts: Coroutine[Any, Any, None]) -> None:
+async def until_one_ends(*parts: Awaitable[object]) -> None:
     """Run all parts until the first ends, or until this is cancelled; then cancel the others and wait for their end.
     Raises what the first one raised."""
     running = [asyncio.ensure_future(part) for part in parts]

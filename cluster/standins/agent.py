@@ -418,8 +418,7 @@ def main(
             agents[base] = Agent(name, skills[number % len(skills)], base_url + base, client, click.echo)
         return application(agents)
 
-    click.echo(f"{count} at {base_url}")
-    serve(made(), listening)
+    serve(made(), listening, f"{count} at {base_url}")
 
 
 def _address(text: str, *, reachable: bool) -> tuple[str, int]:

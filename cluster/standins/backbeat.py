@@ -25,6 +25,7 @@ from cluster.providers.beats import PHASES
 from cluster.providers.broker import Access, Broker, Line
 from cluster.providers.nats import Nats
 from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.process import until_stopped
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.hlc import time_text
 
@@ -283,7 +284,4 @@ def main(
     """Send beats (BACKBEAT) to a NATS server: a frame for each phase, a report for each bar."""
     access = Access(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
     score = Score(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
-    try:
-        asyncio.run(play(Nats(access), url, score, SystemClock(), beats=beats))
-    except KeyboardInterrupt:
-        click.echo("stopped", err=True)
+    asyncio.run(until_stopped(play(Nats(access), url, score, SystemClock(), beats=beats)))

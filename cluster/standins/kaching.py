@@ -157,8 +157,8 @@ def main(host: str, port: int, license_id: str, directory: Path) -> None:
     listening = socket.create_server((host, port))
     url = f"http://{host}:{listening.getsockname()[1]}"
     named = {"url": url, "license_id": license_id, "secret": SEALED, "public_key": authority.public_key}
-    click.echo("\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())]))
-    serve(application(authority, clock), listening)
+    section = "\n".join(["[kaching]", *(f'{name} = "{value}"' for name, value in named.items())])
+    serve(application(authority, clock), listening, section)
 
 
 def _key(path: Path) -> NodeKey:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from collections.abc import Awaitable
 from typing import Any, Protocol, TypeVar
 
+import click
 import msgspec
 from aiohttp import web
 
+from cluster.runtime.process import stop_signal
 from swoosh.errors import UNREADABLE
 
 FAREWELL_SECONDS = 0.2
@@ -50,6 +53,19 @@ def add_control(app: web.Application, standin: StandIn[B]) -> None:
     app.router.add_patch("/control", patch_control)
 
 
-def serve(app: web.Application | Awaitable[web.Application], listening: socket.socket) -> None:
-    """Serve until the process is ended."""
-    web.run_app(app, sock=listening, print=None, access_log=None, shutdown_timeout=FAREWELL_SECONDS)
+def serve(app: web.Application | Awaitable[web.Application], listening: socket.socket, greeting: str) -> None:
+    """Print the greeting, and serve until SIGTERM or SIGINT."""
+
+    async def go() -> None:
+        stopped = stop_signal()
+        click.echo(greeting)
+        made = app if isinstance(app, web.Application) else await app
+        runner = web.AppRunner(made, access_log=None, shutdown_timeout=FAREWELL_SECONDS)
+        await runner.setup()
+        try:
+            await web.SockSite(runner, listening).start()
+            await stopped
+        finally:
+            await runner.cleanup()
+
+    asyncio.run(go())

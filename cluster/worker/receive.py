@@ -142,10 +142,11 @@ async def serve(root: Path, host: str, port: int, *, units: int, token: str, say
     assets.mkdir(parents=True, exist_ok=True)
     ledger = FileLedger(root / "ledger.jsonl")
     app = receiver_app(Receiver(ledger, Directories(assets), units), token)
+    stopped = stop_signal()
     try:
         async with listening(app, host, port):
             say(f"receiving on {host}:{port}, {units} units below {root}")
-            await stop_signal()
+            await stopped
     finally:
         ledger.close()
 

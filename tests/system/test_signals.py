@@ -27,7 +27,34 @@ PROGRAMS: Mapping[str, str] = {
     "whoosh": "swoosh simulate whoosh --port 0",
     "kaching": "swoosh-kaching-sim --port 0 .",
     "agent": "swoosh-agent-sim --whoosh http://127.0.0.1:{port} --listen 127.0.0.1:0",
+    "backbeat": "swoosh-backbeat-sim --url nats://127.0.0.1:{port}",
 }
+GREETINGS: Mapping[str, str] = {
+    "serve": "serving",
+    "receive": "receiving on",
+    "shim": "listening on",
+    "whoosh": "http://",
+    "kaching": "[kaching]",
+    "agent": "http://",
+}
+IMPATIENT = """
+import runpy, signal, sys, click, rich.console, structlog
+_, greeting, *sys.argv = sys.argv
+
+def answered(say):
+    def said(*words, **more):
+        result = say(*words, **more)
+        if any(greeting in str(word) for word in words):
+            signal.raise_signal(signal.SIGTERM)
+        return result
+    return said
+
+click.echo = answered(click.echo)
+rich.console.Console.print = answered(rich.console.Console.print)
+structlog.BoundLoggerBase._process_event = answered(structlog.BoundLoggerBase._process_event)
+runpy.run_path(sys.argv[0], run_name="__main__")
+"""
+"""Runs a program, which gets SIGTERM at the very moment of its greeting. From outside, only chance hits that moment."""
 START = """
 import fcntl, os, signal, sys, termios
 signal.signal(signal.SIGHUP, signal.SIG_DFL)  # pytest may ignore it
@@ -51,12 +78,11 @@ def programs(terminals: bool, tmp_path: Path) -> Iterator[Started]:
     started = {}
     for port, (program, command) in enumerate(PROGRAMS.items(), free_base_port(len(PROGRAMS)) + 1):
         name, *arguments = command.format(port=port).split()
-        node = {"SWOOSH_LISTEN_ADDR": f"127.0.0.1:{port}", "SWOOSH_WAL_DIR": "wal", "SWOOSH_SNAPSHOT_DIR": "kept"}
         ours, theirs = pty.openpty() if terminals else os.pipe()
         process = subprocess.Popen(
             [sys.executable, "-c", START, str(BIN / name), *arguments],
             cwd=tmp_path,
-            env=os.environ | node,
+            env=environment(port),
             stdin=theirs,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -77,6 +103,11 @@ def programs(terminals: bool, tmp_path: Path) -> Iterator[Started]:
             process.wait()
 
 
+def environment(port: int) -> dict[str, str]:
+    node = {"SWOOSH_LISTEN_ADDR": f"127.0.0.1:{port}", "SWOOSH_WAL_DIR": "wal", "SWOOSH_SNAPSHOT_DIR": "kept"}
+    return os.environ | node
+
+
 def handles(process: int, number: signal.Signals) -> bool:
     facts = dict(line.split(":\t") for line in Path(f"/proc/{process}/status").read_text().splitlines())
     return bool(int(facts["SigCgt"], 16) >> (number - 1) & 1)
@@ -91,3 +122,15 @@ def test_only_the_end_of_its_terminal_ends_a_program(programs: Started, terminal
             process.send_signal(signal.SIGTERM)  # if one of them had ended it, its exit code would say so
     ends = {program: process.wait(WITHIN_SECONDS) for program, (process, _) in programs.items()}
     assert ends == dict.fromkeys(PROGRAMS, 0)
+
+
+@pytest.mark.parametrize("program", GREETINGS)
+def test_a_program_stops_in_order_as_soon_as_it_says_that_it_serves(program: str, tmp_path: Path) -> None:
+    port = free_base_port(1) + 1
+    name, *arguments = PROGRAMS[program].format(port=port).split()
+    command = [sys.executable, "-c", IMPATIENT, GREETINGS[program], str(BIN / name), *arguments]
+    ended = subprocess.run(
+        command, cwd=tmp_path, env=environment(port), capture_output=True, timeout=WITHIN_SECONDS, check=False
+    )
+    assert ended.returncode == 0, ended.stderr
+    assert b"Traceback" not in ended.stderr
