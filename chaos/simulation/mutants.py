@@ -27,6 +27,7 @@ from cluster.node.node import Node
 from cluster.proposals import chart_support
 from cluster.proposals.queue import Proposals
 from cluster.providers import environment, kaching, sinks
+from cluster.providers.watchlist import Watchlist
 from cluster.raft import message_filter
 from cluster.raft.driver import Fate, Raft, Role
 from cluster.raft.journal import Journal
@@ -344,6 +345,10 @@ def _expect_only_utf_8() -> None:
     _replace(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
 
 
+def _let_no_council_rest() -> None:
+    _replace(Watchlist, "rest", lambda _: lambda _self, _project: None)
+
+
 MUTANTS: dict[str, Mutant] = {
     "skip-the-barrier": Mutant("a synced batch is not synced", _skip_the_barrier),
     "acknowledge-before-commit": Mutant("accepted is said when the entry is appended", _acknowledge_before_commit),
@@ -419,6 +424,11 @@ MUTANTS: dict[str, Mutant] = {
         "a backup with other bytes in its text ends in a traceback",
         _expect_only_utf_8,
         "tests/chaos/test_parsers.py::test_foreign_bytes_and_deep_nesting_are_refused_in_words",
+    ),
+    "let-no-council-rest": Mutant(
+        "each council that lacks agents costs processor time for ever",
+        _let_no_council_rest,
+        "tests/node/test_forming.py::test_councils_that_never_form_take_turns_and_delay_no_other",
     ),
 }
 
