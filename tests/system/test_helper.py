@@ -13,6 +13,7 @@ from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.state import BoardTask, TaskRules
 from tests.helpers.forge import TOKEN, Forge
 from tests.helpers.gits import Repository
+from tests.helpers.signals import handles
 from tests.system.conftest import Start
 
 
@@ -92,6 +93,7 @@ async def test_several_helpers_merge_for_all_projects_and_may_be_killed(place: P
     await place.cluster.wait_for(both, lambda: log.exists() and len(log.read_text().split()) >= 2)
     killed.send(signal.SIGKILL)
     helpers = [place.help("first"), place.help("second")]
+    await place.cluster.wait_for("both helpers", lambda: all(handles(each.pid, signal.SIGTERM) for each in helpers))
     wait.unlink()
     await place.cluster.wait_for("all merges", all_are("MERGED", *boards))
     for each in helpers:

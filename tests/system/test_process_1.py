@@ -68,7 +68,6 @@ async def test_sigterm_ends_process_1_before_python_runs_and_while_it_serves(fou
 
     with start(cluster) as process:
         await cluster.wait_for("the node to serve", lambda: '"event": "serving"' in cluster.log("node-1").read_text())
-        await cluster.up("node-1")  # one more answer, so that it waits for signals by now
         os.kill(process_1(process.pid), signal.SIGTERM)
         assert process.wait(WITHIN_SECONDS) == 0
 
@@ -83,7 +82,7 @@ def test_the_image_needs_no_more_than_the_variables_of_the_guide(tmp_path: Path)
         assert process.stderr is not None
         assert any('"serving"' in line for line in process.stderr), "it ended"
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/health/live", timeout=WITHIN_SECONDS) as answer:
-            assert answer.status == 200  # so that it waits for signals by now
+            assert answer.status == 200
         process.terminate()
         process.communicate(timeout=WITHIN_SECONDS)
     assert process.returncode == 0

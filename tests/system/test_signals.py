@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from chaos.live import free_base_port
+from tests.helpers.signals import handles
 
 BIN = Path(sys.executable).parent
 WITHIN_SECONDS = 60.0
@@ -106,11 +107,6 @@ def programs(terminals: bool, tmp_path: Path) -> Iterator[Started]:
 def environment(port: int) -> dict[str, str]:
     node = {"SWOOSH_LISTEN_ADDR": f"127.0.0.1:{port}", "SWOOSH_WAL_DIR": "wal", "SWOOSH_SNAPSHOT_DIR": "kept"}
     return os.environ | node
-
-
-def handles(process: int, number: signal.Signals) -> bool:
-    facts = dict(line.split(":\t") for line in Path(f"/proc/{process}/status").read_text().splitlines())
-    return bool(int(facts["SigCgt"], 16) >> (number - 1) & 1)
 
 
 def test_only_the_end_of_its_terminal_ends_a_program(programs: Started, terminals: bool) -> None:
