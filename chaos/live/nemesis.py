@@ -580,9 +580,12 @@ def halves(nodes: Sequence[str], chance: random.Random) -> tuple[list[str], list
     return shuffled[: len(nodes) // 2], shuffled[len(nodes) // 2 :]
 
 
-def few_files(pid: int) -> int:
-    """Half the number of descriptors that a process has open. It keeps these and cannot open others."""
-    return len(list(Path(f"/proc/{pid}/fd").iterdir())) // 2
+def few_files(_pid: int) -> int:
+    """Only the standard streams: a process keeps its descriptors and cannot open others.
+
+    The limit bounds their numbers, not their count. Under a higher one, a process reuses those that it has closed.
+    """
+    return 3
 
 
 def address_space(pid: int) -> int:

@@ -1,4 +1,4 @@
 why: A node that gets no more memory ends and says so; the others go on.
 steps:
-  - {do: little-memory, to: leader}
-  - {do: little-memory, to: follower}
+  - {do: little-memory, to: leader, for: 20}
+  - {do: little-memory, to: follower, for: 20}

@@ -7,6 +7,8 @@ import asyncio
 import json
 import random
 import socket
+import subprocess
+import sys
 import tomllib
 import xml.dom.minidom
 from collections import Counter
@@ -261,6 +263,25 @@ async def test_a_node_may_serve_before_it_finds_its_damage(
     await breaker.end(fault)
     assert (fault.exits, fault.wrong) == (exits, "")
     assert ("--rejoin" in cluster.start.call_args.kwargs.get("options", ())) == is_replaced
+
+
+OPENS_AGAIN = """
+import os
+opened = [os.dup(0) for _ in range(40)]
+os.close(opened[0])
+input("ready\\n")
+os.dup(0)
+"""
+
+
+async def test_a_node_with_few_files_cannot_reuse_a_descriptor_that_it_has_closed() -> None:
+    pipe = subprocess.PIPE
+    node = await asyncio.create_subprocess_exec(sys.executable, "-c", OPENS_AGAIN, stdin=pipe, stdout=pipe, stderr=pipe)
+    assert node.stdout and await node.stdout.readline()
+    cluster = Mock(nodes=NODES, running=NODES, ready=AsyncMock(return_value="node-1"), pid=lambda _: node.pid)
+    await nemesis.Nemesis(cluster, Mock()).cause(Step(do=Do.FEW_FILES, to=To.LEADER))
+    _, said = await node.communicate(b"\n")
+    assert b"Too many open files" in said
 
 
 def test_one_bit_of_what_was_written_flips(home: Path) -> None:
