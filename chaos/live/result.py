@@ -35,6 +35,11 @@ class Sample(msgspec.Struct, frozen=True):
     term: int
 
 
+def elections_in(samples: Sequence[Sample]) -> list[float]:
+    """When each term was first seen, in order."""
+    return sorted({sample.term: sample.at for sample in reversed(samples) if sample.term}.values())
+
+
 class Run(msgspec.Struct, kw_only=True):
     """What happened, beside the history and the records. Times are seconds of the monotonic clock.
 

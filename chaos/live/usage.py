@@ -1,7 +1,8 @@
 """What the nodes use under a long load, and whether it grows for ever.
 
 A node that is started again begins anew, so only times are compared in which the same process ran, each after its
-buffers have filled.
+buffers have filled. An election moves work and connections between all nodes, so files and processor time are compared
+only between two elections.
 """
 
 from __future__ import annotations
@@ -9,11 +10,12 @@ from __future__ import annotations
 import asyncio
 import time
 from bisect import bisect
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import groupby, pairwise
 from pathlib import Path
-from statistics import mean, median
+from statistics import fmean, mean, median
 
 import msgspec
 
@@ -28,8 +30,8 @@ LONG_SECONDS = 1_800.0
 """A process that ran for less after that says nothing about growth."""
 GROWTH_MAX = 0.1
 """By how much a use may grow from the first to the last third of such a time."""
-FILLING = {"memory_mib": 96.0}
-"""What a use may grow by besides: RocksDB's caches, of 32 MiB each, fill over millions of transitions."""
+FILLING_MIB = 96.0
+"""What memory may grow by besides: RocksDB's caches, of 32 MiB each, fill over millions of transitions."""
 MIB = 1 << 20
 
 
@@ -48,10 +50,6 @@ class Use(msgspec.Struct, frozen=True):
     busy_s: float = 0.0
     tables: int = 0
     speed: float = 1.0
-
-
-GROWING = ("memory_mib", "files", "threads")
-"""What may not grow with time. History stays on disk for good, by design, and each of its tables stays open."""
 
 
 async def sample(cluster: LiveCluster, directory: Path, host: Host) -> None:
@@ -106,23 +104,64 @@ def step_ms(part: Sequence[Use], steps: Sequence[float], speed: float) -> float:
     return busy / count * 1_000 if count else 0.0
 
 
-def growth(uses: Sequence[Use], steps: Sequence[float] = ()) -> Iterator[str]:
-    """What grew for as long as a process ran. ``steps`` as in `step_ms`; a load that keeps its pace needs none."""
+def step_ms_over_time(uses: Sequence[Use], steps: Sequence[float], seconds: float) -> Iterator[float]:
+    """`step_ms` of a node for every so many seconds: the mean of all processes, by how long each ran."""
+    parts = defaultdict(list)
     for seen in processes(uses):
-        node, pid, speed = seen[0].node, seen[0].pid, mean(use.speed for use in seen)
+        for number, part in groupby(seen, lambda use: (use.at - uses[0].at) // seconds):
+            if len(looks := list(part)) > 1:
+                parts[number].append(looks)
+    speed = mean_speed(uses)
+    for _, each in sorted(parts.items()):
+        yield fmean([step_ms(looks, steps, speed) for looks in each], [len(looks) - 1 for looks in each])
+
+
+def mean_speed(uses: Sequence[Use]) -> float:
+    """The host's speed over all these looks."""
+    return mean([use.speed for use in uses] or [1.0])
+
+
+def _comparable(uses: Sequence[Use], elections: Sequence[float] = ()) -> Iterator[list[Use]]:
+    """The long times in which one process ran with full buffers, and none of these elections happened."""
+    for seen in processes(uses):
         full = [use for use in seen if use.at >= seen[0].at + FULL_SECONDS]
-        if not full or full[-1].at - full[0].at < LONG_SECONDS:
-            continue
-        parts = full[: len(full) // 3], full[-(len(full) // 3) :]
-        grown = {name: [median(getattr(use, name) for use in part) for part in parts] for name in GROWING}
+        for _, term in groupby(full, lambda use: bisect(elections, use.at)):
+            looks = list(term)
+            if looks[-1].at - looks[0].at >= LONG_SECONDS:
+                yield looks
+
+
+def too_short(uses: Sequence[Use], elections: Sequence[float]) -> Iterator[str]:
+    """Why `growth` could not judge everything, if so."""
+    if not any(_comparable(uses, elections)):
+        yield (
+            f"growth cannot be judged: no process ran for {FULL_SECONDS / 60:g} minutes "
+            f"and then {LONG_SECONDS / 60:g} more without an election"
+        )
+
+
+def growth(uses: Sequence[Use], steps: Sequence[float] = (), elections: Sequence[float] = ()) -> Iterator[str]:
+    """What grew for as long as a process ran. ``steps`` as in `step_ms`; a load that keeps its pace needs none.
+
+    Disk and tables may grow: history stays for good, by design, and each of its tables stays open.
+    """
+    speed = mean_speed(uses)
+    for seen in _comparable(uses):
+        yield from _grown(seen, "memory_mib", lambda part: median(use.memory_mib for use in part), FILLING_MIB)
+        yield from _grown(seen, "threads", lambda part: median(use.threads for use in part))
+    for seen in _comparable(uses, elections):
+        yield from _grown(seen, "files", lambda part: median(use.files for use in part))
         if steps:
-            grown["processor time, µs a step,"] = [step_ms(part, steps, speed) * 1_000 for part in parts]
+            yield from _grown(seen, "processor time, µs a step,", lambda part: step_ms(part, steps, speed) * 1_000)
         else:
-            grown["processor time, ms a second,"] = [_busy_ms(part) for part in parts]
-        for name, (first, last) in grown.items():
-            if last > first * (1 + GROWTH_MAX) + FILLING.get(name, 0):
-                hours = (full[-1].at - full[0].at) / 3600
-                yield f"{name} of {node} (process {pid}) grew from {first:.0f} to {last:.0f} in {hours:.1f} h"
+            yield from _grown(seen, "processor time, ms a second,", _busy_ms)
+
+
+def _grown(seen: list[Use], name: str, level: Callable[[list[Use]], float], besides: float = 0.0) -> Iterator[str]:
+    third, hours = len(seen) // 3, (seen[-1].at - seen[0].at) / 3600
+    first, last = level(seen[:third]), level(seen[-third:])
+    if last > first * (1 + GROWTH_MAX) + besides:
+        yield f"{name} of {seen[0].node} (process {seen[0].pid}) grew from {first:.0f} to {last:.0f} in {hours:.1f} h"
 
 
 def table(uses: Sequence[Use], rows: int) -> Iterator[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import html
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from statistics import mean
 
 from chaos.live import usage
 from chaos.live.report import WIDTH, axis, x_of
@@ -48,7 +47,7 @@ def waiting(result: Result) -> Curves:
 
 def _costs(result: Result, seen: Sequence[Use]) -> Curves:
     curves: dict[str, list[tuple[float, float]]] = {node: [] for node in result.nodes}
-    steps, speed = result.acknowledged_at, mean([use.speed for use in seen] or [1.0])
+    steps, speed = result.acknowledged_at, usage.mean_speed(seen)
     for process in usage.processes(seen):
         for end in range(LOOKS, len(process), LOOKS):
             part = process[end - LOOKS : end + 1]

@@ -1,7 +1,7 @@
 """A soak from start to verdict: a plan without an end, its visitors, and what the nodes used.
 
 The run proves something only if each kind of fault had as many effects as there were rounds, all visitors were served
-throughout, and it was not thinner than a plan of minutes may be.
+throughout, and it was not thinner than a plan of minutes may be. A calm one must be long enough to show growth.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from chaos.live.host import Host
 from chaos.live.nemesis import Nemesis
 from chaos.live.plan import Do, Minimum, Plan, Step, To
 from chaos.live.programs import Unfit, unpacked
-from chaos.live.result import Result, too_seldom
+from chaos.live.result import Result, elections_in, too_seldom
 from chaos.live.run import conduct as carry_out_plan
 from chaos.output import Ending
 from chaos.soak import picture, promises, visitors
@@ -35,6 +35,7 @@ PAIR_SHARE = 0.3
 FURTHER_TRIES = 2
 """Some faults have an effect only by chance. At the end they get up to so many more tries for each round."""
 ROWS = 6
+COST_MINUTES = 15
 DISK_MB_AN_HOUR = 4096
 CALM_SECONDS, PATIENCE_SECONDS = 10.0, 600.0
 WHY = "Whatever breaks, one after the other or together: no accepted step is lost, and nothing grows."
@@ -75,14 +76,17 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
 
 def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
     """Judge also what only a soak promises, and tell the result, perhaps once more."""
-    uses, served = usage.read(directory), visitors.read(directory)
+    uses, served, elections = usage.read(directory), visitors.read(directory), elections_in(result.samples)
     result.wrong += promises.broken(result.steps, result.faults, result.started, result.ended)
-    result.wrong += usage.growth(uses, result.acknowledged_at)
+    result.wrong += usage.growth(uses, result.acknowledged_at, elections)
     missing = result.plan.faults - {fault.do for fault in result.faults}
     result.thin += [f"{each} never happened" for each in sorted(missing)]
     result.thin += visitors.unserved(served, result.started, result.ended)
-    if not result.plan.steps:  # else the table would mix up processes
+    if not result.plan.steps:  # faults end processes early, and the table would mix them up
+        result.thin += usage.too_short(uses, elections)
         print(*usage.table(uses, ROWS), sep="\n")
+    if costs := [f"{ms:.1f}" for ms in usage.step_ms_over_time(uses, result.acknowledged_at, COST_MINUTES * 60)]:
+        print(f"  a node's processor time for a step, every {COST_MINUTES} minutes: {', '.join(costs)} ms")
     more = picture.visits(served) + picture.log(result, read(directory / LOG))
     return report.tell(result, picture.over_time(result, uses), more, again=directory if again else None)
 

@@ -22,6 +22,7 @@ from chaos.live import servers, usage
 from chaos.live.nemesis import Fault
 from chaos.live.plan import Do, Minimum, Plan, Step, To
 from chaos.live.programs import LOOPBACK, Trouble
+from chaos.live.result import Sample, elections_in
 from chaos.soak import acts, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
 
@@ -103,6 +104,38 @@ def test_processor_time_counts_for_each_step_and_at_one_speed_of_the_host() -> N
     assert "grew from 100000 to 200000" in line, "as busy as before, for half of the steps"
     slower_host = [replace(use, speed=1 / (1 + use.at / 18_000)) for use in busier]
     assert list(usage.growth(slower_host, steps)) == []
+
+
+def test_the_work_that_an_election_brings_is_no_growth() -> None:
+    elected = [
+        replace(use, files=100, busy_s=2 * use.busy_s - 540) if use.at >= 5_400 else use for use in used(3, busy_s=360)
+    ]
+    assert [line.split()[0] for line in usage.growth(elected)] == ["files", "processor"]
+    assert list(usage.growth(elected, elections=[5_400])) == []
+
+
+def test_elections_hide_no_leak() -> None:
+    assert [line.split()[0] for line in usage.growth(used(3, files=20), elections=[5_400])] == ["files", "files"]
+    grown = usage.growth(used(10, memory_mib=25, threads=1), elections=range(0, 36_000, 600))
+    assert [line.split()[0] for line in grown] == ["memory_mib", "threads"]
+
+
+def test_a_calm_run_that_could_not_show_growth_proves_nothing() -> None:
+    assert list(usage.too_short(used(0.7), [0])) == []
+    for seen, elections in ((used(0.6), [0]), (used(0.7), [0, 1_200]), ([], [])):
+        [line] = usage.too_short(seen, elections)
+        assert line.startswith("growth cannot be judged")
+
+
+def test_silent_or_late_nodes_make_no_election() -> None:
+    samples = [Sample(at, {}, term) for at, term in enumerate([3, 3, 0, 3, 4, 3, 4])]
+    assert elections_in(samples) == [0, 4]
+
+
+def test_processor_time_for_a_step_is_told_across_restarts() -> None:
+    again = [replace(use, pid=8, at=use.at + 3_600) for use in used(0.5, busy_s=720)]
+    costs = usage.step_ms_over_time(used(1, busy_s=360) + again, range(5_400), 1_800)
+    assert list(costs) == pytest.approx([100, 100, 200])
 
 
 def test_uses_are_told_for_each_part_of_the_time() -> None:
