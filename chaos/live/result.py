@@ -36,7 +36,7 @@ class Sample(msgspec.Struct, frozen=True):
 
 
 def elections_in(samples: Sequence[Sample]) -> list[float]:
-    """When each term was first seen, in order."""
+    """When each term was first seen, in monotonic seconds and in order."""
     return sorted({sample.term: sample.at for sample in reversed(samples) if sample.term}.values())
 
 

@@ -136,12 +136,13 @@ def too_short(uses: Sequence[Use], elections: Sequence[float]) -> Iterator[str]:
     if not any(_comparable(uses, elections)):
         yield (
             f"growth cannot be judged: no process ran for {FULL_SECONDS / 60:g} minutes "
-            f"and then {LONG_SECONDS / 60:g} more without an election"
+            f"and then {LONG_SECONDS / 60:g} more without an election; run it for longer, on an idle machine"
         )
 
 
 def growth(uses: Sequence[Use], steps: Sequence[float] = (), elections: Sequence[float] = ()) -> Iterator[str]:
     """What grew for as long as a process ran. ``steps`` as in `step_ms`; a load that keeps its pace needs none.
+    ``elections`` are monotonic seconds, in order.
 
     Disk and tables may grow: history stays for good, by design, and each of its tables stays open.
     """

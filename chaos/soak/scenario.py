@@ -77,15 +77,16 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
 def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
     """Judge also what only a soak promises, and tell the result, perhaps once more."""
     uses, served, elections = usage.read(directory), visitors.read(directory), elections_in(result.samples)
+    accepted_at = result.acknowledged_at
     result.wrong += promises.broken(result.steps, result.faults, result.started, result.ended)
-    result.wrong += usage.growth(uses, result.acknowledged_at, elections)
+    result.wrong += usage.growth(uses, accepted_at, elections)
     missing = result.plan.faults - {fault.do for fault in result.faults}
     result.thin += [f"{each} never happened" for each in sorted(missing)]
     result.thin += visitors.unserved(served, result.started, result.ended)
     if not result.plan.steps:  # faults end processes early, and the table would mix them up
         result.thin += usage.too_short(uses, elections)
         print(*usage.table(uses, ROWS), sep="\n")
-    if costs := [f"{ms:.1f}" for ms in usage.step_ms_over_time(uses, result.acknowledged_at, COST_MINUTES * 60)]:
+    if costs := [f"{ms:.1f}" for ms in usage.step_ms_over_time(uses, accepted_at, COST_MINUTES * 60)]:
         print(f"  a node's processor time for a step, every {COST_MINUTES} minutes: {', '.join(costs)} ms")
     more = picture.visits(served) + picture.log(result, read(directory / LOG))
     return report.tell(result, picture.over_time(result, uses), more, again=directory if again else None)

@@ -114,7 +114,7 @@ def test_the_work_that_an_election_brings_is_no_growth() -> None:
     assert list(usage.growth(elected, elections=[5_400])) == []
 
 
-def test_elections_hide_no_leak() -> None:
+def test_elections_hide_no_steady_leak() -> None:
     assert [line.split()[0] for line in usage.growth(used(3, files=20), elections=[5_400])] == ["files", "files"]
     grown = usage.growth(used(10, memory_mib=25, threads=1), elections=range(0, 36_000, 600))
     assert [line.split()[0] for line in grown] == ["memory_mib", "threads"]
