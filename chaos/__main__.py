@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import gc
 import os
 import random
 import shutil
@@ -34,7 +35,8 @@ from chaos.soak import scenario as soak
 
 Options = argparse.Namespace
 MEASURED = ("bench", "floods", "pages", "steady")
-"""Here callers must stay small beside the servers, so they use a quicker loop. It fails on programs that end early."""
+"""Here callers must stay small beside the servers. So they use a quicker loop, which fails on programs that end early.
+And the garbage collector skips the loaded modules: its pauses would count as those of the servers."""
 
 
 def main() -> int:
@@ -44,8 +46,10 @@ def main() -> int:
     options = _parser().parse_args()
     directory = Path(tempfile.mkdtemp(prefix=f"{RUN_PREFIX}{os.getpid()}-"))
     try:
-        run = uvloop.run if options.scenario in MEASURED else asyncio.run
-        return run(_told(options, directory))
+        if options.scenario not in MEASURED:
+            return asyncio.run(_told(options, directory))
+        gc.freeze()
+        return uvloop.run(_told(options, directory))
     except BadPlan as error:
         print(error, file=sys.stderr)
         return 2
@@ -59,7 +63,7 @@ def main() -> int:
         return 0 if options.scenario == "dashboards" else 130  # the only way to end that one
     finally:
         if options.keep:
-            print(f"logs, stores and history.jsonl are in {directory}")
+            print(f"logs, stores and all else of this run are in {directory}")
             if (directory / RUN).exists():
                 print(f"judge the run once more: python -m chaos judge {directory}")
         else:
@@ -182,6 +186,7 @@ def _parser() -> argparse.ArgumentParser:
     option("--seconds", type=float, default=5.0, help="length of one measurement")
     option = add("steady", lambda o, d: steady.conduct(o.minutes * 60, d), "a load that comes at its own pace")
     option("--minutes", type=float, default=10.0)
+    option("--keep", action="store_true", help="keep logs and stores")
     add("floods", lambda o, d: floods.conduct(d), "what one flood costs all other callers")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")

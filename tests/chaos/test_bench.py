@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import math
 import os
 import subprocess
@@ -13,8 +14,9 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from msgspec.structs import replace
 
-from chaos.bench import core, floods, load, steady
+from chaos.bench import core, floods, load, pace, steady
 from chaos.bench.compare import Found, medians, table
 from chaos.bench.connection import Answer, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
@@ -117,12 +119,56 @@ async def test_a_slow_host_gets_less_load_and_its_answers_are_counted_apart(monk
         await asyncio.sleep(0)
         now = max(now, due)
 
-    monkeypatch.setattr(steady, "time", SimpleNamespace(perf_counter=lambda: now))
-    monkeypatch.setattr(steady, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
-    seen = await steady.paced([request], rate=0.1, seconds=40.0, host=watched)
+    monkeypatch.setattr(pace, "time", SimpleNamespace(perf_counter=lambda: now))
+    monkeypatch.setattr(pace, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
+    seen = await pace.paced([request], rate=0.1, seconds=40.0, host=watched)
     assert sent == [0.0, 10.0, 20.0, 40.0]
     assert (seen.answers_ms[-1], seen.calm_ms[-1], seen.calm) == (9_000, 5_000, 0.5)
-    assert "at worst 50%; it was calm for 50% of the answers, which came after 5000/5000/5000 ms" in steady.told(seen)
+    assert "at worst 50%; it was calm for 50% of the answers, which came after 5000/5000/5000 ms" in pace.told(seen)
+
+
+async def test_a_refusal_ends_no_pause_and_a_lost_race_completes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = Mock(side_effect=[1, Unavailable, Unavailable, 0, 1])  # one a second
+
+    async def request() -> int:
+        return int(answer())
+
+    monkeypatch.setattr(pace, "time", SimpleNamespace(perf_counter=lambda: answer.call_count))
+    seen = await pace.paced([request], rate=math.inf, seconds=4.0, host=host.Host())
+    assert (seen.rate, seen.refused, seen.pause_ms) == (2 / 5, 2, 3_000)
+
+
+async def test_a_long_load_gives_the_garbage_collector_no_more_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its pauses would grow with the run, and count as those of the nodes."""
+    sent, references = 0, []
+
+    async def request() -> int:
+        nonlocal sent
+        sent += 1
+        if sent in (1, 10_000):
+            gc.collect()
+            references.append(len(gc.get_referents(*gc.get_objects())))
+        return 1
+
+    monkeypatch.setattr(pace, "time", SimpleNamespace(perf_counter=lambda: sent))
+    await pace.paced([request], rate=math.inf, seconds=10_000, host=host.Host())
+    early, late = references
+    assert late - early < 5_000
+
+
+@pytest.mark.parametrize(
+    ("worse", "kept", "said"),
+    [
+        ({}, 0.8, []),
+        ({}, 0.799, ["overload left 79.9% of the peak; the aim is 80%"]),
+        ({"answers_ms": (9.0, 99.0, 250.4)}, 0.8, ["99.9 % of the answers took up to 250.4 ms; the aim is 250"]),
+        ({"pause_ms": 501.0}, 0.8, ["no answer came for 501.0 ms; the aim is at most 500"]),
+        ({"refused": 3, "answers_ms": ()}, 0.8, ["3 requests got a 503 below the peak; the aim is none"]),
+    ],
+)
+def test_each_missed_aim_of_a_steady_load_is_told(worse: dict[str, Any], kept: float, said: list[str]) -> None:
+    enough = pace.Seen(700.0, (9.0, 99.0, 250.0), (), refused=0, pause_ms=500.0, windows=[], calm=1.0, calm_ms=())
+    assert list(steady.missed(replace(enough, **worse), kept)) == said
 
 
 async def test_callers_that_waited_together_take_up_their_own_pace_again(monkeypatch: pytest.MonkeyPatch) -> None:
