@@ -1,7 +1,7 @@
 """A small HTTP/1.1 client, so that the load program leaves the processor to the servers it measures.
 
-One request at a time on one connection that stays open. It reads JSON answers of known length or in chunks, which is
-what SWOOSH and etcd send, and nothing else.
+One request at a time on one connection, which stays open unless an answer says otherwise. It reads JSON answers of
+known length or in chunks, which is what SWOOSH and etcd send, and nothing else.
 """
 
 from __future__ import annotations
@@ -13,32 +13,37 @@ from contextlib import asynccontextmanager
 from typing import NamedTuple, cast
 
 _LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
+_CLOSE = re.compile(rb"\r\nconnection: *close", re.IGNORECASE)
 _LAST_CHUNK = b"0\r\n\r\n"
 
 
 class Answer(NamedTuple):
-    """Status code and body."""
+    """Status code and body, and whether the connection ends with it."""
 
     status: int
     body: bytes
+    is_last: bool = False
 
 
 class Connection(asyncio.Protocol):
     """A connection to one server."""
 
-    def __init__(self, address: str) -> None:
-        self._address = address
-        self._received = b""
+    def __init__(self, address: str, own: str) -> None:
+        self._address, self._own = address, own
+        self._received, self._is_spent = b"", False
         self._answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 
     @classmethod
     async def open(cls, address: str, own: str = "") -> Connection:
         """Connect to ``host:port``, from the address ``own`` of this machine if it is given."""
-        host, _, port = address.rpartition(":")
-        _, connection = await asyncio.get_running_loop().create_connection(
-            lambda: cls(address), host, int(port), local_addr=(own, 0) if own else None
-        )
+        connection = cls(address, own)
+        await connection._connect()
         return connection
+
+    async def _connect(self) -> None:
+        host, _, port = self._address.rpartition(":")
+        own = (self._own, 0) if self._own else None
+        await asyncio.get_running_loop().create_connection(lambda: self, host, int(port), local_addr=own)
 
     def close(self) -> None:
         """Close it at once."""
@@ -48,8 +53,11 @@ class Connection(asyncio.Protocol):
         """Send a request and wait for the whole answer. Each of the further `headers` ends with a line break.
 
         Raises:
-            ConnectionError: the server closed the connection.
+            ConnectionError: the server closed the connection without saying so.
         """
+        if self._is_spent:
+            self.close()
+            await self._connect()
         if self._transport.is_closing():
             raise ConnectionResetError(f"{self._address} closed the connection")
         self._received, self._answer = b"", asyncio.get_running_loop().create_future()
@@ -57,7 +65,9 @@ class Connection(asyncio.Protocol):
         if body:
             head += "Content-Type: application/json\r\n"
         self._transport.write(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
-        return await self._answer
+        answer = await self._answer
+        self._is_spent = answer.is_last
+        return answer
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
@@ -93,7 +103,7 @@ def parse(received: bytes) -> Answer | None:
     complete = len(rest) >= int(length[1]) if length else rest.endswith(_LAST_CHUNK)
     if not complete:
         return None
-    return Answer(int(head.split(b" ", 2)[1]), rest if length else _joined(rest))
+    return Answer(int(head.split(b" ", 2)[1]), rest if length else _joined(rest), bool(_CLOSE.search(head)))
 
 
 def _joined(chunks: bytes) -> bytes:

@@ -19,7 +19,7 @@ GRAFANA_HOMES = (Path("/usr/share/grafana"), Path("/opt/homebrew/opt/grafana/sha
 
 
 class Haproxy(Program):
-    """A load balancer. Only the addresses are set, by the variables that its configuration reads."""
+    """A load balancer. It is set up only by the variables that its configuration reads."""
 
     def __init__(self, directory: Path, config: Path, variables: Mapping[str, str], *ports: int) -> None:
         self.url, self.leader_url = (f"http://{LOOPBACK}:{port}" for port in (ports[0], ports[-1]))
@@ -28,12 +28,12 @@ class Haproxy(Program):
         super().__init__(directory / "haproxy.log", *command, ports=ports, cwd=Path("/"), variables=variables)
 
     @classmethod
-    def of_nodes(cls, directory: Path, nodes: Sequence[str]) -> Haproxy:
-        """In front of three nodes, given by their base URLs."""
+    def of_nodes(cls, directory: Path, nodes: Sequence[str], **settings: str) -> Haproxy:
+        """In front of three nodes, given by their base URLs. ``settings`` are further variables."""
         port, leader_port = free_ports(2)
         addresses = {f"SWOOSH_LB_NODE_{number}": urlsplit(url).netloc for number, url in enumerate(nodes, start=1)}
         bound = {"SWOOSH_LB_BIND": f"{LOOPBACK}:{port}", "SWOOSH_LB_LEADER_BIND": f"{LOOPBACK}:{leader_port}"}
-        return cls(directory, HAPROXY, addresses | bound, port, leader_port)
+        return cls(directory, HAPROXY, addresses | bound | settings, port, leader_port)
 
     @classmethod
     def of_clusters(cls, directory: Path, first: str, second: str) -> Haproxy:

@@ -26,7 +26,7 @@ from cluster import config
 from cluster.cli import main
 from cluster.http import responses
 from cluster.runtime.exits import ExitCode
-from swoosh.outcome import Code, Refused, unknown
+from swoosh.outcome import Code, Refused, Unavailable, unknown
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -52,6 +52,7 @@ def run(*command: str | Path, **variables: str) -> subprocess.CompletedProcess[s
 
 
 MIRROR = DEPLOY / "haproxy" / "mirror.cfg"
+TOO_MANY = "this address sent more requests a second than SWOOSH_LB_RATE_PER_IP of the load balancer allows"
 
 
 @needs("haproxy")
@@ -74,6 +75,7 @@ def test_haproxy_accepts_its_configuration(path: Path, variables: dict[str, str]
         ("outcome-unknown", unknown("the load balancer has no node's answer; a node may have been sent the request")),
         ("malformed", Refused(Code.MALFORMED, ("the load balancer cannot read this as HTTP",))),
         ("too-slow", Refused(Code.TOO_SLOW, ("head and body did not arrive within 15 s",))),
+        ("rate-limited", Unavailable(Code.RATE_LIMITED, admitted=False, reason=TOO_MANY)),
     ],
 )
 def test_the_load_balancer_has_the_same_error_answers_as_a_node(name: str, answer: Any) -> None:
@@ -85,7 +87,7 @@ def test_the_load_balancer_has_the_same_error_answers_as_a_node(name: str, answe
     assert first.startswith(f"HTTP/1.1 {int(status)} ")
     assert headers["Content-Length"] == str(len(body)) and headers["Content-Type"] == responses.JSON
     assert headers["Connection"] == "close", "HAProxy hangs up after most of these; a client must know before"
-    assert headers.get("Retry-After") == ("1" if status == 503 else None)
+    assert headers.get("Retry-After") == ("1" if status in (429, 503) else None)
 
 
 @needs("nginx")

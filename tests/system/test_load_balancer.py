@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
+from collections import Counter
 from collections.abc import AsyncIterator, Mapping
 from itertools import cycle
 from pathlib import Path
@@ -17,11 +19,13 @@ from urllib.parse import urlsplit
 import aiohttp
 import pytest
 
+from chaos.bench.connection import connected
 from chaos.live import LiveCluster, legacy
 from chaos.live.failover import CALLERS, tried
 from chaos.live.legacy import Crowd, Kind
 from chaos.live.outside import Haproxy
 from cluster.network.closing import close_port
+from swoosh.client import Accepted, Client
 from tests.helpers.needs import needs
 from tests.system.conftest import Found, Start
 
@@ -223,3 +227,55 @@ async def test_a_lost_attempt_is_never_answered_as_not_admitted(
             assert (read.status, await read.json(content_type=None)) == (503, json.loads(NOT_ADMITTED))
         (logged,) = (line for line in balancer.said().splitlines() if "POST /transition" in line)
         assert " 503 " in logged, "the log has the status that the caller got"
+
+
+# --- the limit for each address ---------------------------------------------------------------------------------------
+
+SERVED = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}"
+LIMIT, FLOOD = 5, 200
+
+
+async def statuses(url: str, address: str, count: int, method: str = "GET", headers: str = "") -> Counter[int]:
+    """The answers to so many requests that come at once from this address of the machine."""
+    async with connected([urlsplit(url).netloc], count, address) as connections:
+        answers = await asyncio.gather(*(each.ask(method, "/state", headers=headers) for each in connections))
+    return Counter(answer.status for answer in answers)
+
+
+@pytest.mark.parametrize(
+    ("method", "headers"),
+    [("GET", ""), ("POST", "Prefer: wait=0\r\n"), ("GET", "X-Forwarded-For: 127.0.0.3\r\n")],
+    ids=["reads", "waits for no answer", "names another address"],
+)
+async def test_an_address_that_floods_gets_its_share_and_others_keep_theirs(
+    start: Start, tmp_path: Path, method: str, headers: str
+) -> None:
+    async with Nodes(SERVED) as urls:
+        balancer = start(Haproxy.of_nodes(tmp_path, urls, SWOOSH_LB_RATE_PER_IP=str(LIMIT)))
+        began = time.monotonic()
+        flood, at_leader, other = await asyncio.gather(
+            statuses(balancer.url, "127.0.0.2", FLOOD, method, headers),
+            statuses(balancer.leader_url, "127.0.0.2", FLOOD, method, headers),
+            statuses(balancer.url, "127.0.0.3", LIMIT),
+        )
+        seconds = time.monotonic() - began
+    assert other == {200: LIMIT}
+    assert set(flood + at_leader) == {200, 429}
+    assert LIMIT <= (flood + at_leader)[200] <= LIMIT * (seconds + 1)
+    assert seconds > 0.9, "refusals are held back"
+
+
+async def test_no_address_is_limited_by_default(start: Start, tmp_path: Path) -> None:
+    async with Nodes(SERVED) as urls:
+        assert await statuses(start(Haproxy.of_nodes(tmp_path, urls)).url, "127.0.0.2", FLOOD) == {200: FLOOD}
+
+
+async def test_the_sdk_waits_for_its_share(cluster: LiveCluster, start: Start, tmp_path: Path) -> None:
+    balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints, SWOOSH_LB_RATE_PER_IP=str(LIMIT)))
+    brief = {"brief": "x", "repository": "", "planned_roles": []}
+    async with Client([balancer.url], key=cluster.key("operator")) as client:
+        answers = await asyncio.gather(
+            *(client.propose("PROJECT_CREATED", inputs=brief, project=f"p{number}") for number in range(3 * LIMIT))
+        )
+    assert all(isinstance(answer, Accepted) for answer in answers), answers
+    assert " 429 " in balancer.said()
