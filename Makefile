@@ -177,7 +177,7 @@ bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak and what grows meanwhi
 	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
 
 .PHONY: bench-floods
-bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit
+bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit; needs HAProxy
 	@$(BIN)/python -m chaos floods
 
 .PHONY: docs

@@ -2,7 +2,8 @@
 
 The others send at a steady pace, each with a key, a project and an address of its own. Meanwhile the flood repeats
 requests on hundreds of connections, never pauses, and does not heed `Retry-After`. Each flood comes twice: to nodes
-with the default settings, and to nodes with the one limit that is meant for it.
+with the default settings, and to nodes with the one limit that is meant for it. A node cannot slow down reads, or a
+caller that waits for no answer. The load balancer can, so those floods and their others go through HAProxy.
 
 Each flood has a new cluster that is done with its first snapshots. Else their checks would count as its cost. The speed
 of a shared machine changes within seconds, so quiet and flood take turns for several rounds, and the middle one counts.
@@ -14,9 +15,8 @@ import asyncio
 import math
 import multiprocessing
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing
-from http import HTTPStatus
 from itertools import count, cycle
 from pathlib import Path
 from statistics import median
@@ -24,45 +24,58 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from chaos.bench.connection import Connection, connected
+from chaos.bench.callers import Caller, Hasty, Reader
+from chaos.bench.connection import connected
 from chaos.bench.load import percentile
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Project
-from chaos.bench.steps import Outcome, learn
-from chaos.output import append
-from swoosh import canonical
+from chaos.live.outside import Haproxy
+from chaos.live.programs import require
+from chaos.output import Ending, append
 from swoosh.client import Key
-from swoosh.hashing import GENESIS
 
 OTHERS, FLOODING, KEYS = 64, 900, 64
 LIMIT, PACE = 2, 1
-"""Proposals a second: what each node takes where a limit is set, and what each of the others sends."""
+"""Requests a second: what a node or the load balancer takes where a limit is set, and what each of the others sends."""
 ROUNDS = 5
 WARM_UP_SECONDS, QUIET_SECONDS, FLOOD_SECONDS, AFTER_SECONDS = 2.0, 5.0, 10.0, 3.0
 ONSET_SECONDS = 1.0
 """All connections of a flood send their first request at once. No limit holds those back before it has read them."""
-WINDOW_SECONDS, AS_BEFORE = 0.5, 1.33
-"""After a flood, all is as before once the others wait at most so many times as long in such a window."""
+RISE_MAX = 1 / 3
+"""The aim: by so much a limited flood may raise the others' median."""
+WINDOW_SECONDS = 0.5
+"""After a flood, all is as before once such a window meets that aim."""
+AT_BALANCER = "SWOOSH_LB_RATE_PER_IP"
 
 
 class Flood(NamedTuple):
-    """Who floods: how many keys sign, for how many projects, and the key of `[http]` that limits it."""
+    """Who floods: how many keys sign, for how many projects, the variable that limits it, and how it calls."""
 
     by: str
     keys: int
     projects: int
     limit: str
+    caller: type[Caller] = Caller
 
 
 FLOODS = (
-    Flood("one caller", 1, FLOODING, "rate_per_signer"),
-    Flood("one project", KEYS, 1, "rate_per_project"),
-    Flood("one address", KEYS, FLOODING, "rate_per_ip"),
+    Flood("one caller", 1, FLOODING, "SWOOSH_HTTP_RATE_PER_SIGNER"),
+    Flood("one project", KEYS, 1, "SWOOSH_HTTP_RATE_PER_PROJECT"),
+    Flood("one address", KEYS, FLOODING, "SWOOSH_HTTP_RATE_PER_IP"),
+    Flood("one address that reads", KEYS, FLOODING, AT_BALANCER, Reader),
+    Flood("one address that waits for no answer", KEYS, FLOODING, AT_BALANCER, Hasty),
 )
 
 
+class Way(NamedTuple):
+    """The nodes, and the addresses at which all callers reach them."""
+
+    nodes: Nodes
+    addresses: Sequence[str]
+
+
 class Flooded(NamedTuple):
-    """When a flood began and ended, and its accepted and refused steps a second."""
+    """When a flood began and ended, and its served and refused requests a second."""
 
     start: float
     end: float
@@ -75,7 +88,7 @@ class Waited(msgspec.Struct, frozen=True):
 
     Attributes:
         refused: requests of the others that got a 429 or 503.
-        accepted, turned_away: steps of the flood a second, and its refusals a second.
+        accepted, turned_away: served requests of the flood a second, and its refusals a second.
     """
 
     median_ms: float
@@ -110,25 +123,18 @@ class Cost(msgspec.Struct, frozen=True):
     limit: str
     rounds: list[Round]
 
+    def __str__(self) -> str:
+        return f"{self.by} floods" + (f", {self.limit}={LIMIT}" if self.limit else "")
 
-class Caller:
-    """One connection that signs with one key, for one project."""
+    @property
+    def middle(self) -> Round:
+        """The round that counts."""
+        return sorted(self.rounds, key=lambda each: each.rise)[len(self.rounds) // 2]
 
-    def __init__(self, nodes: Nodes, connection: Connection, key: Key, project: Project) -> None:
-        self._nodes, self._connection, self._key, self._project = nodes, connection, key, project
-        self._signed = b""
-
-    async def step(self) -> bool:
-        """Send one policy update; False if it was refused for now. Then the next call repeats it as it was."""
-        if not self._signed:
-            update = self._nodes.update(Project(self._project.name, GENESIS), self._key)
-            self._signed = canonical.encode(self._key.sign_proposal(update, self._nodes.cluster_id))
-        answer = await self._connection.ask("POST", "/transition", self._signed)
-        if answer.status in (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS):
-            return False
-        self._signed = b""
-        learn(self._project, msgspec.json.decode(answer.body, type=Outcome))
-        return True
+    @property
+    def over_s(self) -> float:
+        """Seconds until all was as before, by the median."""
+        return median(each.over_s for each in self.rounds)
 
 
 class Others:
@@ -162,7 +168,7 @@ class Others:
         """Seconds of this time until they waited as before; infinite if they never did."""
         for window in range(int((until - since) / WINDOW_SECONDS)):
             start = since + window * WINDOW_SECONDS
-            if self.waited(start, start + WINDOW_SECONDS).median_ms <= AS_BEFORE * before.median_ms:
+            if self.waited(start, start + WINDOW_SECONDS).median_ms <= (1 + RISE_MAX) * before.median_ms:
                 return start - since
         return math.inf
 
@@ -182,35 +188,62 @@ async def flooded(callers: Sequence[Caller], seconds: float) -> Flooded:
     return Flooded(start, start + seconds, accepted / seconds, refused / seconds)
 
 
-async def conduct(directory: Path) -> None:
-    """Measure each flood with and without its limit, and print."""
+async def conduct(directory: Path) -> Ending:
+    """Measure each flood with and without its limit, print and judge.
+
+    Raises:
+        Unfit: haproxy is not installed.
+    """
+    require("haproxy")
     costs: list[Cost] = []
     for flood in FLOODS:
         for limit in (flood.limit, ""):
-            with closing(Nodes(directory / f"swoosh-{len(costs)}")) as nodes:
-                costs.append(await _measured(nodes, flood, limit))
+            costs.append(await _measured(directory / f"swoosh-{len(costs)}", flood, limit))
             print(told(costs[-1]), flush=True)
     append("floods", {"costs": costs})
+    misses = [miss for cost in costs for miss in missed(cost)]
+    ending = Ending.VIOLATED if misses else Ending.HELD
+    print(*misses, f"floods: {ending.name}", sep="\n")
+    return ending
 
 
-async def _measured(nodes: Nodes, flood: Flood, limit: str) -> Cost:
-    await nodes.leader()
-    keys = await nodes.sign_up(OTHERS + KEYS)
-    projects = await nodes.projects(OTHERS + FLOODING)
-    await nodes.restart({f"SWOOSH_HTTP_{limit.upper()}": str(LIMIT)} if limit else {})
-    async with _others(nodes, keys[:OTHERS], projects[:OTHERS]) as others:
-        rounds = [await _round(nodes, flood, keys[OTHERS:], projects[OTHERS:], others) for _ in range(ROUNDS)]
+def missed(cost: Cost) -> Iterator[str]:
+    """Each aim that was missed. Without a limit, others may wait longer, but only while the flood lasts."""
+    if cost.limit and cost.middle.rise > RISE_MAX:
+        yield f"{cost}: others wait {cost.middle.rise:+.0%}; the aim is at most {RISE_MAX:+.0%}"
+    if cost.limit and (refused := sum(each.during.refused for each in cost.rounds)):
+        yield f"{cost}: others were refused {refused} times; the aim is never"
+    if cost.over_s == math.inf:
+        yield f"{cost}: all was not as before when the round ended"
+
+
+async def _measured(directory: Path, flood: Flood, limit: str) -> Cost:
+    limits = {limit: str(LIMIT)} if limit else {}
+    async with AsyncExitStack() as stack:
+        nodes = stack.enter_context(closing(Nodes(directory)))
+        await nodes.leader()
+        keys = await nodes.sign_up(OTHERS + KEYS)
+        projects = await nodes.projects(OTHERS + FLOODING)
+        way = Way(nodes, nodes.addresses)
+        await nodes.restart({} if flood.limit == AT_BALANCER else limits)
+        if flood.limit == AT_BALANCER:
+            urls = [f"http://{address}" for address in nodes.addresses]
+            balancer = stack.enter_context(closing(Haproxy.of_nodes(directory, urls, **limits)))
+            balancer.start()
+            way = Way(nodes, [balancer.url.removeprefix("http://")])
+        others = await stack.enter_async_context(_others(way, keys[:OTHERS], projects[:OTHERS]))
+        rounds = [await _round(way, flood, keys[OTHERS:], projects[OTHERS:], others) for _ in range(ROUNDS)]
     return Cost(flood.by, limit, rounds)
 
 
 @asynccontextmanager
-async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project]) -> AsyncIterator[Others]:
+async def _others(way: Way, keys: Sequence[Key], projects: Sequence[Project]) -> AsyncIterator[Others]:
     """The others at work. All their addresses are this machine."""
     async with AsyncExitStack() as stack:
         callers = []
-        for number, (node, key, project) in enumerate(zip(cycle(nodes.addresses), keys, projects), start=2):
+        for number, (node, key, project) in enumerate(zip(cycle(way.addresses), keys, projects), start=2):
             [connection] = await stack.enter_async_context(connected([node], 1, f"127.0.0.{number}"))
-            callers.append(Caller(nodes, connection, key, project))
+            callers.append(Caller(way.nodes, connection, key, project))
         others = Others(callers)
         async with asyncio.TaskGroup() as group:
             going = group.create_task(others.go_on())
@@ -219,12 +252,12 @@ async def _others(nodes: Nodes, keys: Sequence[Key], projects: Sequence[Project]
             going.cancel()
 
 
-async def _round(nodes: Nodes, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others) -> Round:
+async def _round(way: Way, flood: Flood, keys: Sequence[Key], projects: Sequence[Project], others: Others) -> Round:
     async def go() -> Flooded:
-        nodes.numbers = count(time.time_ns())  # the other process goes on with the old ones
-        async with connected(nodes.addresses, FLOODING) as connections:
+        way.nodes.numbers = count(time.time_ns())  # the other process goes on with the old ones
+        async with connected(way.addresses, FLOODING) as connections:
             callers = [
-                Caller(nodes, connection, keys[number % flood.keys], projects[number % flood.projects])
+                flood.caller(way.nodes, connection, keys[number % flood.keys], projects[number % flood.projects])
                 for number, connection in enumerate(connections)
             ]
             return await flooded(callers, FLOOD_SECONDS)
@@ -256,14 +289,12 @@ def _elsewhere(go: Callable[[], Coroutine[Any, Any, Flooded]]) -> Flooded:
 
 def told(cost: Cost) -> str:
     """One line."""
-    rounds = sorted(cost.rounds, key=lambda each: each.rise)
-    middle, over = rounds[len(rounds) // 2], median(each.over_s for each in rounds)
+    rises, middle, over = [each.rise for each in cost.rounds], cost.middle, cost.over_s
     during = middle.during
-    limited = f", {cost.limit} = {LIMIT}" if cost.limit else ""
     return (
-        f"{cost.by} floods{limited}: others wait {middle.rise:+.0%} ({rounds[0].rise:+.0%} to {rounds[-1].rise:+.0%}), "
+        f"{cost}: others wait {middle.rise:+.0%} ({min(rises):+.0%} to {max(rises):+.0%}), "
         f"{during} (50 and 99 %), {middle.after_onset} after its first {ONSET_SECONDS:g} s, before {middle.before}, "
-        f"{sum(each.during.refused for each in rounds)} times refused; the flood gets "
-        f"{during.accepted:,.0f} steps and {during.turned_away:,.0f} refusals a second; "
+        f"{sum(each.during.refused for each in cost.rounds)} times refused; the flood gets "
+        f"{during.accepted:,.0f} answers and {during.turned_away:,.0f} refusals a second; "
         + (f"all is as before after {over:.1f} s" if over < math.inf else "all was not as before when the round ended")
     )

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from chaos.bench import core, floods, load, pace, steady
 from chaos.bench.compare import Found, medians, table
-from chaos.bench.connection import Answer, parse
+from chaos.bench.connection import Answer, connected, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
 from chaos.bench.restate_service import changed
 from chaos.bench.steps import POLICY, task_steps
@@ -206,6 +206,38 @@ def test_of_the_rounds_of_a_flood_the_middle_one_is_told() -> None:
     assert line.startswith("one caller floods: others wait +20% (-10% to +200%), 6.0/40 ms")
     assert "5.5/25 ms after its first 1 s, before 5.0/20 ms" in line
     assert "3 times refused" in line and line.endswith("all is as before after 0.5 s")
+
+
+@pytest.mark.parametrize(
+    ("limit", "during", "refused", "over", "said"),
+    [
+        ("LIMIT", 13.0, 0, 1.0, ""),
+        ("LIMIT", 14.0, 0, 1.0, "one caller floods, LIMIT=2: others wait +40%; the aim is at most +33%"),
+        ("LIMIT", 10.0, 1, 1.0, "one caller floods, LIMIT=2: others were refused 1 times; the aim is never"),
+        ("", 90.0, 1, 1.0, ""),
+        ("", 90.0, 0, math.inf, "one caller floods: all was not as before when the round ended"),
+    ],
+)
+def test_a_flood_that_costs_others_too_much_fails_the_bench(
+    limit: str, during: float, refused: int, over: float, said: str
+) -> None:
+    waited = floods.Waited(during, 40.0, refused)
+    cost = floods.Cost("one caller", limit, [floods.Round(floods.Waited(10.0, 20.0, 0), waited, waited, over)])
+    assert "".join(floods.missed(cost)) == said
+
+
+async def test_a_connection_is_opened_anew_only_if_an_answer_said_that_it_ends() -> None:
+    async def answer_once(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        said = b"Connection: close\r\n" if b"/polite" in await reader.readuntil(b"\r\n\r\n") else b""
+        writer.write(b"HTTP/1.1 429 Too Many Requests\r\n%bContent-Length: 0\r\n\r\n" % said)
+        writer.close()
+
+    server = await asyncio.start_server(answer_once, "127.0.0.1")
+    async with server, connected([f"127.0.0.1:{server.sockets[0].getsockname()[1]}"], 1) as (connection,):
+        for path in ("/polite", "/polite", "/silent"):
+            assert (await connection.ask("GET", path)).status == 429
+        with pytest.raises(ConnectionError):
+            await connection.ask("GET", "/polite")
 
 
 def test_the_time_of_child_processes_is_charged_as_background() -> None:
