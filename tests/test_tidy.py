@@ -167,6 +167,12 @@ WALL_CLOCK = r"(?:\w+\.)?date(?:time)?\.(?:now|utcnow|today)"
 LOOP = r"(?:.*\.)?(?:_?loop|get_(?:running|event)_loop\(\))"
 PLACES = (
     Place(
+        thing="opening a port",
+        names=rf"{LOOP}\.create_server|asyncio\.start_server|web\.TCPSite",
+        homes=("cluster/network/opening.py",),
+        advice="call open_port, whose port loses no connection while the process is busy",
+    ),
+    Place(
         thing="hashing",
         names="hashlib",
         homes=("swoosh/hashing.py",),

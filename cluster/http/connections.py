@@ -19,6 +19,7 @@ from aiohttp.http_exceptions import LineTooLong
 
 from cluster.http import responses
 from cluster.network.closing import close_port
+from cluster.network.opening import open_port
 from swoosh.outcome import Code
 
 PHRASES = (
@@ -76,7 +77,7 @@ class Handler(web.RequestHandler):
 
 
 def handlers(runner: web.AppRunner, **options: Any) -> Callable[[], Handler]:
-    """Makes the handler of each connection to an application; for `create_server`. Options are those of aiohttp."""
+    """Makes the handler of each connection to an application; for `open_port`. Options are those of aiohttp."""
     server, loop = runner.server, asyncio.get_running_loop()
     assert server is not None, "await runner.setup() first"
     return lambda: Handler(server, loop=loop, **options)
@@ -94,9 +95,7 @@ async def listening(
     runner = web.AppRunner(app, shutdown_timeout=farewell)
     await runner.setup()
     try:
-        server = await asyncio.get_running_loop().create_server(
-            handlers(runner, access_log=None, **options), host, port
-        )
+        server = await open_port(handlers(runner, access_log=None, **options), host, port)
         try:
             yield server.sockets[0].getsockname()[1]
         finally:

@@ -21,6 +21,7 @@ from cluster.http.door import Door
 from cluster.http.request import Limits
 from cluster.http.short_way import ShortWay, run
 from cluster.network.closing import close_port
+from cluster.network.opening import open_port
 from cluster.runtime.clock import Clock, Handle
 
 HEAD_LINE_BYTES = 8_190
@@ -58,7 +59,7 @@ class Listener:
             max_headers=HEAD_LINES,
             auto_decompress=False,
         )
-        self._server = await asyncio.get_running_loop().create_server(lambda: self._admit(made()), host, port)
+        self._server = await open_port(lambda: self._admit(made()), host, port)
 
     @property
     def port(self) -> int:

@@ -16,6 +16,7 @@ from typing import cast
 import structlog
 from aiohttp import web
 
+from cluster.network.opening import open_port
 from cluster.security.tls import PeerContext, PeerNameError, peer_name
 
 HANDSHAKE_SECONDS = 3.0
@@ -48,7 +49,7 @@ class PeerPort:
 
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
-        self._server = await asyncio.get_running_loop().create_server(
+        self._server = await open_port(
             lambda: _Doorway(self), host, port, ssl=self._context, ssl_handshake_timeout=HANDSHAKE_SECONDS
         )
 

@@ -1,10 +1,11 @@
-"""A port that closes leaves no connection open, in whichever turn of the loop the connection arrived."""
+"""A port loses no connection while its process is busy, and leaves none open when it closes."""
 
 import asyncio
 import gc
 import socket
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager, suppress
+from pathlib import Path
 
 import pytest
 import uvloop
@@ -25,6 +26,23 @@ async def public_port() -> AsyncIterator[int]:
 
 def plain_port() -> Port:
     return listening(web.Application(), "127.0.0.1", 0)
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+@pytest.mark.parametrize("opened", [public_port, plain_port])
+def test_hundreds_connect_while_the_process_is_busy(opened: Callable[[], Port], run: Callable[..., None]) -> None:
+    count = min(300, int(Path("/proc/sys/net/core/somaxconn").read_text()))
+
+    async def connect_all() -> None:
+        async with opened() as port:
+            with ExitStack() as stack:  # the loop does not turn meanwhile, so it accepts none
+                callers = [stack.enter_context(socket.create_connection(("127.0.0.1", port), 10)) for _ in range(count)]
+                last, loop = callers[-1], asyncio.get_running_loop()
+                last.sendall(b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n")
+                last.setblocking(False)
+                assert await asyncio.wait_for(loop.sock_recv(last, 8), 30) == b"HTTP/1.1"
+
+    run(connect_all())
 
 
 @pytest.mark.parametrize("turns", range(6))
