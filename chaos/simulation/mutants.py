@@ -22,6 +22,7 @@ from chaos.simulation.process import CURRENT
 from cluster.http import connections, listener
 from cluster.integrity import restore
 from cluster.integrity.scrubber import Scrubber
+from cluster.network import opening
 from cluster.node.forwarder import Call
 from cluster.node.node import Node
 from cluster.proposals import chart_support
@@ -341,6 +342,10 @@ def _close_a_port_at_once() -> None:
         _replace(module, "close_port", lambda _: close_port)
 
 
+def _let_few_connections_wait() -> None:
+    opening.WAITING_MAX = 100
+
+
 def _expect_only_utf_8() -> None:
     _replace(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
 
@@ -418,7 +423,12 @@ MUTANTS: dict[str, Mutant] = {
     "close-a-port-at-once": Mutant(
         "a connection that arrives as its port closes stays open",
         _close_a_port_at_once,
-        "tests/network/test_closing.py::test_a_connection_ends_with_its_port",
+        "tests/network/test_ports.py::test_a_connection_ends_with_its_port",
+    ),
+    "let-few-connections-wait": Mutant(
+        "a busy node ignores new connections",
+        _let_few_connections_wait,
+        "tests/network/test_ports.py::test_hundreds_connect_while_the_process_is_busy",
     ),
     "expect-only-utf-8": Mutant(
         "a backup with other bytes in its text ends in a traceback",
