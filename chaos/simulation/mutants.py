@@ -35,6 +35,7 @@ from cluster.raft.journal import Journal
 from cluster.raft.message_filter import Guard
 from cluster.raft.replica import Replica
 from cluster.raft.skew import Skew
+from cluster.runtime.file_watch import FileWatch
 from cluster.storage import backup, layout
 from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
 from swoosh import machine, parts, reducer
@@ -346,6 +347,17 @@ def _let_few_connections_wait() -> None:
     opening.WAITING_MAX = 100
 
 
+def _overlook_changes_at_the_start() -> None:
+    def make(init: Callable[..., None]) -> Callable[..., None]:
+        def trusting(self: Any, *arguments: Any, **named: Any) -> None:
+            init(self, *arguments, **named)
+            self._seen = self._stamps()
+
+        return trusting
+
+    _replace(FileWatch, "__init__", make)
+
+
 def _expect_only_utf_8() -> None:
     _replace(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
 
@@ -429,6 +441,11 @@ MUTANTS: dict[str, Mutant] = {
         "a busy node ignores new connections",
         _let_few_connections_wait,
         "tests/network/test_ports.py::test_hundreds_connect_while_the_process_is_busy",
+    ),
+    "overlook-changes-at-the-start": Mutant(
+        "a node never takes up a certificate that was renewed while it started",
+        _overlook_changes_at_the_start,
+        "tests/security/test_renewal.py::test_a_renewal_while_a_node_starts_is_taken_up",
     ),
     "expect-only-utf-8": Mutant(
         "a backup with other bytes in its text ends in a traceback",

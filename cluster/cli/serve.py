@@ -48,9 +48,9 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.process import allow_files, no_core_dumps, prefer_short_waits, stop_signal
 from cluster.runtime.randomness import Entropy, SystemEntropy
-from cluster.security import tls
+from cluster.security import certificates, tls
 from cluster.security.node_key import NodeKey
-from cluster.security.renewal import Renewal
+from cluster.security.renewal import Renewal, starting_credentials
 from cluster.security.tls import Credentials, PeerName
 from cluster.shhh.scanner import Scanner
 from cluster.storage import layout
@@ -202,7 +202,8 @@ async def run(
     settings: Config, genesis: Genesis, chart: Chart, clock: Clock, entropy: Entropy, path: Path | None
 ) -> None:
     """Build the node, serve until a stop signal, and shut down in reverse order. ``path``: its configuration file."""
-    credentials = settings.credentials()
+    credentials = await starting_credentials(settings.credentials, clock)
+    accepting = tls.server_context(credentials)
     async with AsyncExitStack() as stack:
         place = DirectoryPlace(settings.data_dir, examine_in_background)
         key = settings.node_key()
@@ -256,7 +257,7 @@ async def run(
         await node.start()
         stack.push_async_callback(node.stop)
         stopped = stop_signal()
-        await stack.enter_async_context(_peer_port(settings, credentials, genesis, node, transport, roll))
+        await stack.enter_async_context(_peer_port(settings, accepting, genesis, node, transport, roll))
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
         await stopped
@@ -339,7 +340,7 @@ def _transport(settings: Config, credentials: Credentials, clock: Clock, entropy
 
 
 def _renewal(settings: Config, credentials: Credentials, clock: Clock) -> Renewal:
-    files = (credentials.authority, credentials.certificate, settings.certificates / config.TLS_KEY)
+    files = tuple(settings.certificates / name for name in (certificates.AUTHORITY, certificates.NODE, config.TLS_KEY))
     return Renewal(settings.credentials, files, credentials, clock)
 
 
@@ -377,7 +378,7 @@ async def _public_port(
 @asynccontextmanager
 async def _peer_port(
     settings: Config,
-    credentials: Credentials,
+    context: tls.PeerContext,
     genesis: Genesis,
     node: Node,
     transport: PeerTransport,
@@ -387,7 +388,7 @@ async def _peer_port(
     runner = web.AppRunner(peer_app(node, roll), handle_signals=False)
     await runner.setup()
     port = PeerPort(
-        context=tls.server_context(credentials),
+        context=context,
         cluster_id=settings.cluster_id,
         members=genesis.nodes,
         protocols={tls.RAFT_PROTOCOL: transport.accept, tls.HTTP_PROTOCOL: handlers(runner, access_log=None)},

@@ -118,11 +118,9 @@ class Config:
             Misconfigured: a file is missing or damaged, or certificate and key do not belong together.
         """
         try:
-            found = Credentials.in_directory(self.certificates, self.vault.open(self.certificates / TLS_KEY))
-            certificates.check(found)
+            return certificates.read_node(self.certificates, self.vault.open(self.certificates / TLS_KEY))
         except (SecretError, OSError, ValueError) as error:
             raise Misconfigured(f"peer.certificates: {error}") from None
-        return found
 
     def node_key(self) -> NodeKey:
         """The key this node signs with.

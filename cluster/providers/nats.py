@@ -213,5 +213,5 @@ def _signature_of(key: Ed25519PrivateKey) -> Any:
 def _context(access: Access) -> ssl.SSLContext:
     context = ssl.create_default_context(cafile=access.authorities or None)
     if access.certificate:
-        load_key(context, Path(access.certificate), access.certificate_key.encode())
+        load_key(context, Path(access.certificate).read_bytes(), access.certificate_key.encode())
     return context

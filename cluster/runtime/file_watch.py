@@ -2,6 +2,9 @@
 
 Somebody may write several files one after another, so what cannot be used yet is looked at again. Meanwhile the node
 goes on with what it has, whatever is wrong with the new files.
+
+A node reads its files before it opens its store, and watches them only afterwards. They may change meanwhile, so the
+first look always reads them.
 """
 
 from __future__ import annotations
@@ -23,7 +26,8 @@ class FileWatch:
 
     Args:
         files: returns them; a file may be missing.
-        take_up: uses the changed files. Raises an exception whose text says what is wrong with them.
+        take_up: uses the files, and does nothing if they hold what is in use. Raises an exception whose text says what
+            is wrong with them.
         what: these files, in two words; the log names them so, once for each reason.
     """
 
@@ -31,7 +35,8 @@ class FileWatch:
         self, files: Callable[[], Iterable[Path]], take_up: Callable[[], None], clock: Clock, *, what: str
     ) -> None:
         self._files, self._take_up, self._clock, self._what = files, take_up, clock, what
-        self._seen, self._reason = self._stamps(), ""
+        self._seen: dict[Path, tuple[int, int]] | None = None
+        self._reason = ""
 
     @property
     def trouble(self) -> str | None:
@@ -47,7 +52,7 @@ class FileWatch:
             self.look()
 
     def look(self) -> None:
-        """Take up the files if one has changed."""
+        """Take up the files if one may have changed."""
         try:
             stamps = self._stamps()
             if stamps != self._seen:

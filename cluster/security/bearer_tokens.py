@@ -47,8 +47,6 @@ SHARED_SECRET_ALGORITHM = "HS256"
 SHARED_SECRET_BYTES_MIN = 32
 _PRIVATE_MEMBERS = frozenset({"d", "k", "p", "q", "dp", "dq", "qi"})
 _ROLES_OF_WHOOSH = {**{role: role for role in ROLES}, "team_lead": "developer"}
-JwtKey = PyJWK
-"""A key, bound to one algorithm."""
 _SIGNATURES = PyJWS(options={"enforce_minimum_key_length": True})
 
 
@@ -62,6 +60,19 @@ class Caller(NamedTuple):
     def may(self, *roles: str) -> bool:
         """Whether the caller has one of these roles. An admin has them all."""
         return "admin" in self.roles or bool(self.roles.intersection(roles))
+
+
+class JwtKey(PyJWK):
+    """A key, bound to one algorithm. It equals the same key when that is read again."""
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, JwtKey) and self._identity() == other._identity()
+
+    def __hash__(self) -> int:
+        return hash(self.algorithm_name)
+
+    def _identity(self) -> tuple[object, ...]:
+        return self.algorithm_name, self.key_id, self.key
 
 
 class Provider(NamedTuple):
@@ -293,7 +304,7 @@ def _public_key(number: int, members: dict[str, Any]) -> JwtKey:
     if members.get("alg", PUBLIC_KEY_ALGORITHMS[0]) not in PUBLIC_KEY_ALGORITHMS:
         raise Malformed(wanted)
     try:
-        key = PyJWK(members)
+        key = JwtKey(members)
         key.Algorithm.prepare_key(key.key)
     except (PyJWTError, KeyError):
         raise Malformed(f"{wanted}, or is not complete") from None
@@ -316,4 +327,4 @@ def shared_secret(secret: str) -> JwtKey:
         HMACAlgorithm(HMACAlgorithm.SHA256).prepare_key(secret)
     except PyJWTError:
         raise Malformed("this is a key or a certificate; public keys go into whoosh.jwks") from None
-    return PyJWK(HMACAlgorithm.to_jwk(secret, as_dict=True), SHARED_SECRET_ALGORITHM)
+    return JwtKey(HMACAlgorithm.to_jwk(secret, as_dict=True), SHARED_SECRET_ALGORITHM)

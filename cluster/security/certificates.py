@@ -28,6 +28,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from cluster.security.secret_files import write_private
 from cluster.security.tls import Credentials, PeerName
 
+AUTHORITY, NODE = "ca.crt", "node.crt"
+
 
 @dataclass(frozen=True, slots=True)
 class KeyPair:
@@ -112,7 +114,7 @@ def write_authority(directory: Path, authority: KeyPair) -> None:
     Raises FileExistsError if either exists.
     """
     write_private(directory / "ca.key", authority.key)
-    write_private(directory / "ca.crt", authority.certificate, mode=0o644)
+    write_private(directory / AUTHORITY, authority.certificate, mode=0o644)
 
 
 def write_node(directory: Path, authority_certificate: bytes, node: KeyPair) -> Credentials:
@@ -120,17 +122,42 @@ def write_node(directory: Path, authority_certificate: bytes, node: KeyPair) -> 
 
     Raises FileExistsError if either exists.
     """
-    credentials = Credentials.in_directory(directory, node.key)
-    write_private(credentials.certificate, node.certificate, mode=0o644)
-    write_private(credentials.authority, authority_certificate, mode=0o644)
-    return credentials
+    write_private(directory / NODE, node.certificate, mode=0o644)
+    write_private(directory / AUTHORITY, authority_certificate, mode=0o644)
+    return Credentials(directory, authority_certificate, node.certificate, node.key)
+
+
+def read_node(directory: Path, key: bytes) -> Credentials:
+    """The credentials in a directory that `write_node` wrote.
+
+    Raises ValueError or OSError if a file holds no certificate, or the key is not that of the node's certificate.
+    """
+    found = Credentials(directory, _read(directory / AUTHORITY), _read(directory / NODE), key)
+    certified = x509.load_pem_x509_certificate(found.certificate).public_key()
+    if private_key(key, f"the key to {directory / NODE}").public_key() != certified:
+        raise ValueError(f"{directory / NODE} does not belong to the key beside it")
+    return found
+
+
+def _read(file: Path) -> bytes:
+    content = file.read_bytes()
+    try:
+        not_after(content)
+    except ValueError:
+        raise ValueError(f"{file} holds no PEM certificate") from None
+    return content
 
 
 def expires_at(certificate: Path) -> int:
     """When a file of certificates expires, in seconds since 1970: a node's with the first of its chain, an authority's
     with its last. Raises ValueError if it holds none."""
-    ends = [found.not_valid_after_utc for found in x509.load_pem_x509_certificates(certificate.read_bytes())]
-    return int((min(ends) if certificate.name == "node.crt" else max(ends)).timestamp())
+    end = _end_of_chain if certificate.name == NODE else not_after
+    return int(end(certificate.read_bytes()).timestamp())
+
+
+def usable_until(credentials: Credentials) -> int:
+    """When the certificate or its authority's expires, whichever is first, in seconds since 1970."""
+    return int(min(_end_of_chain(credentials.certificate), not_after(credentials.authority)).timestamp())
 
 
 def not_after(certificate: bytes) -> datetime:
@@ -138,16 +165,8 @@ def not_after(certificate: bytes) -> datetime:
     return max(found.not_valid_after_utc for found in x509.load_pem_x509_certificates(certificate))
 
 
-def check(credentials: Credentials) -> None:
-    """Raise ValueError or OSError if a file holds no certificate, or the key is not that of the node's certificate."""
-    for path in (credentials.authority, credentials.certificate):
-        try:
-            not_after(path.read_bytes())
-        except ValueError:
-            raise ValueError(f"{path} holds no PEM certificate") from None
-    certified = x509.load_pem_x509_certificate(credentials.certificate.read_bytes()).public_key()
-    if private_key(credentials.key, f"the key to {credentials.certificate}").public_key() != certified:
-        raise ValueError(f"{credentials.certificate} does not belong to the key beside it")
+def _end_of_chain(chain: bytes) -> datetime:
+    return min(found.not_valid_after_utc for found in x509.load_pem_x509_certificates(chain))
 
 
 def check_issuer(certificate: bytes, authority: Path) -> None:

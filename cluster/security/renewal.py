@@ -20,8 +20,18 @@ from cluster.security.tls import Credentials
 
 DAY_SECONDS = 86_400
 WARNING_DAYS = 30
+BETWEEN_FILES_SECONDS = 1.0
 
 _log = structlog.get_logger(__name__)
+
+
+async def starting_credentials(load: Callable[[], Credentials], clock: Clock) -> Credentials:
+    """What a node starts with. Raises what ``load`` raises at a second try: the first may have met half a renewal."""
+    try:
+        return load()
+    except Exception:
+        await clock.sleep(BETWEEN_FILES_SECONDS)
+    return load()
 
 
 class Renewal:
@@ -30,21 +40,23 @@ class Renewal:
     Args:
         load: reads the files anew. Raises an exception whose text says what is wrong with them.
         files: what `load` reads.
-        in_use: the credentials with which the node's TLS contexts were made.
+        in_use: the credentials with which the node's TLS contexts were made, all before the first look.
     """
 
     def __init__(self, load: Callable[[], Credentials], files: tuple[Path, ...], in_use: Credentials, clock: Clock):
         self._load, self._in_use, self._clock = load, in_use, clock
         self.watch = FileWatch(lambda: files, self._renew, clock, what="renewed certificate")
-        self.expires_at = certificates.expires_at(in_use.certificate)
+        self._newest = in_use
+        self.expires_at = certificates.usable_until(in_use)
         """When the certificate or its authority's expires, whichever is first, in seconds since 1970."""
-        self._note_expiry()
 
     def _renew(self) -> None:
         found = self._load()
-        certificates.check_issuer(found.certificate.read_bytes(), found.authority)
+        if found == self._newest:
+            return
+        certificates.check_issuer(found.certificate, found.directory / certificates.AUTHORITY)
         tls.renew(self._in_use, found)
-        self._note_expiry()
+        self._newest, self.expires_at = found, certificates.usable_until(found)
         _log.info("renewed certificate taken", expires_in_days=self.days_left)
 
     @property
@@ -59,6 +71,3 @@ class Renewal:
             return self.watch.trouble
         when = f"expires in {days} days" if days >= 0 else "has expired, so the other members refuse this node"
         return f"its certificate {when}: swoosh certs renew"
-
-    def _note_expiry(self) -> None:
-        self.expires_at = min(map(certificates.expires_at, (self._in_use.certificate, self._in_use.authority)))

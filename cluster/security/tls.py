@@ -7,10 +7,12 @@ its address or by what its messages claim.
 This module must never offer a weaker mode: no older protocol, no optional certificate, no public trust store.
 """
 
+import errno
 import os
 import re
 import ssl
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple, Self
@@ -60,20 +62,17 @@ def peer_name(certificate: Mapping[str, Any] | None) -> PeerName:
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """The credentials of one node: the files of the trusted authority and of its own certificate, and the certificate's
-    key. All are PEM; the key is only in memory.
+    """The credentials of one node, all PEM: the trusted authority, its own certificate, and the certificate's key.
+
+    They are what the files in `directory` held when they were read. A renewal may replace the files at any moment.
     """
 
-    authority: Path
-    certificate: Path
+    directory: Path
+    authority: bytes
+    certificate: bytes
     key: bytes = field(repr=False)
     contexts: list[ssl.SSLContext] = field(default_factory=list, repr=False, compare=False)
     """The contexts that were made with these credentials; `renew` gives them new ones."""
-
-    @classmethod
-    def in_directory(cls, directory: Path, key: bytes) -> Self:
-        """The credentials in a directory written by `certificates.write_node`."""
-        return cls(directory / "ca.crt", directory / "node.crt", key)
 
 
 class PeerContext(ssl.SSLContext):
@@ -83,7 +82,7 @@ class PeerContext(ssl.SSLContext):
 def server_context(credentials: Credentials) -> PeerContext:
     """The context for accepting connections from members, with both protocols of the peer port.
 
-    Raises OSError (unreadable) or ssl.SSLError (not PEM, key and certificate differ).
+    Raises OSError as `load_key`.
     """
     context = PeerContext(ssl.PROTOCOL_TLS_SERVER)
     _harden(context, credentials)
@@ -97,7 +96,7 @@ def client_context(credentials: Credentials, protocol: str) -> ssl.SSLContext:
     """The context for connecting to a member with `protocol`. Pass `server_hostname=str(PeerName(...))` with each
     connection.
 
-    Raises OSError (unreadable) or ssl.SSLError (not PEM, key and certificate differ).
+    Raises OSError as `load_key`.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     _harden(context, credentials)
@@ -110,29 +109,47 @@ def _harden(context: ssl.SSLContext, credentials: Credentials) -> None:
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.verify_mode = ssl.CERT_REQUIRED
     context.verify_flags |= ssl.VERIFY_X509_STRICT
-    context.load_verify_locations(cafile=str(credentials.authority))
-    load_key(context, credentials.certificate, credentials.key)
+    _load(context, credentials)
     credentials.contexts.append(context)
 
 
 def renew(in_use: Credentials, renewed: Credentials) -> None:
     """Have new connections use the renewed credentials.
 
-    Raises OSError or ssl.SSLError as `client_context`.
+    Raises OSError as `load_key`.
     """
     for context in in_use.contexts:
-        context.load_verify_locations(cafile=str(renewed.authority))
-        load_key(context, renewed.certificate, renewed.key)
+        _load(context, renewed)
 
 
-def load_key(context: ssl.SSLContext, certificate: Path, key: bytes) -> None:
-    """Load a key that is only in memory. The ssl library reads keys only from files, so it gets a pipe, which never
-    reaches a disk. A key fits into the pipe's buffer.
+def _load(context: ssl.SSLContext, credentials: Credentials) -> None:
+    context.load_verify_locations(cadata=credentials.authority.decode("ascii", "ignore"))  # all else is comment
+    load_key(context, credentials.certificate, credentials.key)
+
+
+def load_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
+    """Load a certificate and its key from memory.
+
+    Raises OSError if one is not PEM or is far too long, or if they do not belong together.
     """
+    with _as_file(certificate) as certfile, _as_file(key) as keyfile:
+        try:
+            context.load_cert_chain(certfile, keyfile)
+        except OSError as error:
+            if error.errno != errno.ESPIPE:  # the ssl library reports this in place of the reason
+                raise
+            raise OSError("the certificate does not belong to its key, or one of them is not PEM") from None
+
+
+@contextmanager
+def _as_file(content: bytes) -> Iterator[str]:
+    """The ssl library reads keys only from files, so it gets a pipe, which never reaches a disk."""
     reader, writer = os.pipe()
     try:
-        with open(writer, "wb") as file:
-            file.write(key)
-        context.load_cert_chain(certfile=str(certificate), keyfile=f"/dev/fd/{reader}")
+        with open(writer, "wb", buffering=0) as file:
+            os.set_blocking(writer, False)
+            if file.write(content) != len(content):
+                raise OSError(f"{len(content)} bytes are too many for a certificate or a key")
+        yield f"/dev/fd/{reader}"
     finally:
         os.close(reader)

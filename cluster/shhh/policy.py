@@ -194,6 +194,12 @@ class Policy:
         everything = {"version": said.version, "rules": self.rules, "verdicts": lines}
         self.hash = digest("policy", msgspec.to_builtins(everything))
 
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Policy) and self.hash == other.hash
+
+    def __hash__(self) -> int:
+        return hash(self.hash)
+
     @property
     def quarantines(self) -> tuple[str, ...]:
         """The rules whose findings hold a project, as POLICY_UPDATED takes them."""

@@ -379,6 +379,9 @@ formation_seconds = 60
     assert (told.formation, told.rebroadcast, told.agent_life) == (60.0, 30.0, 900.0)
     for secret in (token, "both sides", "between us"):
         assert secret not in repr(found)
+    assert config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) == found, "or each start reloads"
+    seal_for(file.parent, "jwt.age", "another secret that both sides know, too\n")
+    assert config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) != found
 
 
 def test_issues_section_is_read_with_its_secrets(file: Path) -> None:

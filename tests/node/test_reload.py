@@ -27,8 +27,9 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
     home, taken = tmp_path / "c" / "node-1", list[Config]()
 
     def take_up(found: Config) -> bool:
-        taken.append(found)
-        return True
+        if differs := found != (held, *taken)[-1]:
+            taken.append(found)
+        return differs
 
     held = config.load(home / "swoosh.toml")
     watch = reload.watch(home / "swoosh.toml", lambda: (held, *taken)[-1], take_up, ManualClock())
@@ -43,27 +44,29 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY)
     watch.look()
     assert [found.policy.version for found in taken] == ["2026-11-21"] and watch.trouble is None
-    watch.look()
+    assert config.load(home / "swoosh.toml", held=taken[0]) == taken[0], "or each start reloads"
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY.replace("2026-11-21", "2026-11-22"))
     watch.look()
     assert taken[-1].policy.version == "2026-11-22", "whatever its name, and wherever it is"
 
 
 def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tmp_path: Path) -> None:
-    file = tmp_path / "swoosh.toml"
+    assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
+    file = tmp_path / "c" / "node-1" / "swoosh.toml"
+    text, held = file.read_text(), config.load(file)
     with Group(1, nodes=1) as group:
         host = group.leading()
         node = host.node
 
         async def follow() -> None:
-            node.follow(reload.watch(file, lambda: node.config, node.take_up, node.clock))
+            node.follow(reload.watch(file, lambda: held, lambda found: found != held, node.clock))
 
         following = group.call(host, follow())
         group.run_until(following.done)
         file.write_text("htpp = 1")
         group.run_until(lambda: "its changed configuration is not taken" in (node.reason or ""))
         assert "htpp" in (node.reason or "")
-        file.unlink()
+        file.write_text(text)
         group.run_until(lambda: node.reason is None)
 
 
@@ -72,11 +75,13 @@ def test_a_directory_that_is_away_for_a_moment_changes_nothing(tmp_path: Path) -
     home.mkdir()
     (home / "a").write_text("1")
     watch = FileWatch(lambda: tuple(home.iterdir()), lambda: taken.append(1), ManualClock(), what="files")
+    watch.look()
+    assert taken == [1], "they may have changed before they were watched"
     home.rename(tmp_path / "away")
     watch.look()
     (tmp_path / "away").rename(home)
     watch.look()
-    assert taken == []
+    assert taken == [1]
 
 
 def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:

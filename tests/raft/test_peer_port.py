@@ -66,7 +66,7 @@ async def test_http_refuses_certificates_of_other_nodes(n1: Member, papers: Pape
 async def test_a_request_on_the_public_port_has_no_peer(
     secure: bool, application: web.AppRunner, papers: Papers
 ) -> None:
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(papers.nodes["n1"].authority))
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cadata=papers.authority.certificate.decode())
     context.verify_mode = ssl.CERT_OPTIONAL
     tls.load_key(context, papers.nodes["n1"].certificate, papers.nodes["n1"].key)
     site = web.TCPSite(application, "127.0.0.1", 0, ssl_context=context if secure else None)

@@ -3,6 +3,7 @@
 import ssl
 import stat
 from pathlib import Path
+from typing import Any
 
 import pytest
 from cryptography import x509
@@ -69,7 +70,7 @@ def test_the_authority_cannot_issue_certificates_for_another_cluster(papers: Pap
 
 def test_a_node_cannot_issue_certificates(papers: Papers, tmp_path: Path) -> None:
     node = papers.nodes["n2"]
-    pair = certificates.KeyPair(certificate=node.certificate.read_bytes(), key=node.key)
+    pair = certificates.KeyPair(certificate=node.certificate, key=node.key)
     forged = certificates.make_node(pair, PeerName("n1", CLUSTER), **VALIDITY)
     chain = certificates.KeyPair(certificate=forged.certificate + pair.certificate, key=forged.key)
     (tmp_path / "n1").mkdir()
@@ -91,8 +92,29 @@ def test_an_expired_certificate_is_refused(papers: Papers, tmp_path: Path) -> No
         )
 
 
+@pytest.mark.parametrize(
+    ("certificate", "reason"),
+    [
+        (lambda papers: papers.nodes["n2"].certificate, "does not belong to its key"),
+        (lambda papers: b"words", "PEM"),
+        (lambda papers: papers.nodes["n1"].certificate * 10_000, "too many for a certificate"),
+    ],
+    ids=["foreign", "words", "huge"],
+)
+def test_a_certificate_that_cannot_be_loaded_says_why(papers: Papers, certificate: Any, reason: str) -> None:
+    with pytest.raises(OSError, match=reason):
+        tls.load_key(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), certificate(papers), papers.nodes["n1"].key)
+
+
+def test_certificates_may_have_comments_in_any_language(papers: Papers, tmp_path: Path) -> None:
+    n1, comment = papers.nodes["n1"], "# Prüfstelle\r\n".encode()
+    certificates.write_node(tmp_path, comment + n1.authority, certificates.KeyPair(comment + n1.certificate, n1.key))
+    server = tls.server_context(certificates.read_node(tmp_path, n1.key))
+    handshake(tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL), server, f"n1.{CLUSTER}")
+
+
 def test_a_node_certificate_serves_both_directions(papers: Papers) -> None:
-    certificate = x509.load_pem_x509_certificate(papers.nodes["n1"].certificate.read_bytes())
+    certificate = x509.load_pem_x509_certificate(papers.nodes["n1"].certificate)
     usage = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
     assert set(usage) == {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH}
     assert certificate.not_valid_before_utc == VALIDITY["not_before"]
@@ -146,10 +168,10 @@ def test_a_certificate_must_name_exactly_one_member(certificate: dict[str, objec
 
 def test_the_issuer_is_recognised_by_its_key_and_over_authorities_between(papers: Papers, tmp_path: Path) -> None:
     namesake = Papers(tmp_path / "namesake")
-    trusted = papers.nodes["n1"].authority
-    certificate = papers.nodes["n2"].certificate.read_bytes()
+    trusted = papers.nodes["n1"].directory / "ca.crt"
+    certificate = papers.nodes["n2"].certificate
     certificates.check_issuer(certificate, trusted)
-    for foreign in (namesake.nodes["n2"].certificate.read_bytes(), namesake.authority.certificate):
+    for foreign in (namesake.nodes["n2"].certificate, namesake.authority.certificate):
         with pytest.raises(ValueError, match="with another key"):
             certificates.check_issuer(foreign, trusted)
     both = tmp_path / "both.crt"

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import os
-from dataclasses import replace
+import ssl
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
-from cryptography import x509
 
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import certificates, tls
-from cluster.security.renewal import Renewal
+from cluster.security.renewal import Renewal, starting_credentials
 from cluster.security.tls import Credentials, PeerName
 from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
 from tests.security.test_certificates import handshake
@@ -33,10 +33,9 @@ class Home:
         directory.mkdir()
         self.now = datetime.fromtimestamp(self.clock.wall_us() / 1e6, UTC)
         self.credentials = certificates.write_node(directory, papers.authority.certificate, self.issue(days=100))
-        os.utime(self.credentials.certificate, (0, 0))  # some file systems count time in steps
-        self.loaded = self.credentials
-        files = (self.credentials.certificate, self.credentials.authority)
-        self.renewal = Renewal(self.load, files, self.credentials, self.clock)
+        self.file, self.key = directory / "node.crt", self.credentials.key
+        os.utime(self.file, (0, 0))  # some file systems count time in steps
+        self.renewal = Renewal(self.load, (self.file, directory / "ca.crt"), self.credentials, self.clock)
 
     def issue(self, *, days: int) -> certificates.KeyPair:
         life = {"not_before": VALIDITY["not_before"], "not_after": self.now + timedelta(days=days, minutes=1)}
@@ -44,53 +43,71 @@ class Home:
 
     def renew(self, *, days: int) -> None:
         made = self.issue(days=days)
-        self.credentials.certificate.write_bytes(made.certificate)
-        self.loaded = replace(self.credentials, key=made.key, contexts=[])
+        self.file.write_bytes(made.certificate)
+        self.key = made.key
 
     def load(self) -> Credentials:
-        certificates.check(self.loaded)
-        return self.loaded
+        return certificates.read_node(self.file.parent, self.key)
+
+    def shown(self, server: ssl.SSLContext) -> bytes:
+        """The certificate that another member sees."""
+        dialling, _ = handshake(tls.client_context(self.papers.nodes["n2"], tls.RAFT_PROTOCOL), server, f"n1.{CLUSTER}")
+        return ssl.DER_cert_to_PEM_cert(dialling.getpeercert(binary_form=True) or b"").encode()
 
 
 def test_new_connections_use_the_renewed_certificate(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
-    server, client = tls.server_context(home.credentials), tls.client_context(papers.nodes["n2"], tls.RAFT_PROTOCOL)
-
-    def shown() -> int:
-        dialling, _ = handshake(client, server, f"n1.{CLUSTER}")
-        return x509.load_der_x509_certificate(dialling.getpeercert(binary_form=True) or b"").serial_number
-
-    first = shown()
+    server = tls.server_context(home.credentials)
     home.renewal.watch.look()
-    assert shown() == first
+    assert home.shown(server) == home.credentials.certificate
     home.renew(days=200)
     home.renewal.watch.look()
-    assert shown() != first and home.renewal.days_left == 200
+    assert home.shown(server) == home.file.read_bytes() and home.renewal.days_left == 200
+
+
+def test_a_renewal_while_a_node_starts_is_taken_up(papers: Papers, tmp_path: Path) -> None:
+    home = Home(papers, tmp_path / "n1")
+    read = home.load()
+    home.renew(days=200)
+    renewal, server = Renewal(home.load, (home.file,), read, home.clock), tls.server_context(read)
+    assert home.shown(server) == read.certificate and renewal.days_left == 100
+    renewal.watch.look()
+    assert home.shown(server) == home.file.read_bytes() and renewal.days_left == 200
+
+
+async def test_a_start_between_the_two_files_of_a_renewal_waits_for_the_second(papers: Papers, tmp_path: Path) -> None:
+    home = Home(papers, tmp_path / "n1")
+    made = home.issue(days=200)
+    home.key = made.key
+    with pytest.raises(ValueError, match="does not belong to the key"):
+        await starting_credentials(home.load, Mock(sleep=AsyncMock()))
+    meanwhile = AsyncMock(side_effect=lambda seconds: home.file.write_bytes(made.certificate))
+    assert (await starting_credentials(home.load, Mock(sleep=meanwhile))).certificate == made.certificate
 
 
 def test_a_certificate_without_its_key_is_not_taken_until_the_key_follows(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
     home.renew(days=200)
-    key, home.loaded = home.loaded, home.credentials
+    key, home.key = home.key, home.credentials.key
     home.renewal.watch.look()
     assert home.renewal.days_left == 100
-    home.loaded = key
+    home.key = key
     home.renewal.watch.look()
     assert home.renewal.days_left == 200
 
 
 def test_a_certificate_of_another_authority_is_not_taken_and_is_reported(papers: Papers, tmp_path: Path) -> None:
     home, other = Home(papers, tmp_path / "n1"), Papers(tmp_path / "other")
-    file = home.credentials.certificate
+    file = home.file
     kept = file.rename(file.with_name("kept"))
     made = certificates.make_node(other.authority, PeerName("n1", CLUSTER), **VALIDITY)
     file.write_bytes(made.certificate)
-    home.loaded = replace(home.credentials, key=made.key, contexts=[])
+    home.key = made.key
     home.renewal.watch.look()
     assert home.renewal.days_left == 100
     assert "with another key" in (home.renewal.trouble() or "")
     kept.rename(file)
-    home.loaded = home.credentials
+    home.key = home.credentials.key
     home.renewal.watch.look()
     assert home.renewal.trouble() is None, "the file in use is back"
 
@@ -98,7 +115,7 @@ def test_a_certificate_of_another_authority_is_not_taken_and_is_reported(papers:
 def test_a_certificate_ends_with_the_first_of_its_chain(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
     home.renew(days=20)
-    with home.credentials.certificate.open("ab") as file:
+    with home.file.open("ab") as file:
         file.write(papers.authority.certificate)
     home.renewal.watch.look()
     assert home.renewal.days_left == 20

@@ -1,10 +1,14 @@
-"""A running node takes up a changed policy, the renewed token of an outside system, and its own renewed signing key."""
+"""A node takes up a changed policy, a renewed token, signing key and certificate, while it runs or starts."""
 
 from __future__ import annotations
+
+import asyncio
+import os
 
 from aiohttp import web
 
 from chaos.live import LiveCluster
+from chaos.live.programs import ordered
 from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Key
 from tests.cli.test_policy import POLICY
@@ -32,14 +36,15 @@ async def signers(cluster: LiveCluster, project: str) -> set[str]:
         return {record["signer"] async for record in client.wal(project)}
 
 
+async def says(cluster: LiveCluster, text: str) -> None:
+    await cluster.wait_for(f"the node to say {text!r}", lambda: text in cluster.log("node-1").read_text())
+
+
 async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
     cluster = found(nodes=1)
     home, key = cluster.home("node-1"), Key.generate()
     sink, app = Sink(), web.Application()
     app.router.add_post("/", sink.post)
-
-    async def says(text: str) -> None:
-        await cluster.wait_for(f"the node to say {text!r}", lambda: text in cluster.log("node-1").read_text())
 
     async with served(app) as url:
         seal_for(home, "bubble.age", "old")
@@ -50,7 +55,7 @@ async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
         (home / "policy.toml").write_text(POLICY)
         with (home / "swoosh.toml").open("a") as file:
             file.write('\n[policy]\nfile = "policy.toml"\n')
-        await says("changed configuration taken")
+        await says(cluster, "changed configuration taken")
         async with cluster.client("proposer") as client:
             inputs = {"brief": "b"}
             await client.propose("PROJECT_CREATED", inputs=inputs, project="before", idem_key="acme_12345678")
@@ -60,14 +65,36 @@ async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
         seal_for(home, "bubble.age", "new")
         seal_for(home, "node.pem.age", key.pem().decode())
         await cluster.wait_for("the sink to take a record", lambda: sink.taken > 0)
-        await says("no role node yet: swoosh identity add")
+        await says(cluster, "no role node yet: swoosh identity add")
     roles = [option for role in NODE_ROLES for option in ("--role", role)]
     done = cluster.order("identity", "add", "node-1b", key.principal, *roles)
     assert done.returncode == 0, done.stderr
-    await says("renewed signing key taken")
+    await says(cluster, "renewed signing key taken")
     await create(cluster, "after")
 
     async def booted() -> set[str] | None:
         return {who for who in await signers(cluster, "after")} - {cluster.key("proposer").principal} or None
 
     assert await cluster.wait_for("the node to boot the project", booted) == {key.principal}
+
+
+async def test_what_changes_while_a_node_starts_is_taken_up(found: Found) -> None:
+    """The node reads its signing key after its configuration and certificate. A pipe in its place holds it there."""
+    cluster = found(nodes=1)
+    home = cluster.home("node-1")
+    key = home / "node.pem.age"
+    sealed = key.read_bytes()
+    key.unlink()
+    os.mkfifo(key)
+    cluster.start()
+    with await asyncio.to_thread(key.open, "wb") as pipe:
+        key.unlink()
+        seal_for(home, key.name, Key.generate().pem().decode())
+        await asyncio.to_thread(ordered, "certs", "renew", home, "--authority", cluster.directory)
+        with (home / "swoosh.toml").open("a") as file:
+            file.write('\n[policy]\nfile = "policy.toml"\n')
+        (home / "policy.toml").write_text(POLICY)
+        pipe.write(sealed)
+    await cluster.ready()
+    for text in ("renewed certificate taken", "changed configuration taken", "no role node yet"):
+        await says(cluster, text)
