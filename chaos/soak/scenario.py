@@ -22,7 +22,7 @@ from chaos.live.programs import Unfit, unpacked
 from chaos.live.result import Result, elections_in, too_seldom
 from chaos.live.run import conduct as carry_out_plan
 from chaos.output import Ending
-from chaos.soak import picture, promises, visitors
+from chaos.soak import own_pauses, picture, promises, visitors
 from chaos.soak.acts import OPERATORS, RELEASED, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
 from cluster.runtime.together import until_one_ends
@@ -63,6 +63,7 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
             visitors.visit(nemesis.cluster, journal, directory),
             usage.sample(nemesis.cluster, directory, host),
             host.watch(),
+            own_pauses.keep_short(progress.warn),
         )
 
     command = f"make soak HOURS={hours:g} {'CALM=1' if calm else f'SEED={seed}'}"

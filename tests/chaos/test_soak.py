@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import io
 import random
 import time
@@ -23,7 +24,7 @@ from chaos.live.nemesis import Fault
 from chaos.live.plan import Do, Minimum, Plan, Step, To
 from chaos.live.programs import LOOPBACK, Trouble
 from chaos.live.result import Sample, elections_in
-from chaos.soak import acts, picture, progress, promises, scenario, visitors
+from chaos.soak import acts, own_pauses, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
 
 KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)
@@ -277,3 +278,24 @@ async def test_a_soak_tells_in_one_line_how_it_goes_and_at_once_what_went_wrong(
         "node-1 ended with DISK\nand its log",
     ]
     assert [said.wrong for said in log] == [False, False, True, True]
+
+
+async def test_the_collector_skips_what_a_soak_keeps_and_its_own_pause_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    kept, now = step(1.0), 0.0
+    walked: list[bool] = []
+    told: list[str] = []
+
+    async def sleep(seconds: float) -> None:
+        nonlocal now
+        walked.append(any(each is kept for each in gc.get_objects()))
+        now += seconds + (2.0 if len(walked) == 1 else 0.0)
+        if len(walked) == 3:
+            raise asyncio.CancelledError
+
+    monkeypatch.setattr(own_pauses, "FREEZE_TICKS", 2)
+    monkeypatch.setattr(own_pauses, "time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(own_pauses, "asyncio", SimpleNamespace(sleep=sleep))
+    with pytest.raises(asyncio.CancelledError):
+        await own_pauses.keep_short(told.append)
+    assert walked == [True, False, False] and gc.get_freeze_count() == 0
+    assert told == ["the soak's own process stood still for 2.0 s"]

@@ -1,0 +1,31 @@
+"""Keeps the soak's own process from pausing. Its callers pause with it, and the nodes would be blamed."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import time
+from collections.abc import Callable
+from itertools import count
+
+TICK_SECONDS = 0.25
+FREEZE_TICKS = 240
+LATE_SECONDS = 0.5
+
+
+async def keep_short(warn: Callable[[str], None]) -> None:
+    """Until cancelled, hide from the garbage collector what has lasted, and tell of each pause that comes anyway.
+
+    A run keeps every request and answer for its verdict. So each walk through them would take longer than the last.
+    """
+    try:
+        for tick in count(1):
+            due = time.monotonic() + TICK_SECONDS
+            if tick % FREEZE_TICKS == 0:
+                gc.collect()
+                gc.freeze()
+            await asyncio.sleep(TICK_SECONDS)
+            if (late := time.monotonic() - due) > LATE_SECONDS:
+                warn(f"the soak's own process stood still for {late:.1f} s")
+    finally:
+        gc.unfreeze()
