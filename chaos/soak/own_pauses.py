@@ -10,7 +10,9 @@ from itertools import count
 
 TICK_SECONDS = 0.25
 FREEZE_TICKS = 240
+"""Once a minute."""
 LATE_SECONDS = 0.5
+"""A tick that is later than this counts as a pause."""
 
 
 async def keep_short(warn: Callable[[str], None]) -> None:

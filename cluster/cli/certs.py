@@ -67,8 +67,8 @@ def _renew(home: Path, authority: Path, days: int) -> datetime:
     Raises ValueError, and replaces nothing, if the node's own ``ca.crt`` does not trust the authority.
     """
     settings = config.load(home / "swoosh.toml")
-    trusted = settings.certificates / "ca.crt"
-    issuer = KeyPair((authority / "ca.crt").read_bytes(), (authority / "ca.key").read_bytes())
+    trusted = settings.certificates / certificates.AUTHORITY
+    issuer = KeyPair((authority / certificates.AUTHORITY).read_bytes(), (authority / "ca.key").read_bytes())
     now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
     begin, until = now - CLOCK_SLACK, now + timedelta(days=days)
     if until > certificates.not_after(issuer.certificate):
@@ -86,13 +86,13 @@ def _renew(home: Path, authority: Path, days: int) -> datetime:
         ) from None
     recipients = secret_files.recipients_in(home / RECIPIENTS)
     end_s = certificates.not_after(issuer.certificate).timestamp()
-    if certificates.expires_at(authority / "ca.crt") < end_s:
+    if certificates.expires_at(authority / certificates.AUTHORITY) < end_s:
         with suppress(OSError):  # it may be write-protected, and its key can prolong it again
-            replace(authority / "ca.crt", issuer.certificate)
+            replace(authority / certificates.AUTHORITY, issuer.certificate)
     if certificates.expires_at(trusted) < end_s:
         replace(trusted, issuer.certificate + trusted.read_bytes())
     replace(settings.certificates / config.TLS_KEY, secret_files.seal(made.key, recipients))
-    replace(settings.certificates / "node.crt", made.certificate, mode=0o644)
+    replace(settings.certificates / certificates.NODE, made.certificate, mode=0o644)
     return until
 
 

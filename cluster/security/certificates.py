@@ -29,6 +29,7 @@ from cluster.security.secret_files import write_private
 from cluster.security.tls import Credentials, PeerName
 
 AUTHORITY, NODE = "ca.crt", "node.crt"
+"""The file names of the authority's certificate and of a node's."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from cluster.security.tls import Credentials
 DAY_SECONDS = 86_400
 WARNING_DAYS = 30
 BETWEEN_FILES_SECONDS = 1.0
+"""How long a start waits for the second file of a renewal."""
 
 _log = structlog.get_logger(__name__)
 
