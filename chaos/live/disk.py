@@ -6,6 +6,7 @@ mounted again, while the machine keeps running. Only files in the run's own dire
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import os
 import random
@@ -13,8 +14,11 @@ import shutil
 import struct
 import subprocess
 import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
+from typing import TypeVar
 
 from chaos.live.plan import File
 from chaos.live.programs import Unfit
@@ -25,6 +29,8 @@ NO_FLUSH = 2
 RUN_PREFIX = "swoosh-chaos-"
 UNMOUNT_SECONDS = 10.0
 SHIM = Path(__file__).with_name("failsync.c")
+
+T = TypeVar("T")
 
 
 class Disk:
@@ -231,6 +237,15 @@ def put_back(home: Path, aside: Path) -> None:
     wipe(home)
     keep(aside, home)
     run("sync", "-f", str(home))
+
+
+async def in_thread(work: Callable[..., T], *arguments: object) -> T:
+    """Copy, delete or mount a store without stopping the callers, which share this process.
+
+    An interrupted run waits for the work. Otherwise that would write or mount after the run has cleaned up.
+    """
+    with ThreadPoolExecutor(1) as pool:
+        return await asyncio.wrap_future(pool.submit(work, *arguments))
 
 
 def run(*command: str) -> None:

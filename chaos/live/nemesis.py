@@ -298,7 +298,7 @@ class Nemesis:
             each.cut_power()
         self.cluster.kill(*fault.nodes)
         for each in disks:
-            each.restore_power()  # not in a thread: that would mount it again after an interrupted run had cleaned up
+            await disk.in_thread(each.restore_power)
         yield
         await self._start(*fault.nodes)
 
@@ -342,7 +342,7 @@ class Nemesis:
         await self._must_end(step, fault)
         yield
         for each in self._disks(fault):
-            each.restore_power()
+            await disk.in_thread(each.restore_power)
         await self._start(*fault.nodes)
 
     def _disks(self, fault: Fault) -> list[Disk]:
@@ -371,7 +371,7 @@ class Nemesis:
             await asyncio.sleep(step.hold)
         self.cluster.kill(node)
         try:
-            fault.said = self._damaged(step, node)
+            fault.said = await disk.in_thread(self._damaged, step, node)
         finally:
             self.cluster.start(node)
         await self._must_end(step, fault, or_serve=not step.ends_with)
@@ -379,7 +379,7 @@ class Nemesis:
         if not fault.exits and self.cluster.exit_code(node) is not None:
             await self._must_end(step, fault, or_serve=not step.ends_with)
         if step.do is Do.SWAP:
-            disk.put_back(self.cluster.home(node), self.tools.flags / "taken-out")
+            await disk.in_thread(disk.put_back, self.cluster.home(node), self.tools.flags / "taken-out")
             await self._start(node)
         elif fault.exits or step.file is File.SST:
             self._restart(node, "--rejoin", "--yes")
@@ -408,7 +408,7 @@ class Nemesis:
 
     async def _back_up(self, node: str) -> None:
         self.cluster.kill(node)
-        disk.keep(self.cluster.home(node), self.tools.flags / "backup")
+        await disk.in_thread(disk.keep, self.cluster.home(node), self.tools.flags / "backup")
         self.cluster.start(node)
         await self.cluster.ready(READY_WITHIN_SECONDS)
 
@@ -416,7 +416,7 @@ class Nemesis:
         """A new machine takes the place of a lost one, and waits until an admin accepts it."""
         [node] = fault.nodes
         self.cluster.kill(node)
-        disk.wipe(self.cluster.home(node))
+        await disk.in_thread(disk.wipe, self.cluster.home(node))
         self.cluster.start(node, options=["--rejoin"])
         yield
         await self._accept(node)

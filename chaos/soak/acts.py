@@ -67,7 +67,7 @@ async def carry_out(nemesis: Nemesis, step: Step, other: Step | None) -> None:
             await nemesis.end(around)
     await nemesis.cluster.ready()
     for node in nemesis.cluster.nodes:
-        await asyncio.to_thread(disk.tidy, nemesis.cluster.home(node))
+        await disk.in_thread(disk.tidy, nemesis.cluster.home(node))
 
 
 # --- operators --------------------------------------------------------------------------------------------------------
@@ -108,7 +108,6 @@ async def _restore_a_backup(nemesis: Nemesis) -> None:
     """Write a backup, verify it, make another cluster of it, and start that one beside the first."""
     cluster = nemesis.cluster
     place = cluster.directory.parent / "restored"
-    shutil.rmtree(place, ignore_errors=True)
     place.mkdir()
     backup = place / "backup.tar.gz"
     node = cluster.addressed("admin", cluster.running[:1])
@@ -120,7 +119,7 @@ async def _restore_a_backup(nemesis: Nemesis) -> None:
         await other.ready()
     finally:
         other.close()
-        shutil.rmtree(place, ignore_errors=True)
+        await disk.in_thread(shutil.rmtree, place)
 
 
 async def _change_versions(nemesis: Nemesis) -> None:

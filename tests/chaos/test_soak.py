@@ -6,6 +6,7 @@ import asyncio
 import gc
 import io
 import random
+import threading
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -19,13 +20,15 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.checker.history import Attempt, Verdict
-from chaos.live import servers, usage
-from chaos.live.nemesis import Fault
+from chaos.live import disk, servers, usage
+from chaos.live.cluster import LiveCluster
+from chaos.live.nemesis import Fault, Nemesis
 from chaos.live.plan import Do, Minimum, Plan, Step, To
 from chaos.live.programs import LOOPBACK, Trouble
 from chaos.live.result import Sample, elections_in
 from chaos.soak import acts, own_pauses, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
+from cluster.runtime.exits import ExitCode
 
 KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)
 
@@ -299,3 +302,32 @@ async def test_the_collector_skips_what_a_soak_keeps_and_its_own_pause_is_told(m
         await own_pauses.keep_short(told.append)
     assert walked == [True, False, False] and gc.get_freeze_count() == 0
     assert told == ["the soak's own process stood still for 2.0 s"]
+
+
+@pytest.mark.parametrize("do", [Do.ROLL_BACK, Do.SWAP, Do.WIPE, Do.REPLACE])
+async def test_callers_go_on_while_a_store_is_copied_or_deleted(
+    do: Do, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    threads = set()
+    for work in ("keep", "put_back", "wipe"):
+        monkeypatch.setattr(disk, work, lambda *_: threads.add(threading.current_thread()))
+    nodes = ["node-1", "node-2", "node-3"]
+    cluster = Mock(LiveCluster, directory=tmp_path, nodes=nodes, running=nodes)
+    cluster.ended.return_value = ExitCode.DISK
+    await Nemesis(cluster).once(Step(do=do, to=To.ANY, hold=0.0))
+    assert threads and threading.current_thread() not in threads
+
+
+async def test_an_interrupted_run_waits_for_its_work_on_a_disk() -> None:
+    began, done = threading.Event(), threading.Event()
+
+    def work() -> None:
+        began.set()
+        time.sleep(0.1)
+        done.set()
+
+    working = asyncio.create_task(disk.in_thread(work))
+    await asyncio.to_thread(began.wait)
+    working.cancel()
+    await asyncio.wait([working])
+    assert done.is_set()
