@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import html
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count, pairwise
 from pathlib import Path
 
@@ -63,8 +63,10 @@ def page(result: Result, pictures: str = "", more: str = "") -> str:
         "<h2>What was done</h2>",
         _faults(result),
         _items([f"skipped: {reason}" for reason in result.skipped]),
-        "<h2>What callers were told, and what was checked</h2>",
-        _counts(result),
+        "<h2>What callers were told</h2>",
+        _counts(result.told),
+        "<h2>What was checked</h2>",
+        _counts(result.counts),
         "<h2>Latency of what was acknowledged</h2>",
         spread([latency * 1000 for latency in result.latencies], "ms"),
         "<h2>From each fault to the next acknowledgement</h2>",
@@ -193,8 +195,8 @@ def _faults(result: Result) -> str:
     return f"<table>{head}{''.join(rows)}</table>"
 
 
-def _counts(result: Result) -> str:
-    rows = (f"<tr><td>{_e(name)}<td class=n>{number}" for name, number in {**result.told, **result.counts}.items())
+def _counts(counts: Mapping[str, int]) -> str:
+    rows = (f"<tr><td>{_e(name)}<td class=n>{number}" for name, number in counts.items())
     return f"<table>{''.join(rows)}</table>"
 
 

@@ -436,6 +436,11 @@ def test_the_report_is_a_single_complete_page(run: Result) -> None:
     assert "never" in report.page(empty)
 
 
+def test_the_report_keeps_what_callers_were_told_apart_from_what_was_checked(run: Result) -> None:
+    told, checked = report.page(replace(run, told={"unknown": 133}, counts={"unknown": 60})).split("What was checked")
+    assert "unknown<td class=n>133" in told and "unknown<td class=n>60" in checked
+
+
 def test_the_picture_has_a_lane_for_each_node_a_bar_for_each_fault_and_a_mark_for_each_leader(run: Result) -> None:
     drawn = report.timeline(run)
     picture = xml.dom.minidom.parseString(drawn[: drawn.index("</svg>") + len("</svg>")])
