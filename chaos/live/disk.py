@@ -242,7 +242,8 @@ def put_back(home: Path, aside: Path) -> None:
 async def in_thread(work: Callable[..., T], *arguments: object) -> T:
     """Copy, delete or mount a store without stopping the callers, which share this process.
 
-    An interrupted run waits for the work. Otherwise that would write or mount after the run has cleaned up.
+    Returns or raises what ``work`` does. An interrupted run waits for the work, which would otherwise write or mount
+    after the run has cleaned up.
     """
     with ThreadPoolExecutor(1) as pool:
         return await asyncio.wrap_future(pool.submit(work, *arguments))

@@ -476,7 +476,7 @@ class Nemesis:
         """A node finds the certificate of another one."""
         [node] = fault.nodes
         other = next(name for name in self.cluster.nodes if name != node)
-        shutil.copy(self.cluster.home(other) / "node.crt", self.cluster.home(node) / "node.crt")
+        shutil.copy(self.cluster.home(other) / certificates.NODE, self.cluster.home(node) / certificates.NODE)
         self._restart(node)
         await self._must_end(step, fault)
         yield
@@ -487,10 +487,10 @@ class Nemesis:
         """Give a node a certificate that is valid for so many days from now."""
         top, home, now = self.cluster.directory, self.cluster.home(node), datetime.now(UTC)
         life = {"not_before": now + timedelta(days=min(0, days) - 1), "not_after": now + timedelta(days=days)}
-        issuer = KeyPair((top / "ca.crt").read_bytes(), (top / "ca.key").read_bytes())
+        issuer = KeyPair((top / certificates.AUTHORITY).read_bytes(), (top / "ca.key").read_bytes())
         made = certificates.make_node(issuer, PeerName(node, self.cluster.cluster_id), **life)
         replace(home / config.TLS_KEY, secret_files.seal(made.key, secret_files.recipients_in(home / RECIPIENTS)))
-        replace(home / "node.crt", made.certificate, mode=0o644)
+        replace(home / certificates.NODE, made.certificate, mode=0o644)
 
     # --- other programs -----------------------------------------------------------------------------------------------
 
