@@ -2,7 +2,7 @@
 
 A node that is started again begins anew, so only times are compared in which the same process ran, each after its
 buffers have filled. An election moves work and connections between all nodes, so files and processor time are compared
-only between two elections.
+only between two elections. tests/system/test_elections.py looks for what an election itself leaves behind.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ async def sample(cluster: LiveCluster, directory: Path, host: Host) -> None:
             await asyncio.sleep(LOOK_SECONDS)
             for node in cluster.running:
                 with suppress(OSError, KeyError):  # it has just ended
-                    use = await asyncio.to_thread(_look, cluster.home(node), node, cluster.pid(node))
+                    use = await asyncio.to_thread(look, cluster.home(node), node, cluster.pid(node))
                     file.write(msgspec.json.encode(msgspec.structs.replace(use, speed=host.since(window))) + b"\n")
             file.flush()
 
@@ -71,7 +71,8 @@ def read(directory: Path) -> list[Use]:
     return [msgspec.json.decode(line, type=Use) for line in file.read_bytes().splitlines()] if file.exists() else []
 
 
-def _look(home: Path, node: str, pid: int) -> Use:
+def look(home: Path, node: str, pid: int) -> Use:
+    """What the process of a node uses now."""
     opened, threads = list(_opened(pid)), len(list(Path(f"/proc/{pid}/task").iterdir()))
     tables = sum(path.suffix == ".sst" for path in opened)
     memory, disk = resident_bytes(pid) / MIB, size_of(home) / MIB

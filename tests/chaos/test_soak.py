@@ -155,7 +155,7 @@ def test_uses_are_told_for_each_part_of_the_time() -> None:
 async def test_open_tables_are_counted_apart_from_other_files(tmp_path: Path) -> None:
     with (tmp_path / "000007.sst").open("w") as table:
         process = await asyncio.create_subprocess_exec("cat", stdin=asyncio.subprocess.PIPE, stdout=table)
-    use = usage._look(tmp_path, "node-1", process.pid)
+    use = usage.look(tmp_path, "node-1", process.pid)
     await process.communicate(b"")
     assert (use.tables, use.threads) == (1, 1)
     assert use.files >= 2
