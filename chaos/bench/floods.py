@@ -3,7 +3,8 @@
 The others send at a steady pace, each with a key, a project and an address of its own. Meanwhile the flood repeats
 requests on hundreds of connections, never pauses, and does not heed `Retry-After`. Each flood comes twice: to nodes
 with the default settings, and to nodes with the one limit that is meant for it. A node cannot slow down reads, or a
-caller that waits for no answer. The load balancer can, so those floods and their others go through HAProxy.
+caller that waits for no answer. The load balancer can, so those floods and their others go through HAProxy. So
+does one flood of plain steps, to show what the load balancer itself costs.
 
 Each flood has a new cluster that is done with its first snapshots. Else their checks would count as its cost. The speed
 of a shared machine changes within seconds, so quiet and flood take turns for several rounds, and the middle one counts.
@@ -62,6 +63,7 @@ FLOODS = (
     Flood("one caller", 1, FLOODING, "SWOOSH_HTTP_RATE_PER_SIGNER"),
     Flood("one project", KEYS, 1, "SWOOSH_HTTP_RATE_PER_PROJECT"),
     Flood("one address", KEYS, FLOODING, "SWOOSH_HTTP_RATE_PER_IP"),
+    Flood("one address behind HAProxy", KEYS, FLOODING, AT_BALANCER),
     Flood("one address that reads", KEYS, FLOODING, AT_BALANCER, Reader),
     Flood("one address that waits for no answer", KEYS, FLOODING, AT_BALANCER, Hasty),
 )
