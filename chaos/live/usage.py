@@ -72,7 +72,11 @@ def read(directory: Path) -> list[Use]:
 
 
 def look(home: Path, node: str, pid: int) -> Use:
-    """What the process of a node uses now."""
+    """What the process of a node uses now, read from /proc and its ``home``. `Use` gives the units.
+
+    Raises:
+        OSError: the process has ended.
+    """
     opened, threads = list(_opened(pid)), len(list(Path(f"/proc/{pid}/task").iterdir()))
     tables = sum(path.suffix == ".sst" for path in opened)
     memory, disk = resident_bytes(pid) / MIB, size_of(home) / MIB
