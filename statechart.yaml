@@ -15,7 +15,7 @@
 #   why      one sentence for the operator
 
 machine: SWOOSH
-version: "4"
+version: "5"
 
 # The statechart as the brief draws it. Nodes with `region` rest in that region's phases.
 tree:
@@ -547,8 +547,17 @@ project:
       by: [operator]
       inputs: BoardRules
       unseen: true
-      effect: set_task_rules
+      effect: set_task_rules_v2
       why: An operator says where accepted work goes, what checks it, and how many must approve.
+    TASK_RULES_CHANGED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      inputs: RuleChanges
+      unseen: true
+      effect: change_task_rules
+      why: An operator sets the setup command or the protected paths. Rules that are not named stay.
     TASK_CLAIMED:
       region: tasks
       from: [OPEN]
@@ -558,7 +567,7 @@ project:
       inputs: TaskClaim
       entry: entries.task
       unseen: true
-      effect: take_task
+      effect: take_task_v2
       why: One agent takes one open task; nobody else has it.
     TASK_RENEWED:
       region: tasks
@@ -576,34 +585,56 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [task_held]
-      inputs: TaskWork
+      guards: [task_held, attempt_current]
+      inputs: TaskSubmission
       entry: entries.task
       unseen: true
-      effect: finish_task
+      effect: finish_task_v2
       why: The work exists as a commit, or has an address.
     TASK_RETURNED:
       region: tasks
       from: [OPEN]
       to: OPEN
       by: [agent, node, operator]
-      guards: [task_returnable]
-      inputs: TaskReturn
+      guards: [task_returnable, attempt_current]
+      inputs: AttemptEnd
       entry: entries.task
       unseen: true
-      effect: return_task
-      why: The agent gives the task back, or its claim has ended.
+      effect: return_task_v2
+      why: An attempt has ended without a submission, or its claim has ended. Only a failure costs the task a try.
+    TASK_ATTEMPT_RECORDED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, operator]
+      guards: [attempt_past]
+      inputs: PastAttempt
+      entry: entries.task
+      unseen: true
+      effect: record_attempt
+      why: An agent reports a review, or an attempt whose claim had already ended. The task keeps its state.
+    TASK_ANSWERED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [question_asked]
+      inputs: TaskAnswer
+      entry: entries.task
+      unseen: true
+      effect: answer_question
+      why: A person answers an agent's question. The task is open again, and the next attempt gets the answer.
     TASK_JUDGED:
       region: tasks
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [verdict_awaited, judged_by_another]
+      guards: [verdict_awaited, judged_by_another, judged_by_no_author]
       inputs: TaskVerdict
       entry: entries.task
       unseen: true
-      effect: judge_task_v2
-      why: Somebody else has looked at the work.
+      effect: judge_task_v3
+      why: Somebody who wrote no part of the work has looked at it.
     TASK_DELAYED:
       region: tasks
       from: [OPEN]
@@ -630,10 +661,10 @@ project:
       to: OPEN
       by: [proposer:execution, operator]
       guards: [task_reopenable]
-      inputs: TaskReopening
+      inputs: TaskSetback
       entry: entries.task
       unseen: true
-      effect: reopen_task
+      effect: reopen_task_v2
       why: The merge or its check failed, or a person wants it done again.
     TASK_DROPPED:
       region: tasks

@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import typing
 from collections.abc import Generator, Iterable, Iterator, Mapping
+from enum import StrEnum
 from itertools import islice
 from typing import Any, cast
 
@@ -249,14 +250,130 @@ class Execution(Region, frozen=True):
     history: tuple[str, ...] = ()
 
 
+class TaskState(StrEnum):
+    """Where a task stands. The values are those of ``BoardTask.state``."""
+
+    OPEN = "OPEN"
+    CLAIMED = "CLAIMED"
+    DONE = "DONE"
+    """Submitted, and awaits verdicts."""
+    ACCEPTED = "ACCEPTED"
+    """Approved, and awaits its merge."""
+    MERGED = "MERGED"
+    STUCK = "STUCK"
+    """Waits for a person: it has used up its tries, or an agent has asked a question."""
+    DROPPED = "DROPPED"
+
+
+class AttemptRole(StrEnum):
+    """What an agent was run for."""
+
+    WORK = "work"
+    REVIEW = "review"
+
+
+class AttemptOutcome(StrEnum):
+    """How an attempt ended. Only ``failed`` costs the task a try."""
+
+    SUBMITTED = "submitted"
+    """It handed in a submission or, as a reviewer, a verdict."""
+    FAILED = "failed"
+    BLOCKED = "blocked"
+    """It gave up while other tasks could still bring what it needs."""
+    QUESTION = "question"
+    UNAVAILABLE = "unavailable"
+    """The agent could not work, whatever the task."""
+    INTERRUPTED = "interrupted"
+    CONFLICT = "conflict"
+    """Its submission no longer merges into the target."""
+
+
+class AttemptCause(StrEnum):
+    """Why an agent was unavailable, or why its attempt was interrupted."""
+
+    LOGIN = "login"
+    LIMIT = "limit"
+    """A rate limit or a usage limit."""
+    OUTAGE = "outage"
+    """The agent's service is overloaded or cannot be reached."""
+    MACHINE = "machine"
+    """The workspace could not be prepared: a full disk, for example, or a setup command that fails."""
+    UNKNOWN = "unknown"
+    """The command failed at once, with no known message."""
+    STOPPED = "stopped"
+    """Somebody stopped the agent, or took the task from it."""
+    SLEEP = "sleep"
+    LEASE = "lease"
+    """The agent crashed or sent no heartbeat in time."""
+
+
+class Usage(Item, frozen=True):
+    """What an attempt used, as its agent reports it. None is unknown, not zero.
+
+    ``input_tokens`` includes ``cached_tokens``. ``cost_micros`` is in millionths of a US dollar.
+    """
+
+    input_tokens: int | None = None
+    output_tokens: int | None = None
+    cached_tokens: int | None = None
+    cost_micros: int | None = None
+
+
+class Attempt(Item, frozen=True):
+    """One finished run of one agent on one task.
+
+    ``number`` is the claim it belongs to; a review has the number of the attempt it judged. ``role``, ``outcome`` and
+    ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and ``AttemptCause``. They are declared as text, so
+    that an older SDK still reads a board with values that came later. ``base`` is the commit on which it began, and
+    ``merges`` how many tasks were finished then. ``transcript`` is the hash of its output, which stays out of the log.
+    """
+
+    number: int
+    role: str
+    agent: str
+    owner: str
+    outcome: str
+    started_ms: int
+    ended_ms: int
+    cause: str = ""
+    reason: str = ""
+    base: str = ""
+    merges: int = 0
+    usage: Usage = Usage()
+    transcript: str = ""
+
+
+class Wait(Item, frozen=True):
+    """Why an open or stuck task waits, other than for its dependencies or because it failed.
+
+    ``outcome`` is blocked, question, unavailable or conflict. A blocked task is tried again once ``until_merges`` tasks
+    are finished. ``until_ms`` is when an unavailable agent expects to work again; 0 if it did not say.
+    """
+
+    outcome: str
+    reason: str
+    until_merges: int = 0
+    until_ms: int = 0
+
+
+class AnsweredQuestion(Item, frozen=True):
+    """What an agent asked about a task, and what a person answered."""
+
+    question: str
+    answer: str
+
+
 class BoardTask(Item, frozen=True):
     """One task on the board of a project. Tasks are numbered in the order in which they were added.
 
-    ``state``: OPEN, CLAIMED, DONE (awaits verdicts), ACCEPTED (awaits its merge), MERGED, STUCK (failed too often; a
-    person decides) or DROPPED. ``outside`` marks a text that a stranger may have written. ``owner`` signs for the task
-    and calls itself ``agent``; the claim ends at ``expires_ms``. ``claims`` counts the claims, ``failures`` those that
-    failed since a person last opened the task. ``reasons`` says why it was opened again, newest last. ``delay`` says
-    why accepted work is not merged yet.
+    ``state`` is a value of ``TaskState``. ``outside`` marks a text that a stranger may have written. ``owner`` signs
+    for the task and calls itself ``agent``; the claim ends at ``expires_ms``. ``claims`` counts the claims,
+    ``failures`` those that failed since a person last opened the task. ``reasons`` says why it was opened again, newest
+    last. ``delay`` says why accepted work is not merged yet.
+
+    Statechart 5 adds the rest. ``attempts`` are the latest ones, newest last. ``authors`` maps each principal that may
+    have written part of the work to its first claim. ``holds`` says why only a person may approve the submission, and
+    ``remarks`` what its reviewer should look at.
     """
 
     title: str
@@ -280,6 +397,16 @@ class BoardTask(Item, frozen=True):
     claims: int = 0
     failures: int = 0
     reasons: tuple[str, ...] = ()
+    attempts: tuple[Attempt, ...] | msgspec.UnsetType = msgspec.UNSET
+    authors: dict[str, int] | msgspec.UnsetType = msgspec.UNSET
+    wait: Wait | msgspec.UnsetType = msgspec.UNSET
+    answers: tuple[AnsweredQuestion, ...] | msgspec.UnsetType = msgspec.UNSET
+    holds: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    remarks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+
+    def is_written_by(self, principal: str) -> bool:
+        """Whether this principal may have written part of the work."""
+        return principal == self.owner or principal in (self.authors or ())
 
     @property
     def is_finished(self) -> bool:
@@ -296,6 +423,9 @@ class TaskRules(Item, frozen=True):
 
     Agents begin on branch ``base``. Accepted work is merged into ``target`` after the command ``check`` has succeeded;
     an empty one checks nothing. ``approvals`` are needed for each task, and after ``tries`` failures a person decides.
+
+    Statechart 5 adds ``setup``, a command that prepares each workspace, and ``protected``, patterns of paths whose
+    change needs a person's approval.
     """
 
     base: str = ""
@@ -303,6 +433,8 @@ class TaskRules(Item, frozen=True):
     check: str = ""
     approvals: int = 1
     tries: int = 3
+    setup: str | msgspec.UnsetType = msgspec.UNSET
+    protected: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Tasks(Region, frozen=True):

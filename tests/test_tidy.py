@@ -465,7 +465,7 @@ def test_the_core_never_walks_a_set_unsorted() -> None:
 
 
 SDK_KNOWS = re.compile(
-    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits|state\.(?:BoardTask|TaskRules))\b"
+    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits|state\.(?:BoardTask|TaskRules|Usage))\b"
 )
 
 

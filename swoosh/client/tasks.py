@@ -11,7 +11,7 @@ call with its ``idem_key``.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -20,7 +20,7 @@ from swoosh.client.answers import Outcome, Rejected, State
 from swoosh.client.client import AT_ONCE, Client
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import BoardTask, TaskRules, Usage
 
 QUIET = ("TASK_CLAIMED", "TASK_RENEWED")
 """Changes of the board that give nobody anything to do."""
@@ -58,6 +58,46 @@ class Seen(NamedTuple):
     def in_state(self, *states: str) -> list[str]:
         """The tasks in one of these states."""
         return [name for name, task in self.tasks.items() if task.state in states]
+
+
+class Report(NamedTuple):
+    """What an agent says about one attempt; ``swoosh.state.Attempt`` explains the members. It needs statechart 5.
+
+    ``number`` is the task's ``claims`` after the claim. An agent that reports ``wrote=False`` has changed nothing, and
+    so may still review the task later.
+    """
+
+    number: int
+    base: str = ""
+    merges: int = 0
+    wrote: bool = True
+    usage: Usage = Usage()
+    transcript: str = ""
+
+    def inputs(self) -> dict[str, Any]:
+        """The report as it is sent."""
+        known = {name: count for name, count in msgspec.structs.asdict(self.usage).items() if count is not None}
+        return {**self._asdict(), "usage": known}
+
+
+class Ending(NamedTuple):
+    """How an attempt ended: values of ``AttemptOutcome`` and ``AttemptCause``. It needs statechart 5.
+
+    A blocked attempt may name the tasks that it ``needs``, which become dependencies, or wait until ``until_merges``
+    tasks are finished. An unavailable agent may say when it can work again.
+    """
+
+    outcome: str
+    reason: str
+    cause: str = ""
+    needs: tuple[str, ...] = ()
+    until_merges: int = 0
+    until_ms: int = 0
+
+
+def _given(**inputs: Any) -> dict[str, Any]:
+    """The inputs that have a value. Those of a newer statechart are sent only then, since an older one refuses them."""
+    return {name: value for name, value in inputs.items() if value}
 
 
 class Board:
@@ -115,8 +155,17 @@ class Board:
         return await self._step("TASKS_ADDED", idem_key, tasks=list(tasks))
 
     async def configure(self, rules: TaskRules, *, idem_key: str | None = None) -> Outcome:
-        """Set the rules of the board."""
-        return await self._step("TASKS_CONFIGURED", idem_key, **msgspec.structs.asdict(rules))
+        """Set base, target, check, approvals and tries. ``change_rules`` sets the other rules."""
+        inputs = {name: getattr(rules, name) for name in ("base", "target", "check", "approvals", "tries")}
+        return await self._step("TASKS_CONFIGURED", idem_key, **inputs)
+
+    async def change_rules(
+        self, *, setup: str | None = None, protected: Sequence[str] | None = None, idem_key: str | None = None
+    ) -> Outcome:
+        """Set the setup command or the protected paths. A rule that is not given stays; an empty one is removed."""
+        inputs = {"setup": setup, "protected": None if protected is None else list(protected)}
+        given = {name: value for name, value in inputs.items() if value is not None}
+        return await self._step("TASK_RULES_CHANGED", idem_key, **given)
 
     async def claim(self, task: str, *, agent: str, seconds: float, idem_key: str | None = None) -> Outcome:
         """Take an open task. Unless the claim is renewed, it ends after this time."""
@@ -134,16 +183,48 @@ class Board:
         branch: str = "",
         evidence: str = "",
         note: str = "",
+        holds: Sequence[str] = (),
+        remarks: Sequence[str] = (),
+        report: Report | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Report the work: a commit, or the address of a result that is in no repository."""
+        """Report the work: a commit, or the address of a result that is in no repository.
+
+        With ``holds``, only a person can approve it, for these reasons. ``remarks`` are shown to its reviewer.
+        """
+        more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
         return await self._step(
-            "TASK_DONE", idem_key, task=task, commit=commit, branch=branch, evidence=evidence, note=note
+            "TASK_DONE", idem_key, task=task, commit=commit, branch=branch, evidence=evidence, note=note, **more
         )
 
     async def give_back(self, task: str, reason: str, *, failed: bool = False, idem_key: str | None = None) -> Outcome:
         """Open a claimed task for others. After several failures it waits for a person."""
         return await self._step("TASK_RETURNED", idem_key, task=task, reason=reason, failed=failed)
+
+    async def end_attempt(self, task: str, ending: Ending, report: Report, *, idem_key: str | None = None) -> Outcome:
+        """Give a claimed task back, and say how the attempt ended. That decides what the task waits for."""
+        inputs = _given(**ending._replace(needs=())._asdict()) | _given(needs=list(ending.needs))
+        return await self._step("TASK_RETURNED", idem_key, task=task, attempt=report.inputs(), **inputs)
+
+    async def record_attempt(
+        self,
+        task: str,
+        ending: Ending,
+        report: Report,
+        *,
+        role: str,
+        agent: str,
+        started_ms: int,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Record a review, or an attempt whose claim has already ended. The task keeps its state."""
+        how = {"outcome": ending.outcome, "cause": ending.cause, "reason": ending.reason}
+        who = {"role": role, "agent": agent, "started_ms": started_ms}
+        return await self._step("TASK_ATTEMPT_RECORDED", idem_key, task=task, attempt=report.inputs(), **how, **who)
+
+    async def answer(self, task: str, answer: str, *, idem_key: str | None = None) -> Outcome:
+        """Answer the question that an agent has asked about a task, and open the task again."""
+        return await self._step("TASK_ANSWERED", idem_key, task=task, answer=answer)
 
     async def judge(
         self, task: str, commit: str, verdict: str, reason: str = "", *, idem_key: str | None = None
@@ -160,13 +241,22 @@ class Board:
         return await self._step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged)
 
     async def reopen(
-        self, task: str, reason: str, *, failed: bool = False, commit: str = "", idem_key: str | None = None
+        self,
+        task: str,
+        reason: str,
+        *,
+        failed: bool = False,
+        commit: str = "",
+        conflict: bool = False,
+        idem_key: str | None = None,
     ) -> Outcome:
         """Open a task that was done, accepted, stuck, merged or dropped.
 
-        With ``commit``, only while that commit is accepted and awaits its merge.
+        With ``commit``, only while that commit is accepted and awaits its merge. ``conflict`` says that it no longer
+        merges, which costs the task no try and puts it ahead of new tasks.
         """
-        return await self._step("TASK_REOPENED", idem_key, task=task, reason=reason, failed=failed, commit=commit)
+        inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
+        return await self._step("TASK_REOPENED", idem_key, **inputs, **_given(conflict=conflict))
 
     async def drop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Take a task off the board."""

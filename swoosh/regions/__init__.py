@@ -1,10 +1,11 @@
 """The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code.
+one's state, not its code. The board is one region in two files, tasks.py and attempts.py.
 """
 
 from swoosh.regions import (
+    attempts,
     boot,
     control,
     council,
@@ -19,6 +20,7 @@ from swoosh.regions import (
 )
 
 __all__ = [
+    "attempts",
     "boot",
     "control",
     "council",

@@ -1,0 +1,408 @@
+"""Attempts: how each run of an agent on a task ended, and what that means for the task. Statechart 5 adds these rules.
+
+    outcome       the task is then                                  costs a try
+    submitted     DONE, or ACCEPTED if no approval is needed        no
+    failed        OPEN, or STUCK after its last try                 yes
+    blocked       OPEN, and waits for merges or for named tasks     no
+    question      STUCK until a person answers                      no
+    unavailable   OPEN                                              no
+    interrupted   OPEN                                              only if its lease is lost again and again
+    conflict      OPEN                                              no
+
+Everybody who claimed a task counts as one of its authors, unless they report that they changed nothing. An author may
+not judge it, unless they are an operator.
+
+This is the same region as tasks.py. Each effect here wraps the released one, which older log entries still need.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+from msgspec.structs import replace
+
+from swoosh import limits
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.guards import signed_by_operator
+from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_hashes
+from swoosh.regions import tasks
+from swoosh.state import AnsweredQuestion, Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Usage, Wait
+
+NOTES_MAX = 16
+"""How many holds, and how many remarks, a submission may have."""
+REASON_CHARS_KEPT = 300
+"""Of the reason in the record of an attempt. The task's ``reasons`` and the log have all of it."""
+LOST_LEASES_FREE = 2
+"""How often in a row a task may lose its agent before that costs a try. The task itself may be what crashes it."""
+
+Amount = Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
+Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
+_RETURNS = ("failed", "blocked", "question", "unavailable", "interrupted")
+_WAITS = ("blocked", "question", "unavailable")
+
+# --- what is sent -----------------------------------------------------------------------------------------------------
+
+
+class UsageReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """See ``Usage``. A figure that is left out is unknown."""
+
+    input_tokens: Amount | None = None
+    output_tokens: Amount | None = None
+    cached_tokens: Amount | None = None
+    cost_micros: Amount | None = None
+
+
+class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What an agent says about its attempt; see ``Attempt``. ``wrote`` is false if it changed nothing."""
+
+    number: Count
+    base: str = ""
+    merges: Count = 0
+    wrote: bool = True
+    usage: UsageReport = UsageReport()
+    transcript: str = ""
+
+    def __post_init__(self) -> None:
+        if self.base:
+            tasks.check_commit("base", self.base)
+        if self.transcript:
+            check_hashes("transcript", self.transcript)
+
+
+@inputs
+class TaskSubmission(tasks.TaskWork, frozen=True):
+    """A commit and its branch, or else the address of a result that is not in the repository.
+
+    ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at.
+    """
+
+    holds: Notes = ()
+    remarks: Notes = ()
+    attempt: AttemptReport | None = None
+
+
+@inputs
+class AttemptEnd(tasks.TaskReturn, frozen=True):
+    """Why a task is given back. Without an ``outcome``, the attempt has failed if ``failed``, and was else interrupted.
+
+    A blocked attempt may name the tasks that it ``needs``. ``until_merges`` and ``until_ms`` are those of ``Wait``.
+    """
+
+    outcome: str = ""
+    cause: str = ""
+    needs: Annotated[tuple[str, ...], Meta(max_length=tasks.AFTER_MAX)] = ()
+    until_merges: Count = 0
+    until_ms: Amount = 0
+    attempt: AttemptReport | None = None
+
+    def __post_init__(self) -> None:
+        if self.outcome and self.outcome not in _RETURNS:
+            raise ValueError(f"outcome: expected one of {', '.join(_RETURNS)}, got {self.outcome[:40]!r}")
+        if self.failed and self.outcome not in ("", "failed"):
+            raise ValueError(f"failed: leave it out if the outcome is {self.outcome}")
+        if self.cause:
+            _check_member("cause", self.cause, AttemptCause)
+        tasks.check_ids("needs", *self.needs)
+
+
+@inputs
+class PastAttempt(Inputs, frozen=True):
+    """A review, or an attempt whose claim has already ended; see ``Attempt``."""
+
+    task: str
+    role: str
+    agent: Word
+    outcome: str
+    started_ms: Amount
+    attempt: AttemptReport
+    cause: str = ""
+    reason: OptionalText = ""
+
+    def __post_init__(self) -> None:
+        _check_member("role", self.role, AttemptRole)
+        _check_member("outcome", self.outcome, AttemptOutcome)
+        if self.cause:
+            _check_member("cause", self.cause, AttemptCause)
+
+
+@inputs
+class TaskSetback(tasks.TaskReopening, frozen=True):
+    """Why a task is open again. With ``commit``, only while that commit is accepted and not merged.
+
+    ``failed`` counts it among the failures. ``conflict`` says that the commit no longer merges, which is no failure.
+    """
+
+    conflict: bool = False
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.conflict and (self.failed or not self.commit):
+            raise ValueError("conflict: name the commit that conflicts, and leave out failed")
+
+
+@inputs
+class TaskAnswer(Inputs, frozen=True):
+    """The answer to the question that a task waits for."""
+
+    task: str
+    answer: Text
+
+
+@inputs
+class RuleChanges(Inputs, frozen=True):
+    """Rules that ``TASKS_CONFIGURED`` does not know; see ``TaskRules``. One that is left out stays as it is."""
+
+    setup: OptionalText | UnsetType = UNSET
+    protected: Annotated[tuple[Text, ...], Meta(max_length=limits.PROTECTED_PATHS_MAX)] | UnsetType = UNSET
+
+
+def _check_member(what: str, text: str, kind: type[StrEnum]) -> None:
+    if text not in tuple(kind):
+        raise ValueError(f"{what}: expected one of {', '.join(kind)}, got {text[:40]!r}")
+
+
+# --- rules ------------------------------------------------------------------------------------------------------------
+
+
+@effect
+def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
+    """Change the five rules that this step knows, and keep the others. Tasks keep the verdicts they have."""
+    board = c.regions.tasks
+    return {"tasks": replace(board, rules=replace(board.rules, **msgspec.structs.asdict(c.inputs)))}
+
+
+@effect
+def change_task_rules(c: Context) -> Mapping[str, Any]:
+    """Change the rules that are named. An empty one is removed."""
+    board, sent = c.regions.tasks, msgspec.structs.asdict(c.inputs)
+    changes = {name: value or UNSET for name, value in sent.items() if value is not UNSET}
+    return {"tasks": replace(board, rules=replace(board.rules, **changes))}
+
+
+# --- work -------------------------------------------------------------------------------------------------------------
+
+
+@effect
+def take_task_v2(c: Context) -> Mapping[str, Any]:
+    """Record the claim, and its owner as an author. What the task waited for is over."""
+    task = _task(c)
+    authors = {c.principal: task.claims + 1, **(task.authors or {})}
+    return _amended(c, tasks.take_task(c), authors=authors, wait=UNSET, holds=UNSET, remarks=UNSET)
+
+
+@guard
+def attempt_current(c: Context) -> Verdict:
+    """Reads the claim; refuses a report about an earlier attempt, or about that of somebody else."""
+    report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
+    if report is not None and task is not None and (report.number, c.principal) != (task.claims, task.owner):
+        return refused(
+            f"attempt {report.number} at task {c.inputs.task} is not one that you have now; "
+            "report it with TASK_ATTEMPT_RECORDED"
+        )
+    return passed("it is about the present attempt")
+
+
+@effect
+def finish_task_v2(c: Context) -> Mapping[str, Any]:
+    """Record the submission and its attempt. One that is held awaits a person, also if no approval is needed."""
+    sent = c.inputs
+    held = {"state": "DONE"} if sent.holds else {}
+    attempts = _with(_task(c), _present_attempt(c, "submitted", "", ""))
+    notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET}
+    return _amended(c, tasks.finish_task(c), attempts=attempts, **notes, **held)
+
+
+@effect
+def return_task_v2(c: Context) -> Mapping[str, Any]:
+    """Record the attempt, and open the task again, or let it wait for a person."""
+    task, sent = _task(c), c.inputs
+    if c.principal == task.owner or signed_by_operator(c):
+        outcome, cause = sent.outcome or ("failed" if sent.failed else "interrupted"), sent.cause
+    else:
+        outcome, cause = "interrupted", "lease"
+    attempts = _with(task, _present_attempt(c, outcome, cause, sent.reason))
+    changes: dict[str, Any] = {"attempts": attempts, "authors": _authors(c)}
+    if outcome in _WAITS:
+        changes["wait"] = Wait(outcome, sent.reason, sent.until_merges, sent.until_ms)
+    if outcome == "blocked":
+        changes["after"] = _dependencies(c)
+    if outcome == "question":
+        changes |= {"state": "STUCK", "reasons": task.reasons}
+    failed = outcome == "failed" or _lost_leases(attempts) > LOST_LEASES_FREE
+    return _amended(c, tasks._reopened(c, failed=failed), **changes)
+
+
+def _lost_leases(attempts: tuple[Attempt, ...]) -> int:
+    """How many of the latest attempts in a row have lost their lease."""
+    work = [each for each in attempts if each.role == "work"]
+    return next((count for count, each in enumerate(reversed(work)) if each.cause != "lease"), len(work))
+
+
+def _dependencies(c: Context) -> tuple[str, ...]:
+    """The task's dependencies, and those that its attempt needs. Unknown tasks and circles are left out."""
+    board, after = c.regions.tasks.entries, _task(c).after
+    for name in c.inputs.needs:
+        if name in board and name not in after and not depends_on(board, name, c.inputs.task):
+            after = (*after, name)
+    return after[: tasks.AFTER_MAX]
+
+
+def depends_on(board: Mapping[str, BoardTask], name: str, other: str) -> bool:
+    """Whether the task ``name`` is ``other``, or comes after it, directly or through further tasks."""
+    found, waiting = {name}, [name]
+    while waiting:
+        for each in board[waiting.pop()].after:
+            if each not in found:
+                found.add(each)
+                waiting.append(each)
+    return other in found
+
+
+@guard
+def attempt_past(c: Context) -> Verdict:
+    """Reads the task; refuses an attempt that still has its claim, that never began, or that was somebody else's."""
+    sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return tasks._no_task(sent.task)
+    number = sent.attempt.number
+    if not 0 < number <= task.claims - (task.state == "CLAIMED"):
+        return refused(f"attempt {number} at task {sent.task} has not ended; end it with TASK_DONE or TASK_RETURNED")
+    if sent.role == "work":
+        known = _work_attempt(task, number)
+        if not (known.owner == c.principal if known else task.is_written_by(c.principal)):
+            return refused(f"attempt {number} at task {sent.task} was not yours; report only your own")
+        if known and known.outcome != "interrupted":
+            return refused(f"attempt {number} at task {sent.task} is already recorded as {known.outcome}")
+    return passed(f"attempt {number} has ended")
+
+
+@effect
+def record_attempt(c: Context) -> Mapping[str, Any]:
+    """Add the record of a review, or complete that of an attempt which was interrupted."""
+    task, sent = _task(c), c.inputs
+    ended = Attempt(
+        sent.attempt.number, sent.role, sent.agent, c.principal, sent.outcome, sent.started_ms, c.now_ms,
+        sent.cause, sent.reason[:REASON_CHARS_KEPT],
+    )  # fmt: skip
+    known = _work_attempt(task, ended.number) if sent.role == "work" else None
+    if known is None:
+        attempts = _with(task, _reported(ended, sent.attempt))
+    else:
+        attempts = _replaced(task, known, _reported(replace(known, cause=sent.cause or known.cause), sent.attempt))
+    return tasks._put(c, [(sent.task, replace(task, attempts=attempts))])
+
+
+# --- questions --------------------------------------------------------------------------------------------------------
+
+
+@guard
+def question_asked(c: Context) -> Verdict:
+    """Reads the task; refuses one that waits for no answer."""
+    name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
+    if task is None:
+        return tasks._no_task(name)
+    if task.state != "STUCK" or not task.wait or task.wait.outcome != "question":
+        return refused(f"task {name} is {task.state} and waits for no answer; `swoosh task show {name}` says more")
+    return passed(f"task {name} waits for an answer")
+
+
+@effect
+def answer_question(c: Context) -> Mapping[str, Any]:
+    """Keep question and answer for the next attempts, and open the task. Its failures stay as they are."""
+    task = _task(c)
+    answered = AnsweredQuestion(task.wait.reason if task.wait else "", c.inputs.answer)
+    answers = (*(task.answers or ()), answered)[-limits.ANSWERS_KEPT :]
+    return tasks._changed(c, state="OPEN", wait=UNSET, answers=answers)
+
+
+# --- verdicts and merges ----------------------------------------------------------------------------------------------
+
+
+@guard
+def judged_by_no_author(c: Context) -> Verdict:
+    """Reads the task's authors; refuses a verdict from one who made an earlier attempt, except from an operator."""
+    task = c.regions.tasks.entries.get(c.inputs.task)
+    if task is not None and task.owner != c.principal and task.is_written_by(c.principal) and not signed_by_operator(c):
+        return refused(f"you wrote part of the work on task {c.inputs.task}; another agent or a person must judge it")
+    return passed("no earlier author judges the work")
+
+
+@effect
+def judge_task_v3(c: Context) -> Mapping[str, Any]:
+    """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission."""
+    task, judged = _task(c), tasks.judge_task_v2(c)
+    if c.inputs.verdict == tasks.REJECT:
+        return _amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason))
+    if task.holds and not signed_by_operator(c):
+        return _amended(c, judged, state="DONE", since_ms=task.since_ms)
+    return judged
+
+
+@effect
+def reopen_task_v2(c: Context) -> Mapping[str, Any]:
+    """Open the task again. A conflict leaves its failures as they are."""
+    task, sent = _task(c), c.inputs
+    if sent.conflict:
+        attempts = _set_back(task, "conflict", sent.reason)
+        return _amended(c, tasks._reopened(c, failed=False), attempts=attempts, wait=Wait("conflict", sent.reason))
+    attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
+    return _amended(c, tasks.reopen_task(c), attempts=attempts, wait=UNSET)
+
+
+# --- shared -----------------------------------------------------------------------------------------------------------
+
+
+def _task(c: Context) -> BoardTask:
+    return c.regions.tasks.entries[c.inputs.task]
+
+
+def _amended(c: Context, changed: Mapping[str, Any], **changes: Any) -> Mapping[str, Any]:
+    """The result of a released effect, with further changes to the same task."""
+    return tasks._put(c, [(c.inputs.task, replace(changed["tasks"].entries[c.inputs.task], **changes))])
+
+
+def _present_attempt(c: Context, outcome: str, cause: str, reason: str) -> Attempt:
+    """The record of the attempt that has the claim and ends now."""
+    task = _task(c)
+    ended = Attempt(
+        task.claims, "work", task.agent, task.owner, outcome, task.since_ms, c.now_ms, cause, reason[:REASON_CHARS_KEPT]
+    )
+    return ended if c.inputs.attempt is None else _reported(ended, c.inputs.attempt)
+
+
+def _reported(attempt: Attempt, report: AttemptReport) -> Attempt:
+    usage = Usage(**msgspec.structs.asdict(report.usage))
+    return replace(attempt, base=report.base, merges=report.merges, usage=usage, transcript=report.transcript)
+
+
+def _authors(c: Context) -> dict[str, int] | UnsetType:
+    """The authors once the present attempt has ended. Its owner is none if it wrote nothing, now or earlier."""
+    task, report = _task(c), c.inputs.attempt
+    authors = {task.owner: task.claims, **(task.authors or {})}  # the claim may be older than statechart 5
+    if report is not None and not report.wrote and authors[task.owner] == task.claims:
+        del authors[task.owner]
+    return authors or UNSET
+
+
+def _with(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
+    return (*(task.attempts or ()), attempt)[-limits.ATTEMPTS_KEPT :]
+
+
+def _work_attempt(task: BoardTask, number: int) -> Attempt | None:
+    return next((each for each in task.attempts or () if (each.role, each.number) == ("work", number)), None)
+
+
+def _replaced(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...]:
+    return tuple(new if each is old else each for each in task.attempts or ())
+
+
+def _set_back(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
+    """The attempts, after the submission of the latest one has been turned down."""
+    latest = _work_attempt(task, task.claims)
+    if latest is None or latest.outcome != "submitted":
+        return task.attempts
+    return _replaced(task, latest, replace(latest, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))
