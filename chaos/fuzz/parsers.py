@@ -20,7 +20,7 @@ import msgspec
 import swoosh
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
-from cluster.agents import checklist
+from cluster.agents.plans import checklist
 from cluster.http import short_way
 from cluster.http.whoosh.forges import FORGES, Forge
 from cluster.integrity.stored import fields_of

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.git import GitError, git
+from cluster.agents.git.command import GitError, git
 from cluster.agents.names import hold, word_of
 from cluster.security.secret_files import write_private
 from cluster.storage.kv import new_file

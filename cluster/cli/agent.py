@@ -58,9 +58,9 @@ def agent(
     It runs for one task after the other, each in a git worktree of its own. It gets the task on its standard input, or
     in place of the word {}. Exit code 0 means that it is done; then all that has changed is committed.
     """
-    from cluster.agents.crew import Orders
-    from cluster.agents.git import GitError
-    from cluster.agents.run import serve
+    from cluster.agents.git.command import GitError
+    from cluster.agents.runner.pool import Orders
+    from cluster.agents.runner.start import serve
 
     program = shutil.which(command[0])
     if program is None:

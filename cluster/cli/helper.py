@@ -15,11 +15,11 @@ from urllib.parse import unquote, urlsplit
 
 import click
 
-from cluster.agents.forge import KINDS, forge_of
-from cluster.agents.git import git
+from cluster.agents.forges.pull_requests import KINDS, forge_of
+from cluster.agents.git.command import git
 from cluster.agents.home import Home, clone_of, home_of
-from cluster.agents.merge import CHECK_SECONDS, Merger
-from cluster.agents.requests import Requester
+from cluster.agents.merging.merger import CHECK_SECONDS, Merger
+from cluster.agents.merging.pull_requests import Requester
 from cluster.cli.shared import FILE, Connection, connected, key_option, projects_of, read_text, run, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import stop_signal

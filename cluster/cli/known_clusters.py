@@ -15,7 +15,7 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from cluster.agents.git import GitError
+from cluster.agents.git.command import GitError
 from cluster.agents.home import Membership, home_of
 from swoosh import text
 

@@ -17,7 +17,7 @@ from cluster.runtime.process import until_stopped
 from swoosh.regions.tasks import check_ids
 
 if TYPE_CHECKING:
-    from cluster.agents.mcp_install import Change
+    from cluster.agents.mcp.install import Change
 
 HERE = ("127.0.0.1", "localhost")
 
@@ -44,7 +44,7 @@ def mcp(ctx: click.Context, name: str, listen: str | None) -> None:
 
 
 async def _over_stdio(name: str) -> None:
-    from cluster.agents.mcp import over_stdio
+    from cluster.agents.mcp.server import over_stdio
 
     if sys.stdin.isatty():
         say("this waits for a coding agent on standard input; `swoosh mcp install` tells yours to start it")
@@ -52,7 +52,7 @@ async def _over_stdio(name: str) -> None:
 
 
 async def _over_http(listen: str) -> None:
-    from cluster.agents.mcp_http import over_http
+    from cluster.agents.mcp.http import over_http
 
     host, _, port = listen.rpartition(":")
     if host not in HERE or not port.isdecimal():
@@ -70,9 +70,9 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
 
     AGENT is claude, codex, gemini, opencode, cursor or vscode. Default: those that are on this machine.
     """
-    from cluster.agents.git import GitError
+    from cluster.agents.git.command import GitError
     from cluster.agents.home import home_of
-    from cluster.agents.mcp_install import AGENTS, changes
+    from cluster.agents.mcp.install import AGENTS, changes
 
     if unknown := [name for name in agents if name not in AGENTS]:
         raise click.BadParameter(f"{unknown[0]}: expected {', '.join(AGENTS)}")

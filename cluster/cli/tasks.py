@@ -13,11 +13,11 @@ from urllib.parse import urlsplit
 import click
 import msgspec
 
-from cluster.agents import orders
-from cluster.agents.checklist import Entry, in_steps, left_out, new_tasks, open_items
-from cluster.agents.git import GitError
+from cluster.agents.git.command import GitError
 from cluster.agents.home import home_of
-from cluster.agents.news import MANY, SHORT, short_line
+from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks, open_items
+from cluster.agents.policy.status import MANY, SHORT, short_line
+from cluster.agents.runner import prompts as orders
 from cluster.cli.init import is_taken
 from cluster.cli.shared import (
     FILE,

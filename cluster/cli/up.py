@@ -17,14 +17,14 @@ from urllib.parse import unquote
 
 import click
 
-from cluster.agents.branches import Branches
-from cluster.agents.checklist import Entry, has_items, in_steps, left_out, new_tasks, open_items
-from cluster.agents.git import GitError, git, succeeds
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home, Membership, home_of
-from cluster.agents.merge import LOWERED, TARGET, Merger, people_made, takeover
+from cluster.agents.local.nodes import LocalNodes, NodeFailed
+from cluster.agents.merging.merger import LOWERED, TARGET, Merger, people_made, takeover
 from cluster.agents.names import hold
-from cluster.agents.news import news
-from cluster.agents.nodes import LocalNodes, NodeFailed
+from cluster.agents.plans.checklist import Entry, has_items, in_steps, left_out, new_tasks, open_items
+from cluster.agents.policy.status import news
 from cluster.cli.identity import identities
 from cluster.cli.init import PEER_PORT_OFFSET, Plan, create, development_license, is_taken, window_settings
 from cluster.cli.shared import FILE, FOLDER, address, fail, key_option, read_text, run, say, why_not

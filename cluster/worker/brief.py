@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.agents.checklist import open_items
+from cluster.agents.plans.checklist import open_items
 from cluster.providers.lenient import name_of
 from swoosh import limits
 from swoosh.hashing import digest

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.branches import Away, Branches, Earlier
-from cluster.agents.git import GitError, git, signing_as
+from cluster.agents.git.branches import Away, Branches, Earlier
+from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.home import home_of
 from cluster.cli.up import _address
 from tests.helpers.gits import Repository

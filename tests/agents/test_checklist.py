@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.agents.checklist import Entry, in_steps, left_out, new_tasks, open_items
+from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks, open_items
 from swoosh import canonical
 from swoosh.state import BoardTask
 

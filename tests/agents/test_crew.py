@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import count
 from pathlib import Path
 
-from cluster.agents.branches import Branches
-from cluster.agents.crew import Agent, Crew, Orders
+from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.names import Name
+from cluster.agents.runner.pool import Agent, Crew, Orders
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Outcome, Refused, Unavailable, Unknown

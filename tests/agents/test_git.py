@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git import SECONDS, GitError, git, signing_as
+from cluster.agents.git.command import SECONDS, GitError, git, signing_as
 from tests.helpers.gits import Repository
 
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.crew import Orders
-from cluster.agents.git import GitError, git
+from cluster.agents.git.command import GitError, git
 from cluster.agents.home import Membership, home_of
-from cluster.agents.run import serve
+from cluster.agents.runner.pool import Orders
+from cluster.agents.runner.start import serve
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Key
 from tests.helpers.desk import Desk

@@ -13,10 +13,10 @@ import pytest
 from mcp import Client
 from mcp.types import TextContent
 
-from cluster.agents.mcp import server
-from cluster.agents.mcp_http import over_http
-from cluster.agents.seat import Presence, seated
-from cluster.agents.session import Session
+from cluster.agents.mcp.http import over_http
+from cluster.agents.mcp.server import server
+from cluster.agents.mcp.session import Presence, seated
+from cluster.agents.mcp.tools import Session
 from cluster.runtime.clock import SystemClock
 from tests.helpers.gits import Repository
 

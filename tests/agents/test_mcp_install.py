@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster.agents.mcp_install import AGENTS, INSTRUCTIONS, Change, changes
+from cluster.agents.mcp.install import AGENTS, INSTRUCTIONS, Change, changes
 from tests.helpers.gits import Repository
 from tests.helpers.terminal import swoosh
 

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.branches import Branches
-from cluster.agents.git import git
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import git
 from cluster.agents.home import home_of
-from cluster.agents.merge import AGAIN_SECONDS, TARGET, Merger, takeover
-from cluster.agents.workbench import Workbench
-from cluster.agents.worktree import Worktree
+from cluster.agents.merging.checks import Workbench
+from cluster.agents.merging.merger import AGAIN_SECONDS, TARGET, Merger, takeover
+from cluster.agents.workspace.workspace import Worktree
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import Killed

@@ -6,10 +6,10 @@ import shlex
 
 import pytest
 
-from cluster.agents import orders
-from cluster.agents.last_words import last_words
-from cluster.agents.orders import Answer
-from cluster.agents.worktree import Begun
+from cluster.agents.policy.text import last_words
+from cluster.agents.runner import prompts as orders
+from cluster.agents.runner.prompts import Answer
+from cluster.agents.workspace.workspace import Begun
 from swoosh.state import BoardTask
 
 TASK = BoardTask("Write the parser", text="It reads `a: b`.\n", agent="ada", commit="c" * 40)

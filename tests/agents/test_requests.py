@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.forge import KINDS, ForgeError, forge_of
+from cluster.agents.forges.pull_requests import KINDS, ForgeError, forge_of
 from cluster.agents.home import home_of
-from cluster.agents.requests import Requester
+from cluster.agents.merging.pull_requests import Requester
 from swoosh.client.transport import HttpTransport, Reply
 from tests.helpers.forge import TOKEN, Forge
 from tests.helpers.gits import Repository

@@ -13,8 +13,8 @@ import pytest
 from chaos.workload import steer
 from cluster.agents import seat
 from cluster.agents.home import home_of
-from cluster.agents.seat import Seat
-from cluster.agents.session import NotDone, Session
+from cluster.agents.mcp.session import Seat
+from cluster.agents.mcp.tools import NotDone, Session
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board

@@ -16,15 +16,15 @@ from pathlib import Path
 import pytest
 
 from cluster.agents import crew, names
-from cluster.agents.branches import Branches
-from cluster.agents.crew import Agent, Crew, Orders
-from cluster.agents.git import GitError
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError
 from cluster.agents.home import home_of
-from cluster.agents.last_words import FORBIDDEN
-from cluster.agents.review import Reviewer
-from cluster.agents.run import clean
-from cluster.agents.work import Worker
-from cluster.agents.worktree import Worktree
+from cluster.agents.policy.text import FORBIDDEN
+from cluster.agents.runner.pool import Agent, Crew, Orders
+from cluster.agents.runner.reviewer import Reviewer
+from cluster.agents.runner.start import clean
+from cluster.agents.runner.worker import Worker
+from cluster.agents.workspace.workspace import Worktree
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy

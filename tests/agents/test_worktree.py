@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.branches import Branches
-from cluster.agents.git import GitError, git, signing_as
-from cluster.agents.program import Failed
-from cluster.agents.work import save
-from cluster.agents.worktree import Worktree
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError, git, signing_as
+from cluster.agents.process import Failed
+from cluster.agents.runner.worker import save
+from cluster.agents.workspace.workspace import Worktree
 from tests.helpers.gits import Repository
 
 

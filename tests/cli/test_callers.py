@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from cluster.agents.git import git
+from cluster.agents.git.command import git
 from cluster.agents.home import Membership, home_of
 from cluster.cli import main
 from cluster.cli.shared import print_table, submit

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.home import Home, Membership, home_of
-from cluster.agents.merge import TARGET
+from cluster.agents.merging.merger import TARGET
 from cluster.agents.names import hold
 from cluster.cli.up import Where, _check_target, _join, _open_items, _tell, choose_port
 from swoosh.client import Board, Key, Unavailable

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from chaos.workload import steer
 from cluster.agents.home import home_of
-from cluster.agents.merge import TARGET, Merger
+from cluster.agents.merging.merger import TARGET, Merger
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.client.transport import SystemEntropy

@@ -20,8 +20,8 @@ import pytest
 from mcp import Client, StdioServerParameters
 
 from chaos.live import Program, free_port
-from cluster.agents import mcp_http
 from cluster.agents.home import home_of
+from cluster.agents.mcp import http as mcp_http
 from cluster.runtime.clock import SystemClock
 from swoosh import client as sdk
 from swoosh.state import BoardTask

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import PurePath
 from typing import NamedTuple
 
-from cluster.agents.worktree import OTHER, Begun
+from cluster.agents.workspace.workspace import OTHER, Begun
 from swoosh.state import BoardTask
 
 WORK, REVIEW = "work", "review"

@@ -20,14 +20,13 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.branches import Branches
-from cluster.agents.git import AGENTS_AT, GitError, git, succeeds
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import AGENTS_AT, GitError, git, succeeds
 from cluster.agents.home import Home
-from cluster.agents.last_words import last_words, shown
-from cluster.agents.news import SHORT
-from cluster.agents.orders import listed
-from cluster.agents.workbench import Conflict, Workbench
-from cluster.agents.worktree import OPENED, detach
+from cluster.agents.merging.checks import Conflict, Workbench
+from cluster.agents.policy.text import SHORT, listed, tail
+from cluster.agents.steps import with_text
+from cluster.agents.workspace.workspace import OPENED, detach
 from cluster.runtime.clock import Clock, done_by
 from swoosh import limits
 from swoosh.client import Accepted, Board, Outcome, Refused, Unavailable
@@ -163,9 +162,9 @@ class Merger:
     async def _explain(self) -> None:
         """Let the board show why accepted work waits. If several mergers disagree, each says it once."""
         for name, task in self._waiting.items():
-            why = last_words(self._why.get(name) or self._why.get("", ""), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX)
+            why = tail(self._why.get(name) or self._why.get("", ""), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX)
             if why not in (task.delay, self._explained.get(name)):
-                self._took(name, await shown(partial(self._board.delay, name, task.commit), why))
+                self._took(name, await with_text(partial(self._board.delay, name, task.commit), why))
             self._explained[name] = why
 
     async def _is_at_rest(self) -> bool:
@@ -399,7 +398,7 @@ class Merger:
 
     async def _reopen(self, name: str, task: BoardTask, reason: str) -> None:
         step = partial(self._board.reopen, name, failed=True, commit=task.commit)
-        self._took(name, await shown(step, reason))
+        self._took(name, await with_text(step, reason))
 
     def _took(self, name: str, outcome: Outcome) -> bool:
         """Whether the board took a step. If another merger was faster, it did not, and nothing is wrong."""

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from cluster.agents.forge import TITLE_CHARS_MAX, Forge, Request
-from cluster.agents.git import GitError
+from cluster.agents.forges.pull_requests import TITLE_CHARS_MAX, Forge, Request
+from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
-from cluster.agents.merge import CHECK_SECONDS, Line, Merger
+from cluster.agents.merging.merger import CHECK_SECONDS, Line, Merger
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
 from swoosh.state import BoardTask

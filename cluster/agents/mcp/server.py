@@ -1,7 +1,7 @@
-"""The Model Context Protocol: offers the tools of ``cluster.agents.session`` to an agent that is already in a session.
+"""The Model Context Protocol: offers the tools of ``tools.py`` to an agent in an interactive session.
 
 Over standard input and output, a process serves the agent that started it, which is present until it closes the input.
-``cluster.agents.mcp_http`` serves several.
+``cluster.agents.mcp.http`` serves several.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from pathlib import Path
 from mcp.server import MCPServer
 from mcp.types import CallToolResult, TextContent, ToolAnnotations
 
-from cluster.agents.git import GitError
-from cluster.agents.program import Failed
-from cluster.agents.seat import Presence, seated
-from cluster.agents.session import NotDone, Session
+from cluster.agents.git.command import GitError
+from cluster.agents.mcp.session import Presence, seated
+from cluster.agents.mcp.tools import NotDone, Session
+from cluster.agents.process import Failed
 from cluster.runtime.clock import Clock
 from swoosh.client import ClientError
 

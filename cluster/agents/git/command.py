@@ -17,6 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO
 
+from cluster.agents.interfaces import RepositoryError
 from cluster.runtime.clock import SystemClock, done_by
 
 QUIET = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", "LANGUAGE": ""}
@@ -57,7 +58,7 @@ _HALF_MADE, _TRIES = "failed to read worktrees/", 20
 """What git says, and gives up, while another process is just making or deleting a worktree."""
 
 
-class GitError(Exception):
+class GitError(RepositoryError):
     """Git refused, for the reason given."""
 
 

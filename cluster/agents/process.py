@@ -14,8 +14,8 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.git import inherited
-from cluster.agents.last_words import CHARS, LINES, last_words
+from cluster.agents.git.command import inherited
+from cluster.agents.policy.text import CHARS, LINES, tail
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.process import end_with_parent, working_in
 
@@ -42,7 +42,7 @@ class Output:
     def last(self, lines: int = LINES, chars: int = CHARS) -> str:
         """The last lines so far."""
         self.path.touch()
-        return last_words(self._from(self.path.stat().st_size - _TAIL_BYTES).decode(errors="replace"), lines, chars)
+        return tail(self._from(self.path.stat().st_size - _TAIL_BYTES).decode(errors="replace"), lines, chars)
 
     @property
     def ending(self) -> str:

@@ -9,12 +9,12 @@ from __future__ import annotations
 import os
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 
-from cluster.agents import orders
-from cluster.agents.git import GitError, git
-from cluster.agents.news import SHORT
-from cluster.agents.seat import LEASE_SECONDS, Seat
-from cluster.agents.work import is_rejected, start_of
-from cluster.agents.worktree import Begun
+from cluster.agents.git.command import GitError, git
+from cluster.agents.mcp.session import LEASE_SECONDS, Seat
+from cluster.agents.policy.text import SHORT
+from cluster.agents.runner import prompts as orders
+from cluster.agents.runner.worker import is_rejected, start_of
+from cluster.agents.workspace.workspace import Begun
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import Seen
 from swoosh.hashing import names_result

@@ -9,14 +9,14 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 
 from cluster.agents import names
-from cluster.agents.branches import Branches
-from cluster.agents.crew import Agent, Crew, Orders
-from cluster.agents.git import GitError
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError
 from cluster.agents.home import Home, home_of
 from cluster.agents.names import Name
-from cluster.agents.review import FOLDER, Reviewer
-from cluster.agents.work import Worker, save
-from cluster.agents.worktree import Worktree
+from cluster.agents.runner.pool import Agent, Crew, Orders
+from cluster.agents.runner.reviewer import FOLDER, Reviewer
+from cluster.agents.runner.worker import Worker, save
+from cluster.agents.workspace.workspace import Worktree
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import end_all

@@ -11,10 +11,10 @@ import tempfile
 from pathlib import Path
 from typing import Self
 
-from cluster.agents.git import GitError, git, signing_as, succeeds
+from cluster.agents.git.command import GitError, git, signing_as, succeeds
 from cluster.agents.home import Home
-from cluster.agents.program import Failed, Output, run
-from cluster.agents.worktree import delete
+from cluster.agents.process import Failed, Output, run
+from cluster.agents.workspace.workspace import delete
 from cluster.runtime.clock import Clock
 
 NAME = "swoosh"

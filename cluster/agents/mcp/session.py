@@ -17,13 +17,13 @@ from types import TracebackType
 from typing import Self
 
 from cluster.agents import names
-from cluster.agents.branches import Branches
-from cluster.agents.crew import RENEW_SECONDS, refused_by
-from cluster.agents.git import GitError
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError
 from cluster.agents.home import Home, home_of
-from cluster.agents.run import clean, stay_present
-from cluster.agents.work import keep_left_behind, save, save_others, start_of
-from cluster.agents.worktree import Begun, Worktree
+from cluster.agents.runner.pool import RENEW_SECONDS, refused_by
+from cluster.agents.runner.start import clean, stay_present
+from cluster.agents.runner.worker import keep_left_behind, save, save_others, start_of
+from cluster.agents.workspace.workspace import Begun, Worktree
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all
 from swoosh.client import Accepted, Board, ClientError, Outcome, Policy, Unavailable

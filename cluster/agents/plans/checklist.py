@@ -25,7 +25,7 @@ import msgspec
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-from cluster.agents.orders import listed
+from cluster.agents.policy.text import listed
 from cluster.providers.lenient import task_id
 from swoosh import limits
 from swoosh.state import BoardTask

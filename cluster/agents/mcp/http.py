@@ -19,9 +19,9 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
 
-from cluster.agents.mcp import server
-from cluster.agents.seat import Presence, seated
-from cluster.agents.session import Session
+from cluster.agents.mcp.server import server
+from cluster.agents.mcp.session import Presence, seated
+from cluster.agents.mcp.tools import Session
 from cluster.runtime.clock import Clock, done_by
 from swoosh.regions.tasks import check_ids
 

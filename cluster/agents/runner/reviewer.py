@@ -12,15 +12,15 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import mkdtemp
 
-from cluster.agents import orders
-from cluster.agents.crew import Agent, Ended, Unable, reason, refused_by
-from cluster.agents.git import GitError, git
-from cluster.agents.last_words import CHARS
+from cluster.agents.git.command import GitError, git
 from cluster.agents.names import hold
-from cluster.agents.orders import Answer
-from cluster.agents.program import Failed, Output
-from cluster.agents.work import start_of
-from cluster.agents.worktree import Worktree
+from cluster.agents.policy.text import CHARS
+from cluster.agents.process import Failed, Output
+from cluster.agents.runner import prompts as orders
+from cluster.agents.runner.pool import Agent, Ended, Unable, reason, refused_by
+from cluster.agents.runner.prompts import Answer
+from cluster.agents.runner.worker import start_of
+from cluster.agents.workspace.workspace import Worktree
 from swoosh.client import Accepted
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask

@@ -13,10 +13,10 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import NamedTuple
 
-from cluster.agents.branches import Branches
-from cluster.agents.git import GitError, git, signing_as, succeeds
-from cluster.agents.last_words import last_words
-from cluster.agents.program import Failed
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError, git, signing_as, succeeds
+from cluster.agents.policy.text import tail
+from cluster.agents.process import Failed
 
 _MARK = "^>>>>>>> [0-9a-f]{40}"
 """Ends a conflict in a file, after a merge of a commit that was named in full."""
@@ -154,7 +154,7 @@ class Worktree:
             try:
                 await self._commit(message)
             except GitError as error:
-                raise Failed(f"the work could not be committed: {last_words(str(error))}") from None
+                raise Failed(f"the work could not be committed: {tail(str(error))}") from None
         return await git(self.folder, "rev-parse", "HEAD")
 
     async def _commit(self, message: str) -> None:

@@ -13,14 +13,13 @@ from itertools import count
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cluster.agents import orders
-from cluster.agents.branches import Branches
-from cluster.agents.crew import Agent, Unable, reason, refused_by
-from cluster.agents.git import GitError, git
-from cluster.agents.last_words import CHARS
-from cluster.agents.news import SHORT
-from cluster.agents.program import Failed, Output
-from cluster.agents.worktree import Worktree
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError, git
+from cluster.agents.policy.text import CHARS, SHORT
+from cluster.agents.process import Failed, Output
+from cluster.agents.runner import prompts as orders
+from cluster.agents.runner.pool import Agent, Unable, reason, refused_by
+from cluster.agents.workspace.workspace import Worktree
 from cluster.runtime.clock import done_by
 from swoosh.client import Refused
 from swoosh.client.tasks import Seen

@@ -17,14 +17,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from cluster.agents import orders, program
-from cluster.agents.branches import Away, Branches
-from cluster.agents.git import GitError, signing_as
+from cluster.agents import process as program
+from cluster.agents.git.branches import Away, Branches
+from cluster.agents.git.command import GitError, signing_as
 from cluster.agents.home import Home
-from cluster.agents.last_words import LINES, shown
 from cluster.agents.names import Name
-from cluster.agents.orders import Answer
-from cluster.agents.program import Output
+from cluster.agents.policy.text import LINES
+from cluster.agents.process import Output
+from cluster.agents.runner import prompts as orders
+from cluster.agents.runner.prompts import Answer
+from cluster.agents.steps import with_text
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.randomness import Entropy
@@ -215,7 +217,7 @@ class Agent(ABC):
 
     async def show(self, step: Callable[[str], Awaitable[Outcome]], text: str) -> Outcome:
         """As ``ask``, for a step that puts on the board what the command has printed."""
-        return await shown(lambda each: self.ask(lambda: step(each)), text)
+        return await with_text(lambda each: self.ask(lambda: step(each)), text)
 
     async def read(self) -> Seen:
         """The board."""

@@ -15,7 +15,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.agents.git import GitError, git, succeeds
+from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.interfaces import RemoteAway
 
 _HEADS = "refs/heads/"
 _DIGITS = 12
@@ -34,7 +35,7 @@ class Earlier(NamedTuple):
     others: tuple[str, ...]
 
 
-class Away(GitError):
+class Away(GitError, RemoteAway):
     """The remote did not answer."""
 
 

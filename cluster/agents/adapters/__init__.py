@@ -1,0 +1,1 @@
+"""What SWOOSH knows about each kind of coding agent, one file for each."""

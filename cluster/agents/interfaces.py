@@ -1,0 +1,331 @@
+"""What the drivers need from a repository and from an agent's program.
+
+``cluster.agents.workspace`` implements the repository with git, and ``cluster.agents.runner.launcher`` runs real
+programs. The simulation has a fake of each. One contract suite runs against both repositories.
+
+An attempt goes through these calls, for `swoosh agent` and MCP alike:
+
+    workspace = await repository.open(...)       a private repository, with the earlier work on the task
+    saved = await workspace.save()               all that is in it, on a ref of the user's repository
+    result = await repository.gate(...)          the submission, or why there is none
+    await repository.publish(...)                the branches that people and other machines see
+    await workspace.remove()
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, StrEnum, auto
+from pathlib import Path
+from typing import Protocol
+
+from cluster.agents.policy.runs import Run
+from swoosh.state import AttemptRole, TaskRules, Usage
+
+
+class RepositoryError(Exception):
+    """The repository or a workspace cannot do what was asked. The text says why, and what to do."""
+
+
+class RemoteAway(RepositoryError):
+    """The remote that machines share did not answer. The same call may be made again."""
+
+
+class SetupFailed(RepositoryError):
+    """The setup command failed. The text has its last lines."""
+
+
+class SandboxMode(StrEnum):
+    """What a command in a workspace can reach; docs/agents.md has the table."""
+
+    OFF = "off"
+    PROTECT = "protect"
+    STRICT = "strict"
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """An agent.
+
+    Attributes:
+        name: its name on this machine, for folders and locks.
+        public_name: its name on the board and in commits. It is longer if another machine had ``name`` first.
+        key_file: the key with which `swoosh` signs inside its workspaces. Without one, `swoosh` cannot sign there.
+        lock: the open file that reserves ``name``. Its programs inherit it, so that nobody recovers a workspace in
+            which one of them still runs.
+    """
+
+    name: str
+    public_name: str
+    key_file: Path | None = None
+    lock: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Resumed:
+    """The earlier work on a task that a workspace began with. It lies there as uncommitted changes on top of the base.
+
+    Attributes:
+        commit: the snapshot or submission that it was taken from.
+        conflicts: files in which it conflicts with the base. They have conflict markers; where git cannot write any,
+            the other version lies beside the file as ``FILE.other-version``, which is listed too.
+        others: branches with further work on the task, which the workspace does not contain.
+    """
+
+    commit: str
+    conflicts: tuple[str, ...] = ()
+    others: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Saved:
+    """What was in a workspace. All these commits are on refs of the user's repository.
+
+    Attributes:
+        base: the commit on which the work began.
+        head: the newest commit that the agent made itself and has checked out; ``base`` if it made none.
+        snapshot: a commit with all files as they lay there, ignored ones aside. It contains ``head`` and the resumed
+            work. If nothing has ``changed``, it is the resumed commit, or else ``base``.
+        tree: those files as a tree. It differs from that of ``snapshot`` only if resumed work was left unchanged.
+        changed: the files or commits differ from what the workspace began with.
+        strays: commits of the agent that ``snapshot`` does not contain: on another branch, in its stash, or left by a
+            checkout.
+        problems: why this cannot be submitted as it is, such as an unfinished rebase. Each says how to mend it.
+    """
+
+    base: str
+    head: str
+    snapshot: str
+    tree: str
+    changed: bool
+    strays: tuple[str, ...] = ()
+    problems: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Submission:
+    """A commit that has passed the gate. It is on a ref of the user's repository, and has no snapshot as an ancestor.
+
+    ``size`` says in words how much it changes. ``holds`` says why only a person may approve it, and ``remarks`` what
+    its reviewer should look at: at most 16 cleaned sentences each.
+    """
+
+    commit: str
+    size: str
+    holds: tuple[str, ...] = ()
+    remarks: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """Why the gate lets nothing through. Each reason names the files, and says how the next attempt can mend it."""
+
+    reasons: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A submission as its reviewer sees it, compared with the commit ``since`` at which it left the target.
+
+    ``diff`` is cut off after a few megabytes. ``authors`` are the public names of the agents that made its commits.
+    """
+
+    since: str
+    files: tuple[str, ...]
+    diff: str
+    authors: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A command that is ready to start: sandbox included, and with its whole environment."""
+
+    words: tuple[str, ...]
+    folder: Path
+    environment: Mapping[str, str]
+
+
+class Workspace(Protocol):
+    """The folder and private repository of one attempt."""
+
+    @property
+    def folder(self) -> Path:
+        """Where the files are."""
+        ...
+
+    @property
+    def base(self) -> str:
+        """The commit that was checked out at the start."""
+        ...
+
+    @property
+    def resumed(self) -> Resumed | None:
+        """The earlier work that it began with, if there was any."""
+        ...
+
+    @property
+    def scratch(self) -> Path:
+        """A folder for files such as the prompt. Commands can read and write it, and it is never saved."""
+        ...
+
+    def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
+        """How to run a program in this workspace. A strict sandbox also lets it write the paths ``writable``."""
+        ...
+
+    async def save(self) -> Saved:
+        """Put everything on refs of the user's repository. No remote is needed, and the workspace is only read, so a
+        program may still be at work there. The same content gives the same result.
+
+        Raises:
+            RepositoryError: it could not be saved. Do not remove the workspace then.
+        """
+        ...
+
+    async def remove(self) -> None:
+        """Delete the workspace.
+
+        Raises:
+            RepositoryError: part of it is left. ``Repository.recover`` tries again.
+        """
+        ...
+
+
+class Repository(Protocol):
+    """The user's repository, with the remote that machines share if there is one.
+
+    Every method may raise ``RepositoryError``, and those that read or move branches ``RemoteAway``. A call that fails
+    or is cancelled leaves no half-made workspace.
+    """
+
+    async def open(self, agent: Identity, task: str, number: int, rules: TaskRules) -> Workspace:
+        """A workspace for attempt ``number`` at a task, on the newest commit of the target, after the setup command.
+
+        It resumes the earlier work on the task. That includes what other workspaces of this machine still hold, since
+        their agents may be frozen and not know that they have lost the task.
+
+        Raises:
+            SetupFailed: the setup command failed.
+        """
+        ...
+
+    async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> Workspace:
+        """A workspace with the files of ``commit``, or else of the target, after the setup command. It is never saved.
+
+        Raises:
+            SetupFailed: the setup command failed.
+        """
+        ...
+
+    async def adopt(self, revision: str, rules: TaskRules) -> Saved:
+        """A commit that an agent made in the user's repository instead of its workspace, as if it had been saved."""
+        ...
+
+    async def gate(
+        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+    ) -> Submission | Refusal:
+        """Inspect saved work, and make the submission. ``title`` is the subject of the commit that this may make."""
+        ...
+
+    async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+        """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own.
+
+        The ``owner`` of the task gets ``swoosh/tasks/ID``; anybody else gets ``swoosh/kept/ID/COMMIT``. Work that was
+        on the task's branch and that ``saved`` does not contain is first moved to such a branch, too. Kept branches
+        that a submission has superseded are deleted; their commits stay on refs. Returns the branch, or None if there
+        was nothing new to publish. Calling it twice does no harm.
+        """
+        ...
+
+    async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
+        """What a submission changes. If it was made on another machine, it is fetched from its ``branch``."""
+        ...
+
+    async def recover(self, agents: Sequence[Identity]) -> list[str]:
+        """Save, publish and delete the workspaces that these agents, and any that no longer run, have left behind.
+
+        Returns a sentence for each workspace that has to stay.
+        """
+        ...
+
+    def shortage(self) -> str | None:
+        """Why no attempt should start now, if disk space or memory is low, and what to do about it."""
+        ...
+
+
+class Shell(Enum):
+    """Which programs an agent can run. Its prompt promises no more than that."""
+
+    ANY = auto()
+    CHECK = auto()
+    """Only the project's check."""
+    NONE = auto()
+    UNKNOWN = auto()
+    """A plain command: SWOOSH cannot tell."""
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """What an agent's program is started for.
+
+    ``log_name`` names its transcript. ``attachments`` are files that the prompt refers to, by name and content. They
+    are put into the workspace's folder first.
+    """
+
+    role: AttemptRole
+    agent: Identity
+    task: str
+    title: str
+    prompt: str
+    check: str
+    log_name: str
+    attachments: Mapping[str, str] = field(default_factory=dict)
+
+
+class Execution(Protocol):
+    """One run of an agent's program. The properties can be read at any time, also after ``run`` was cancelled."""
+
+    async def run(self) -> Run:
+        """Run the program to its end. If this is cancelled, the program and all its processes are stopped.
+
+        Raises:
+            OSError: it could not be started.
+        """
+        ...
+
+    @property
+    def activity(self) -> str:
+        """What the agent is doing now, in one cleaned line of at most 200 characters."""
+        ...
+
+    @property
+    def usage(self) -> Usage:
+        """What it has used so far."""
+        ...
+
+    @property
+    def transcript(self) -> Path:
+        """The file with its output."""
+        ...
+
+    @property
+    def transcript_hash(self) -> str:
+        """The hash of that file, ``sha256-…``, once the run is over."""
+        ...
+
+
+class Launcher(Protocol):
+    """Starts one kind of agent."""
+
+    @property
+    def name(self) -> str:
+        """What its agents are called, such as ``claude``."""
+        ...
+
+    def shell(self, role: AttemptRole, check: str) -> Shell:
+        """Which programs the agent can run in this role."""
+        ...
+
+    def prepare(self, job: Job, workspace: Workspace) -> Execution:
+        """A run that has not started yet."""
+        ...

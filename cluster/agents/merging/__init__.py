@@ -1,0 +1,1 @@
+"""Merges accepted submissions into the target, or delivers them as pull requests."""

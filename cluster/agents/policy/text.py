@@ -1,0 +1,62 @@
+"""Makes text from users, agents and programs safe for the board, for terminals and for commit messages.
+
+A project is quarantined when a secret reaches its log, so nothing that a program printed is sent before the built-in
+policy has looked at it.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Sequence
+from functools import cache
+
+from cluster.shhh.policy import BUILT_IN
+from cluster.shhh.scanner import Scanner
+from swoosh.text import legible
+
+LINES, CHARS = 12, 1_000
+LINE_CHARS = 160
+SHORT = 10
+"""How many digits of a commit are enough to name it."""
+_ESCAPES = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|[@-Z\\-_])")
+"""Colours, cursor movements and window titles (ECMA-48)."""
+
+
+@cache
+def scanner() -> Scanner:
+    """Finds secrets by the built-in policy."""
+    return Scanner(BUILT_IN)
+
+
+def clean(text: str) -> str:
+    """The text as a terminal would show it, without blank lines, control characters and secrets. The log accepts it."""
+    shown = (line.rstrip("\r").rpartition("\r")[2].rstrip() for line in _ESCAPES.sub("", text).split("\n"))
+    return unicodedata.normalize("NFC", scanner().redact_text(legible("\n".join(filter(None, shown)))))
+
+
+def tail(output: str, lines: int = LINES, chars: int = CHARS) -> str:
+    """The last lines of a program's output, cleaned. Programs say at the end what went wrong."""
+    return "\n".join(clean(output).split("\n")[-lines:])[-chars:].strip()
+
+
+def head(text: str, chars: int = CHARS) -> str:
+    """The beginning of a text, cleaned. People and agents say first what matters most."""
+    return clean(text)[:chars].strip()
+
+
+def one_line(text: str) -> str:
+    """The text without line ends and control characters, so that it cannot pass for a line of ours."""
+    return legible(" ".join(_ESCAPES.sub("", text).split()))
+
+
+def short_line(text: str, chars: int = LINE_CHARS) -> str:
+    """As ``one_line``, with the middle of a long text left out."""
+    line = one_line(text)
+    return line if len(line) <= chars else f"{line[: chars // 2 - 2]} … {line[1 - chars // 2 :]}"
+
+
+def listed(names: Sequence[str], most: int = 30) -> str:
+    """The names with commas between them. Of a long list, the first ones and how many more there are."""
+    more = len(names) - most
+    return ", ".join(names[:most]) + (f" and {more} more" if more > 0 else "")

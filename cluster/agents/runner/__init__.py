@@ -1,0 +1,1 @@
+"""Drivers that run attempts: they read the board, ask a policy, act, and start over."""

@@ -1,0 +1,1 @@
+"""The private repository of an attempt or a check: how it is made, confined, saved and inspected."""
