@@ -1,121 +1,232 @@
-"""Runs an agent's command on one task, and keeps what it prints.
+"""Runs a command (an agent, a setup command, a check) and keeps what it prints.
 
 The output goes straight to a file, so it is complete whatever happens to this process, and a command never waits for a
-reader. The command has a session of its own: Ctrl-C in a terminal does not reach it, it cannot ask questions there, and
-it ends together with everything that it has started in its folder, also servers in sessions of their own.
+reader. The command has a session of its own: Ctrl-C in a terminal does not reach it, and it cannot ask questions there.
+It ends together with everything that it has started in its folder, also servers in sessions of their own.
 """
 
 from __future__ import annotations
 
 import asyncio
+import errno
+import mmap
 import os
 import signal
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.git.command import inherited
+from cluster.agents.interfaces import Command
+from cluster.agents.policy.runs import Exit, Stop
 from cluster.agents.policy.text import CHARS, LINES, tail
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.process import end_with_parent, working_in
 
-LOOK_SECONDS = 1.0
+LOOK_SECONDS, BUSY_LOOK_SECONDS = 0.2, 0.005
+"""How often the output is read: usually, and while more arrives than one read takes."""
+FROZEN_SECONDS = 2.0
+"""A longer gap between two looks means that the machine slept or this process was frozen. It is not counted."""
 GRACE_SECONDS = 4.0
 LOG_BYTES_MAX = 32 << 20
+"""Of a longer output, the file keeps the first ``HEAD_BYTES`` and the last ``END_BYTES``."""
+HEAD_BYTES, END_BYTES = 1 << 20, 4 << 20
+LINE_BYTES_MAX = 1 << 20
+GAP = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
+_READ_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 32 << 10, 16 << 10, 64 << 10
 _FOLDER = "SWOOSH_FOLDER"
-"""The variable by which the processes of a command are known."""
-_LOOK_BYTES, _TAIL_BYTES = 1 << 20, 16 << 10
-
-
-class Failed(Exception):
-    """The task was not done, for the reason given."""
+"""The variable by which the processes of a command are recognized."""
 
 
 class Output:
-    """The file with all that a command prints. ``show`` receives each new line, if it is wanted."""
+    """The file with all that a command prints. It is emptied here; several commands may then append to it in turn.
 
-    def __init__(self, path: Path, show: Callable[[str], None] | None = None) -> None:
-        self.path, self._show, self._shown = path, show, 0
+    ``on_line`` receives each line while the command runs, cut off after ``LINE_BYTES_MAX``. If lines come faster than
+    it takes them, it misses some, but never those in the last ``END_BYTES``.
+
+    Raises:
+        OSError: the file cannot be made.
+    """
+
+    def __init__(self, path: Path, on_line: Callable[[str], None] | None = None) -> None:
+        self.path, self.on_line = path, on_line
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(b"")
 
-    def last(self, lines: int = LINES, chars: int = CHARS) -> str:
-        """The last lines so far."""
-        self.path.touch()
-        return tail(self._from(self.path.stat().st_size - _TAIL_BYTES).decode(errors="replace"), lines, chars)
+    def tail(self, lines: int = LINES, chars: int = CHARS) -> str:
+        """The last lines so far, cleaned."""
+        return tail(self.raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
+
+    def raw_tail(self, size: int = _TAIL_BYTES) -> str:
+        """The last ``size`` bytes as they were printed. They begin with a whole line, if they have one."""
+        with suppress(FileNotFoundError), self.path.open("rb") as file:
+            start = file.seek(max(file.seek(0, os.SEEK_END) - size, 0))
+            data = file.read(size)
+            whole = data.partition(b"\n")[2] if start else data
+            return (whole if whole.strip() else data).decode(errors="replace")
+        return ""
+
+
+class _Follower:
+    """Reads the file of an ``Output`` while one command appends to it, and keeps the file from filling the disk."""
+
+    def __init__(self, output: Output, descriptor: int) -> None:
+        self._output, self._file = output, descriptor
+        self._size = self._position = os.fstat(descriptor).st_size
+        self._line: bytes | None = b""
+        """The beginning of an unfinished line; None if that was skipped."""
+        self._freed = HEAD_BYTES
+        """The disk space between ``HEAD_BYTES`` and this offset has been given back."""
 
     @property
-    def ending(self) -> str:
-        """How the output ends, as the second half of a sentence."""
-        last = self.last(3)
-        return f"the last output was: {last}" if last else "it printed nothing"
+    def is_behind(self) -> bool:
+        """Whether there is more to read."""
+        return self._position < self._size
 
-    @property
-    def tail(self) -> str:
-        """As much of the end as a long answer may take."""
-        return self.last(_TAIL_BYTES, _TAIL_BYTES)
+    def look(self) -> bool:
+        """Read some of what is new. Returns whether the command has printed anything since the last look."""
+        before, self._size = self._size, os.fstat(self._file).st_size
+        if self._size < before:  # `echo > /dev/stdout` empties the file
+            self._position, self._line, self._freed = 0, b"", HEAD_BYTES
+        is_new = self._size != before
+        self.read()
+        if self._size - self._freed > LOG_BYTES_MAX - HEAD_BYTES:
+            self._free_middle()
+        return is_new
 
-    def look(self, *, ended: bool = False) -> None:
-        """Show the lines that are new. Of an endless output only the newest part is kept."""
-        self.path.touch()  # old files are cleared away, and a command may be silent for long
-        if self._show:
-            new = self._from(self._shown)
-            whole = new if ended or len(new) == _LOOK_BYTES else new[: new.rfind(b"\n") + 1]
-            for line in whole.decode(errors="replace").splitlines():
-                self._show(line)
-            self._shown += len(whole)
-        if self.path.stat().st_size > LOG_BYTES_MAX:
-            os.truncate(self.path, 0)
-            self._shown = 0
+    def read(self) -> None:
+        """Pass on the next lines, few enough not to hold up the event loop."""
+        if self._size - self._position > END_BYTES:
+            self._position, self._line = self._size - END_BYTES, None
+        data = os.pread(self._file, min(_READ_BYTES, self._size - self._position), self._position)
+        self._position = self._position + len(data) if data else self._size
+        if self._output.on_line is None:
+            return
+        *ends, rest = data.split(b"\n")
+        for end in ends:
+            if self._line is not None:
+                self._output.on_line((self._line + end)[:LINE_BYTES_MAX].decode(errors="replace").removesuffix("\r"))
+            self._line = b""
+        if self._line is not None and len(self._line) < LINE_BYTES_MAX:
+            self._line += rest
 
-    def _from(self, position: int) -> bytes:
-        with self.path.open("rb") as file:
-            file.seek(max(position, 0))
-            return file.read(_LOOK_BYTES)
+    def finish(self) -> None:
+        """Pass on a last line that has no end, and leave a file of bounded size, even if somebody has deleted it."""
+        if self._line and self._output.on_line:
+            self._output.on_line(self._line[:LINE_BYTES_MAX].decode(errors="replace"))
+        if self._freed > HEAD_BYTES:
+            self._shorten()
+        if not self._output.path.exists():
+            self._output.path.parent.mkdir(parents=True, exist_ok=True)
+            self._output.path.write_bytes(os.pread(self._file, LOG_BYTES_MAX, 0))
+
+    def check_room(self) -> None:
+        """Raise OSError if the disk is full. Most programs do not notice that their output is lost."""
+        disk = os.fstatvfs(self._file)
+        free = (disk.f_bavail if os.geteuid() else disk.f_bfree) * disk.f_frsize
+        if disk.f_blocks and free < _FREE_BYTES_MIN:
+            folder = self._output.path.parent
+            raise OSError(errno.ENOSPC, f"the disk with {folder} is full, so output was lost; free some space there")
+
+    def _free_middle(self) -> None:
+        """Punch a hole into the file. Unlike shortening it, that cannot lose what the command appends meanwhile."""
+        until = self._size - END_BYTES
+        until -= until % mmap.ALLOCATIONGRANULARITY
+        try:
+            with mmap.mmap(self._file, until - self._freed, offset=self._freed) as middle:
+                middle.madvise(mmap.MADV_REMOVE)
+            self._freed = until
+        except (AttributeError, OSError, ValueError):  # not Linux, or a file system without holes
+            self._shorten()
+
+    def _shorten(self) -> None:
+        start = self._size - END_BYTES
+        end = os.pread(self._file, LOG_BYTES_MAX, start)
+        os.ftruncate(self._file, HEAD_BYTES)
+        os.write(self._file, GAP + end)
+        moved = start - HEAD_BYTES - len(GAP)
+        self._size, self._position = self._size - moved, self._position - moved
 
 
 async def run(
-    command: Sequence[str],
-    folder: Path,
+    command: Command,
     *,
-    text: Path,
-    variables: Mapping[str, str],
     output: Output,
     seconds: float,
     clock: Clock,
+    stdin: Path | None = None,
+    silence: float | None = None,
     held: Sequence[int] = (),
-) -> int:
-    """Run a command in ``folder`` until it ends, and return its exit code. The file ``text`` is its standard input.
+    is_hopeless: Callable[[], bool] = lambda: False,
+) -> Exit:
+    """Run a command until it ends, has run for ``seconds``, or has printed nothing for ``silence`` seconds.
 
-    It inherits the file descriptors ``held``. If this is cancelled, the command is stopped.
+    It inherits the file descriptors ``held``. Once ``is_hopeless`` says so, it is stopped, and counts as having ended
+    with exit code 1. If this is cancelled, the command is stopped too.
 
     Raises:
-        Failed: it took longer than ``seconds``, and was stopped.
+        OSError: it could not be started, or the disk is full.
     """
-    with text.open("rb") as said, output.path.open("ab") as log:
-        here = {"GIT_CEILING_DIRECTORIES": str(folder.parent), _FOLDER: str(folder)}
+    with (stdin or Path(os.devnull)).open("rb") as source, output.path.open("a+b", buffering=0) as log:
+        follower = _Follower(output, log.fileno())
+        follower.check_room()
         process = await asyncio.create_subprocess_exec(
-            *command, cwd=folder, env={**inherited(), **variables, **here}, start_new_session=True,
-            pass_fds=held, stdin=said, stdout=log, stderr=log, preexec_fn=_end_with_agent,
+            *command.words, cwd=command.folder, env={**command.environment, _FOLDER: str(command.folder)},
+            start_new_session=True, pass_fds=held, stdin=source, stdout=log, stderr=log, preexec_fn=_end_with_us,
         )  # fmt: skip
-    ended, limit = asyncio.ensure_future(process.wait()), clock.monotonic() + seconds
-    try:
-        while not await done_by(clock, min(limit, clock.monotonic() + LOOK_SECONDS), ended):
-            output.look()
-            if clock.monotonic() >= limit:
-                raise Failed(f"it was stopped after {_duration(seconds)}; {output.ending}")
-        return ended.result()
-    finally:
-        _signal(process.pid, folder, signal.SIGTERM)
+        ended = asyncio.ensure_future(process.wait())
         try:
-            await done_by(clock, clock.monotonic() + GRACE_SECONDS, ended)
+            result = await _watch(ended, follower, clock, seconds, silence, is_hopeless)
         finally:
-            _signal(process.pid, folder, signal.SIGKILL)
-        await ended
-        output.look(ended=True)
+            await _stop(process.pid, command.folder, ended, clock)
+            follower.look()
+            while follower.is_behind:
+                await clock.sleep(0)
+                follower.read()
+            follower.finish()
+        follower.check_room()
+        return result
 
 
-def _end_with_agent() -> None:
+async def _watch(
+    ended: asyncio.Future[int],
+    follower: _Follower,
+    clock: Clock,
+    seconds: float,
+    silence: float | None,
+    is_hopeless: Callable[[], bool],
+) -> Exit:
+    """Wait until the command has ended or has to be stopped."""
+    ran = last_output = 0.0
+    looked = clock.monotonic()
+    while True:
+        pause = BUSY_LOOK_SECONDS if follower.is_behind else LOOK_SECONDS
+        has_ended = await done_by(clock, clock.monotonic() + pause, ended)
+        before, looked = looked, clock.monotonic()
+        ran += looked - before if looked - before < FROZEN_SECONDS else pause
+        if has_ended:
+            return Exit(Stop.SIGNAL if ended.result() < 0 else Stop.EXITED, abs(ended.result()), ran)
+        if follower.look():
+            last_output = ran
+        follower.check_room()
+        if is_hopeless():
+            return Exit(Stop.EXITED, 1, ran)
+        if ran >= seconds:
+            return Exit(Stop.TIMEOUT, signal.SIGTERM, ran)
+        if silence is not None and ran - last_output >= silence:
+            return Exit(Stop.SILENCE, signal.SIGTERM, ran)
+
+
+async def _stop(group: int, folder: Path, ended: asyncio.Future[int], clock: Clock) -> None:
+    """End what is left of a command: politely at first, then by force."""
+    _signal(group, folder, signal.SIGTERM)
+    try:
+        await done_by(clock, clock.monotonic() + GRACE_SECONDS, ended)
+    finally:
+        _signal(group, folder, signal.SIGKILL)
+    await ended
+
+
+def _end_with_us() -> None:
     """Runs in the child: if this process is killed, nobody else would end the command."""
     end_with_parent(signal.SIGTERM)
 
@@ -126,7 +237,3 @@ def _signal(group: int, folder: Path, number: signal.Signals) -> None:
     for process in working_in(folder, f"{_FOLDER}={folder}"):
         with suppress(ProcessLookupError, PermissionError):
             os.kill(process, number)
-
-
-def _duration(seconds: float) -> str:
-    return f"{seconds / 60:.0f} minutes" if seconds >= 120 else f"{seconds:g} seconds"
