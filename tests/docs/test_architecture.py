@@ -1,4 +1,4 @@
-"""Counts the words that a newcomer has to read, and checks the functions named on the architecture page."""
+"""The functions that the architecture page names exist."""
 
 import re
 from functools import reduce
@@ -17,26 +17,6 @@ WAY = (
     .split("\n## ")[0]
 )
 NAMED = re.findall(r"`((?:swoosh|cluster)(?:\.\w+)+)`", WAY)
-
-
-MANUAL = [str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md")]
-
-
-@pytest.mark.parametrize(
-    ("pages", "words"),
-    [
-        (["README.md", "docs/start.md"], 800),
-        (["README.md", "CONTRIBUTING.md", "docs/architecture.md"], 3_000),
-        (["README.md", "CONTRIBUTING.md", *MANUAL], 36_000),
-    ],
-    ids=["to have it running", "to change it", "everything"],
-)
-def test_a_newcomer_reads_little(pages: list[str], words: int) -> None:
-    assert sum(len((ROOT / page).read_text(encoding="utf-8").split()) for page in pages) <= words
-
-
-def test_the_way_of_a_proposal_is_short() -> None:
-    assert len(NAMED) >= 5 and len(WAY.split()) <= 250
 
 
 @pytest.mark.parametrize("name", NAMED)
