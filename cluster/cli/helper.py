@@ -25,7 +25,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import stop_signal
 from cluster.runtime.together import end_all, until_one_ends
 from cluster.worker.council import Council
-from cluster.worker.repository import repository_of
+from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Key, Outcome, Unavailable
 from swoosh.client.client import AT_ONCE
 

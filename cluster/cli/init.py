@@ -22,14 +22,11 @@ store may have forgotten votes, and must return with ``serve --rejoin``.
 
 from __future__ import annotations
 
-import errno
 import shutil
-import socket
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from ipaddress import ip_address
 from pathlib import Path
 from shlex import quote
 from typing import Any
@@ -46,6 +43,7 @@ from cluster.integrity import restore, store_files
 from cluster.integrity.restore import Source
 from cluster.network.outbound import PeerHttp, Unreachable
 from cluster.network.peer_calls import Misunderstood
+from cluster.network.ports import is_taken
 from cluster.providers.system import is_http_url
 from cluster.runtime.clock import Clock, SystemClock, within
 from cluster.runtime.randomness import Entropy, SystemEntropy
@@ -210,26 +208,6 @@ def init(
             f"WARNING: another program uses {', '.join(taken)}, so nodes with these addresses cannot start. Stop it, "
             f"or remove {directory} and choose other ports with {'--at' if at else '--base-port'}."
         )
-
-
-def is_taken(address: Address) -> bool:
-    """Whether a program of this machine listens on a loopback address. It is bound for a moment, as a node would bind
-    it; nothing is connected.
-    """
-    host, port = address
-    host = "127.0.0.1" if host == "localhost" else host
-    try:
-        if not ip_address(host).is_loopback:
-            return False
-    except ValueError:  # the name of a host
-        return False
-    try:
-        with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            probe.bind((host, port))
-    except OSError as error:
-        return error.errno == errno.EADDRINUSE
-    return False
 
 
 def _source(context: click.Context, from_snapshot: Path | None, from_store: Path | None) -> Source | None:

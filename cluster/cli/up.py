@@ -35,7 +35,7 @@ from cluster.runtime.process import stop_signal
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import until_one_ends
 from cluster.worker.council import Council
-from cluster.worker.repository import repository_of
+from cluster.network.repositories import repository_of
 from swoosh import canonical
 from swoosh.client import Accepted, Board, Client, Key, Outcome, Policy, Refused, Unavailable
 from swoosh.client.tasks import Seen

@@ -139,11 +139,12 @@ def ingest(
     """Fetch, validate and index a git repository, and pin it as a version of the project's content."""
     from cluster.cli.policy import load
     from cluster.config import inherited
+    from cluster.network.repositories import repository_of
     from cluster.runtime.clock import SystemClock
     from cluster.shhh.scanner import Scanner
     from cluster.worker.corpus import Corpus
     from cluster.worker.ingest import Ingest
-    from cluster.worker.repository import INHERITED, Git, repository_of
+    from cluster.worker.repository import INHERITED, Git
 
     try:
         named = repository_of(repository) if repository else None

@@ -21,11 +21,11 @@ from swoosh.errors import Malformed
 from swoosh.hashing import digest, digest_hex, normalise
 from swoosh.inputs import is_printable
 from swoosh.outcome import Code
+from swoosh.task_ids import task_id as task_id
 
 DEPTH_MAX = 32
 TAG_DIGITS = 8
 _MARKS_MAX = 30
-_ID_CHARS = 64
 _JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 _STRAY = re.compile(rf"(?<![^\x00-\x7f])[{_JOINERS}]+(?![^\x00-\x7f])")
 """Joiners that were copied by mistake. Persian words and emoji need theirs."""
@@ -208,22 +208,6 @@ def project_id(value: str) -> str:
 def bare(value: str) -> str:
     """A name without joiners: ids are older than the rule that texts keep them."""
     return value.translate(dict.fromkeys(map(ord, _JOINERS)))
-
-
-def task_id(value: str) -> str:
-    """The id on a board for the title or the short name of a task."""
-    return name_of(value, _ID_CHARS)
-
-
-def name_of(value: str, longest: int = _ID_CHARS + 1 + TAG_DIGITS) -> str:
-    """Lower-case ASCII words joined by hyphens. If the text has none, or is too long, a few digits of its hash are
-    added."""
-    ascii_text = unicodedata.normalize("NFKD", value).encode("ascii", "ignore").decode().lower()
-    name = "-".join(re.findall(r"[a-z0-9]+", ascii_text))
-    if name and len(name) <= _ID_CHARS:
-        return name
-    digits = digest("task", value).removeprefix("sha256-")[:TAG_DIGITS]
-    return f"{name[: longest - 1 - TAG_DIGITS].rstrip('-') or 'task'}-{digits}"
 
 
 def artifact_hash(reference: str) -> str:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from cluster.agents.plans.checklist import open_items
-from cluster.providers.lenient import name_of
 from swoosh import limits
 from swoosh.hashing import digest
+from swoosh.task_ids import name_of
 
 
 class Plan(NamedTuple):

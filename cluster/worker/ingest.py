@@ -22,6 +22,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.network.repositories import repository_of
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.report import breach, quarantining
 from cluster.shhh.scanner import Finding, Scanner
@@ -30,7 +31,7 @@ from cluster.worker import validation
 from cluster.worker.common import Done, GaveUp, Step, Wait, unless_held
 from cluster.worker.content import SUBMODULE, Entry
 from cluster.worker.corpus import Corpus, Missing
-from cluster.worker.repository import Git, Source, Unfit, Unreachable, repository_of
+from cluster.worker.repository import Git, Source, Unfit, Unreachable
 from swoosh.client import State
 from swoosh.client.tasks import HOLDS
 from swoosh.guards import was_released

@@ -16,19 +16,17 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
-from urllib.parse import urlsplit
 
+from cluster.network.repositories import SCHEMES
 from cluster.runtime.clock import Clock, done_by
 from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, Entry
 from cluster.worker.corpus import Corpus
 from swoosh.hashing import is_commit
-from swoosh.limits import ADDRESS_CHARS_MAX
 
 INHERITED = ("PATH", "HOME", "SSH_AUTH_SOCK", "http_proxy", "https_proxy", "no_proxy", "HTTPS_PROXY", "NO_PROXY")
 """The environment variables passed on to git. HOME gives it the user's credential helpers."""
-_SCHEMES = ("file", "git", "http", "https", "ssh")
 _QUIET = {
-    "GIT_ALLOW_PROTOCOL": ":".join(_SCHEMES),
+    "GIT_ALLOW_PROTOCOL": ":".join(SCHEMES),
     "GIT_SSH_COMMAND": "ssh -oBatchMode=yes",
     "GIT_TERMINAL_PROMPT": "0",
     "LC_ALL": "C",
@@ -81,31 +79,6 @@ class Source(NamedTuple):
         if not text.startswith("git+") or not at or not is_commit(commit):
             return None
         return cls(repository, commit)
-
-
-def repository_of(text: str) -> str:
-    """The repository for a user's input: a URL stays as it is, a local path becomes a ``file://`` URL.
-
-    Raises:
-        ValueError: it cannot be used, and why. A URL with a password or token is refused, since it would stay in the
-            log forever.
-    """
-    local = "://" not in text and ":" not in text.partition("/")[0]
-    repository = Path(text).resolve().as_uri() if local else text
-    longest = ADDRESS_CHARS_MAX - len("git+@") - max(_DIGITS)
-    if not text or text.startswith("-") or not (repository.isascii() and repository.isprintable()):
-        raise ValueError(f"not a repository: {text[:80]!r}")
-    if " " in repository or len(repository) > longest:
-        raise ValueError(f"a repository is named without spaces by at most {longest} characters")
-    if "://" not in repository and "::" in repository:
-        raise ValueError(f"{repository.partition('::')[0]}:: is not offered; git's remote helpers run programs")
-    if "://" in repository:
-        parts = urlsplit(repository)
-        if parts.scheme not in _SCHEMES:
-            raise ValueError(f"{parts.scheme}:// is not offered; there are {', '.join(_SCHEMES)}")
-        if parts.password is not None or (parts.username is not None and parts.scheme.startswith("http")):
-            raise ValueError("the URL carries credentials, which would be logged; give them to a git credential helper")
-    return repository
 
 
 class Git:

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cluster.network.repositories import repository_of
 from cluster.worker.content import (
     KINDS,
     Entry,
@@ -21,7 +22,6 @@ from cluster.worker.content import (
     text_of,
 )
 from cluster.worker.corpus import Corpus, Missing
-from cluster.worker.repository import repository_of
 from tests.helpers.gits import Repository, git
 
 SCRIPT = Path(__file__).resolve().parents[2] / "docs" / "reference" / "content_hash.py"

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from chaos.workload import steer
+from cluster.network.repositories import repository_of
 from cluster.worker.common import Step, Wait
 from cluster.worker.content import EXECUTABLE, FILE, SYMLINK, Entry
 from cluster.worker.corpus import Corpus
 from cluster.worker.council import Environment
 from cluster.worker.ingest import Ingest
-from cluster.worker.repository import repository_of
 from swoosh.outcome import Accepted
 from tests.helpers.gits import Repository, git
 from tests.helpers.worker_world import World, seen

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 
 from chaos.workload import steer
+from cluster.network.repositories import repository_of
 from cluster.worker.common import Done, GaveUp, Step, Wait
 from cluster.worker.corpus import Corpus, Missing
 from cluster.worker.ingest import Ingest
-from cluster.worker.repository import Bounds, Source, repository_of
+from cluster.worker.repository import Bounds, Source
 from swoosh.client import State
 from swoosh.outcome import Accepted
 from tests.helpers.gits import Repository, git

@@ -13,11 +13,12 @@ import pytest
 from aiohttp import web
 
 from cluster.config import inherited
+from cluster.network.repositories import repository_of
 from cluster.runtime.clock import SystemClock
 from cluster.worker import validation
 from cluster.worker.content import SUBMODULE, Entry
 from cluster.worker.corpus import Corpus
-from cluster.worker.repository import INHERITED, Bounds, Git, Source, Unfit, Unreachable, repository_of
+from cluster.worker.repository import INHERITED, Bounds, Git, Source, Unfit, Unreachable
 from tests.helpers.gits import Repository, git
 from tests.helpers.web import served
 

@@ -9,10 +9,11 @@ from typing import Any
 import pytest
 
 from chaos.workload.steer import TOOLS
+from cluster.network.repositories import repository_of
 from cluster.worker.common import Done
 from cluster.worker.corpus import Corpus
 from cluster.worker.ingest import Ingest
-from cluster.worker.repository import Bounds, repository_of
+from cluster.worker.repository import Bounds
 from cluster.worker.run import Orders, Run
 from tests.helpers.gits import Repository, git
 from tests.helpers.worker_world import Killed, World

@@ -26,9 +26,9 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 from cluster.agents.policy.text import listed
-from cluster.providers.lenient import task_id
 from swoosh import limits
 from swoosh.state import BoardTask
+from swoosh.task_ids import task_id
 
 _BOX, _DONE = re.compile(r"\[[ \t]\]\s+(?=\S)"), re.compile(r"\A\[[xX]\]\s+")
 _BOXES = re.compile(r"^[>\s]*(?:[-+*]|\d+[.)])\s+\[[ \txX]\]\s", re.MULTILINE)

@@ -1,0 +1,27 @@
+"""Tells whether a port of this machine is in use, without connecting to it."""
+
+from __future__ import annotations
+
+import errno
+import socket
+from ipaddress import ip_address
+
+
+def is_taken(address: tuple[str, int]) -> bool:
+    """Whether a program of this machine listens on a loopback address. It is bound for a moment, as a node would bind
+    it; nothing is connected.
+    """
+    host, port = address
+    host = "127.0.0.1" if host == "localhost" else host
+    try:
+        if not ip_address(host).is_loopback:
+            return False
+    except ValueError:  # the name of a host
+        return False
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind((host, port))
+    except OSError as error:
+        return error.errno == errno.EADDRINUSE
+    return False

@@ -1,0 +1,46 @@
+"""The addresses of git repositories: which ones a project may name, and when two of them name the same repository."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from swoosh.limits import ADDRESS_CHARS_MAX
+
+SCHEMES = ("file", "git", "http", "https", "ssh")
+_COMMIT_DIGITS_MAX = 64
+
+
+def repository_of(text: str) -> str:
+    """The repository for a user's input: a URL stays as it is, a local path becomes a ``file://`` URL.
+
+    Raises:
+        ValueError: it cannot be used, and why. A URL with a password or token is refused, since it would stay in the
+            log forever.
+    """
+    local = "://" not in text and ":" not in text.partition("/")[0]
+    repository = Path(text).resolve().as_uri() if local else text
+    longest = ADDRESS_CHARS_MAX - len("git+@") - _COMMIT_DIGITS_MAX
+    if not text or text.startswith("-") or not (repository.isascii() and repository.isprintable()):
+        raise ValueError(f"not a repository: {text[:80]!r}")
+    if " " in repository or len(repository) > longest:
+        raise ValueError(f"a repository is named without spaces by at most {longest} characters")
+    if "://" not in repository and "::" in repository:
+        raise ValueError(f"{repository.partition('::')[0]}:: is not offered; git's remote helpers run programs")
+    if "://" in repository:
+        parts = urlsplit(repository)
+        if parts.scheme not in SCHEMES:
+            raise ValueError(f"{parts.scheme}:// is not offered; there are {', '.join(SCHEMES)}")
+        if parts.password is not None or (parts.username is not None and parts.scheme.startswith("http")):
+            raise ValueError("the URL carries credentials, which would be logged; give them to a git credential helper")
+    return repository
+
+
+def place(address: str) -> str:
+    """Host and path of a repository, which are the same over HTTPS and SSH, with and without ``.git``."""
+    try:
+        parts = urlsplit(address if "://" in address else f"ssh://{address.replace(':', '/', 1)}")
+        host, path = parts.hostname, parts.path.strip("/").removesuffix(".git")
+    except ValueError:
+        return address
+    return f"{host}/{path}".lower() if host and path else address
