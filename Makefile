@@ -121,6 +121,13 @@ CUTS ?= 1000
 power-cuts: $(STAMP) ## Power is lost below a node's disk, again and again: what was acknowledged is still there (CUTS=)
 	@$(BIN)/python -m chaos power-cuts --times $(CUTS)
 
+REPOSITORY ?= .
+RANGE ?= HEAD~40..HEAD
+
+.PHONY: replay
+replay: $(STAMP) ## Script agents rebuild commits from tasks in a random order (REPOSITORY= RANGE= SEED=)
+	@$(BIN)/python -m chaos replay --repository "$(REPOSITORY)" --range "$(RANGE)" $(if $(SEED),--seed $(SEED))
+
 .PHONY: rehearsal
 rehearsal: $(STAMP) ## Replace a simulated WHOOSH part by part, turn back and replace it again; leaders are killed
 	@$(BIN)/python -m chaos rehearsal

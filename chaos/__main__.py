@@ -21,6 +21,7 @@ from typing import Any
 import msgspec
 import uvloop
 
+from chaos import replay
 from chaos.bench import compare, core, floods, pages, steady
 from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
@@ -190,6 +191,14 @@ def _parser() -> argparse.ArgumentParser:
     add("floods", lambda o, d: floods.conduct(d), "what one flood costs all other callers")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
+    option = add(
+        "replay", lambda o, d: replay.conduct(o.repository, o.range, o.seed, d),
+        "agents rebuild a range of commits from tasks in a random order",
+    )  # fmt: skip
+    option("--repository", type=Path, default=Path(), help="it is only read; default: the one you are in")
+    option("--range", default="HEAD~40..HEAD", metavar="START..END", help="default: the last 40 commits")
+    option("--seed", type=int, default=0, help="shuffles the tasks")
+    option("--keep", action="store_true", help="keep the scratch clone and the logs")
     add("dashboards", lambda o, d: dashboards.conduct(d), "three busy nodes with Prometheus and Grafana")
     return parser
 

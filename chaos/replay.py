@@ -1,0 +1,246 @@
+"""``make replay``: agents rebuild a range of a repository's history, from tasks in the wrong order.
+
+Each commit becomes a task without dependencies. The agent is a script: it gives up until the earlier commits to the
+same files are merged, and then applies its commit. So the tasks depend on each other as real ones do, and nobody has
+told SWOOSH how. All have to be merged without a person's help, and the result has to be the original tree.
+
+The repository is only read. The agents work in a scratch clone that does not have the later history.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import subprocess
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path, PurePosixPath
+from typing import NamedTuple
+
+import msgspec
+
+from chaos.live.programs import SWOOSH, Program, Trouble, Unfit, free_port
+from chaos.output import Ending
+from cluster.agents.home import home_of
+from cluster.agents.policy.text import clean, one_line
+from swoosh.client import Accepted, Board
+from swoosh.client.tasks import Seen
+from swoosh.state import AttemptRole, TaskState
+
+AGENTS = 5
+PATIENCE_SECONDS = 600.0
+"""For how long the board may stay as it is."""
+LOOK_SECONDS = 1.0
+AGENT = """#!/bin/sh
+# Stands for a coding agent. Its arguments are the folder with the patches, and the commit at which the range starts.
+echo "$SWOOSH_TASK_ID" >> "$1/runs"
+merged=$(git log --format='%(trailers:key=Task,valueonly)' "$2..HEAD")
+for task in $(cat "$1/$SWOOSH_TASK_ID.needs"); do
+  echo "$merged" | grep -qx "$task" || { echo 'GIVING UP: the code that this changes is not there yet'; exit 0; }
+done
+git reset --quiet --hard && git apply --index --whitespace=nowarn "$1/$SWOOSH_TASK_ID.patch"
+"""
+
+
+class Commit(NamedTuple):
+    """One commit of the range, compared with its first parent."""
+
+    task: str
+    title: str
+    files: frozenset[PurePosixPath]
+    patch: bytes
+
+    def overlaps(self, other: Commit) -> bool:
+        """Whether both change the same file, or one changes a file where the other has a folder."""
+        return any(
+            not theirs.isdisjoint((path, *path.parents))
+            for ours, theirs in ((self.files, other.files), (other.files, self.files))
+            for path in ours
+        )
+
+
+class Result(msgspec.Struct, frozen=True):
+    """What a replay took. ``longest_chain`` counts the commits that can only be merged one after the other."""
+
+    range: str
+    seed: int
+    tasks: int
+    longest_chain: int
+    merged: int
+    is_original_tree: bool
+    runs: int
+    outcomes: dict[str, int]
+    tries_spent: int
+    seconds: int
+    unfinished: dict[str, str]
+    ending: Ending
+
+
+async def conduct(repository: Path, commits: str, seed: int, directory: Path) -> Result:
+    """Replay the first-parent history ``START..END`` of a repository.
+
+    Raises:
+        Unfit: the repository has no such range.
+        Trouble: SWOOSH did not start, or nothing happens any more.
+    """
+    start, end = _ends(repository, commits)
+    history = read_history(repository, start, end)
+    needs = dependencies(history)
+    patches, clone = directory / "patches", directory / "replay"
+    _write_agent(patches, history, needs)
+    _clone(repository, start, clone)
+    began = time.monotonic()
+    board = await _work(clone, random.Random(seed).sample(history, len(history)), (patches / "agent", patches, start))
+    unfinished = {
+        name: f"{task.state}: {[*task.reasons, *(task.holds or ())][-1:]}"
+        for name, task in board.tasks.items()
+        if task.state != TaskState.MERGED
+    }
+    is_original = not unfinished and _tree(clone, board.rules.target) == _tree(repository, end)
+    attempts = [each for task in board.tasks.values() for each in task.attempts or () if each.role == AttemptRole.WORK]
+    return Result(
+        range=f"{start[:10]}..{end[:10]}",
+        seed=seed,
+        tasks=len(history),
+        longest_chain=_longest_chain(needs),
+        merged=len(history) - len(unfinished),
+        is_original_tree=is_original,
+        runs=len((patches / "runs").read_text().split()),
+        outcomes=dict(Counter(each.outcome for each in attempts)),
+        tries_spent=sum(task.failures for task in board.tasks.values()),
+        seconds=round(time.monotonic() - began),
+        unfinished=unfinished,
+        ending=Ending.HELD if is_original else Ending.VIOLATED,
+    )
+
+
+# --- the history ------------------------------------------------------------------------------------------------------
+
+
+def _git(folder: Path, *words: str | Path) -> bytes:
+    done = subprocess.run(["git", "-C", folder, *words], capture_output=True, check=False)
+    if done.returncode:
+        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout
+
+
+def _tree(repository: Path, commit: str) -> bytes:
+    return _git(repository, "rev-parse", f"{commit}^{{tree}}")
+
+
+def _ends(repository: Path, commits: str) -> tuple[str, str]:
+    """The full names of the two commits of ``START..END``."""
+    start, dots, end = commits.partition("..")
+    if not (start and dots):
+        raise Unfit(f"{commits} is no range; write START..END, such as HEAD~40..HEAD")
+    found = _git(repository, "rev-parse", f"{start}^{{commit}}", f"{end or 'HEAD'}^{{commit}}").decode().split()
+    return found[0], found[1]
+
+
+def read_history(repository: Path, start: str, end: str) -> list[Commit]:
+    """The commits that change a file, oldest first. A rename is a deletion and a new file.
+
+    Raises:
+        Unfit: there is none.
+    """
+    history, before = [], start
+    for commit in _git(repository, "rev-list", "--first-parent", "--reverse", f"{start}..{end}").decode().split():
+        compared = ("diff-tree", "-r", "--no-renames", before, commit)
+        names = _git(repository, *compared, "--name-only", "-z").decode(errors="surrogateescape").split("\0")[:-1]
+        subject = _git(repository, "log", "-1", "--no-show-signature", "--format=%s", commit).decode(errors="replace")
+        if names:
+            title = one_line(clean(subject))[:200].strip() or commit
+            patch = _git(repository, *compared, "--patch", "--binary")
+            history.append(Commit(f"commit-{commit[:10]}", title, frozenset(map(PurePosixPath, names)), patch))
+        before = commit
+    if not history:
+        raise Unfit(f"no commit of {start[:10]}..{end[:10]} changes a file; choose another range")
+    return history
+
+
+def dependencies(history: Sequence[Commit]) -> dict[str, list[str]]:
+    """For each task, the earlier ones that change the same files."""
+    return {
+        commit.task: [earlier.task for earlier in history[:place] if commit.overlaps(earlier)]
+        for place, commit in enumerate(history)
+    }
+
+
+def _longest_chain(needs: dict[str, list[str]]) -> int:
+    lengths: dict[str, int] = {}
+    for task, earlier in needs.items():
+        lengths[task] = 1 + max((lengths[each] for each in earlier), default=0)
+    return max(lengths.values())
+
+
+def _write_agent(folder: Path, history: Sequence[Commit], needs: dict[str, list[str]]) -> None:
+    folder.mkdir()
+    (folder / "runs").touch()
+    (folder / "agent").write_text(AGENT)
+    (folder / "agent").chmod(0o755)
+    for commit in history:
+        (folder / f"{commit.task}.patch").write_bytes(commit.patch)
+        (folder / f"{commit.task}.needs").write_text("\n".join(needs[commit.task]))
+
+
+def _clone(repository: Path, start: str, clone: Path) -> None:
+    """Make a repository with the history up to ``start``, and nothing that came later."""
+    clone.mkdir()
+    form = _git(repository, "rev-parse", "--show-object-format").decode().strip()
+    _git(clone, "init", "--quiet", "--initial-branch=main", f"--object-format={form}")
+    _git(clone, "config", "user.name", "Ada")
+    _git(clone, "config", "user.email", "ada@example.org")
+    _git(clone, "config", "protocol.version", "2")  # the older one fetches only commits that a ref points to
+    _git(clone, "fetch", "--quiet", "--no-tags", "--update-shallow", repository.absolute(), start)
+    _git(clone, "reset", "--quiet", "--hard", start)
+
+
+# --- the agents -------------------------------------------------------------------------------------------------------
+
+
+async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -> Seen:
+    """Run `swoosh up`, workers and a reviewer until only a person could help. Returns the board."""
+    with ExitStack() as running:
+
+        def start(name: str, *words: object) -> Program:
+            cache = {"XDG_CACHE_HOME": str(clone.parent / "cache")}
+            program = Program(clone.parent / f"{name}.log", *SWOOSH, *words, cwd=clone, variables=cache)
+            program.start()
+            running.callback(_stop, program)
+            return program
+
+        start("up", "up", "--port", free_port()).until_said("Ctrl-C")
+        home = await home_of(clone)
+        membership = home.membership()
+        async with membership.client(home.key()) as client:
+            board = Board(client, membership.project)
+            for commit in tasks:
+                if not isinstance(added := await board.add([{"id": commit.task, "title": commit.title}]), Accepted):
+                    raise Trouble(f"{commit.task} was not added: {added}")
+            start("reviewer", "agent", "--review", "--name", "reviewer", "--", "echo", "APPROVED")
+            return await _until_done(board, start("workers", "agent", "--count", AGENTS, "--until-done", "--", *agent))
+
+
+async def _until_done(board: Board, workers: Program) -> Seen:
+    states, changed = None, time.monotonic()
+    while workers.exit_code is None:
+        await asyncio.sleep(LOOK_SECONDS)
+        now = [(task.state, task.claims) for task in (await board.read()).tasks.values()]
+        if now != states:
+            states, changed = now, time.monotonic()
+        elif time.monotonic() > changed + PATIENCE_SECONDS:
+            raise Trouble(
+                f"nothing has happened for {PATIENCE_SECONDS:g} s. The agents said:\n{workers.said()[-4000:]}"
+            )
+    seen = await board.read()
+    if not any(task.claims for task in seen.tasks.values()):
+        raise Trouble(f"the agents took no task. They said:\n{workers.said()[-4000:]}")
+    return seen
+
+
+def _stop(program: Program) -> None:
+    with suppress(subprocess.TimeoutExpired):
+        program.interrupt()
+    program.close()
