@@ -6,7 +6,7 @@ violation ends the run. Its kind says which promise was broken; shrinking a plan
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import msgspec
@@ -60,6 +60,8 @@ class Checks(NodeObserver):
         self._terms: dict[str, int] = {}
         self._entries: dict[int, bytes] = {}
         """The log entry at each index that was applied, as it is on disks."""
+        self.on_entry: list[Callable[[NodeProcess, Applied], None]] = []
+        """Called for each entry of the log, with the first node that has applied it."""
         self.violation: Violation | None = None
         self.acknowledged = 0
         self.transitions = 0
@@ -111,6 +113,8 @@ class Checks(NodeObserver):
             )
         if name == process.name and known is applied:
             self._first_applied(applied)
+            for listener in self.on_entry:
+                listener(process, applied)
         if index > max(1, process.raft.commit_index):
             self.broken(
                 "applied before commit", f"{process.name} applied {index}, commit is {process.raft.commit_index}"

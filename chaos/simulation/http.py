@@ -22,13 +22,20 @@ class Server(Protocol):
         answer, or with none if the process ends first."""
         ...
 
+    def stream(self, raw: bytes, receive: Callable[[bytes], None]) -> asyncio.Future[bytes]:
+        """Send a request whose answer has no end; ``receive`` gets each piece. The future is done when the server
+        closes the connection. Cancel it to hang up."""
+        ...
+
 
 class Connection(asyncio.Transport):
-    """The connection of one request. `answer` is done with all bytes of the reply when the server closes it."""
+    """The connection of one request. `answer` is done with all bytes of the reply when the server closes it, unless
+    `receive` takes them as they are written."""
 
     def __init__(self, answer: asyncio.Future[bytes], certificate: Certificate | None = None) -> None:
         super().__init__()
         self.answer = answer
+        self.receive: Callable[[bytes], None] | None = None
         self._certificate = certificate
         self._written = bytearray()
         self._closing = False
@@ -45,7 +52,10 @@ class Connection(asyncio.Transport):
         return known.get(name, default)
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
-        self._written += data
+        if self.receive is None:
+            self._written += data
+        else:
+            self.receive(bytes(data))
 
     def writelines(self, list_of_data: Any) -> None:
         for data in list_of_data:
@@ -80,9 +90,9 @@ class Certificate:
         return {"subjectAltName": (("DNS", str(self._name)),)}
 
 
-def request_bytes(method: str, target: str, headers: Mapping[str, str], body: bytes) -> bytes:
-    """One request that ends its connection."""
-    lines = [f"{method} {target} HTTP/1.1", "Host: node", "Connection: close", f"Content-Length: {len(body)}"]
+def request_bytes(method: str, target: str, headers: Mapping[str, str], body: bytes, version: str = "1.1") -> bytes:
+    """One request that ends its connection. With version 1.0, a stream is answered without chunks."""
+    lines = [f"{method} {target} HTTP/{version}", "Host: node", "Connection: close", f"Content-Length: {len(body)}"]
     lines += [f"{name}: {value}" for name, value in headers.items()]
     return "\r\n".join(lines).encode() + b"\r\n\r\n" + body
 
@@ -93,7 +103,7 @@ def reply_of(data: bytes) -> Reply:
     status, *lines = head.decode("latin-1").split("\r\n")
     pairs = (line.partition(":") for line in lines)
     headers = {name.strip().lower(): value.strip() for name, _, value in pairs}
-    assert "chunked" not in headers.get("transfer-encoding", ""), "streams are not simulated"
+    assert "chunked" not in headers.get("transfer-encoding", ""), "ask for a stream with version 1.0"
     headers.pop("date", None)  # it tells the time of this machine, not of the simulation
     return Reply(int(status.split(" ")[1]), headers, body)
 

@@ -9,14 +9,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping
 from contextvars import Context as Variables
+from http import HTTPStatus
 from urllib.parse import urlsplit
 
 from chaos.simulation.context import Context
 from chaos.simulation.http import Server, reply_of, request_bytes
 from cluster.network.outbound import Call, Unreachable
 from cluster.network.outbound import Reply as OutsideReply
-from cluster.runtime.clock import Clock, done_by
-from swoosh.client.transport import Lost, NotSent, Reply
+from cluster.runtime.clock import Bell, Clock, done_by
+from swoosh.client.transport import Declined, Lost, NotSent, Reply
 
 LATENCY = (0.0002, 0.003)
 RETRANSMIT_SECONDS = 0.2
@@ -25,14 +26,15 @@ RETRANSMIT_SECONDS = 0.2
 class ClientHttp:
     """From a client to the nodes: the transport of the SDK."""
 
-    def __init__(self, context: Context, name: str) -> None:
-        self._context, self._name = context, name
+    def __init__(self, context: Context, name: str, clock: Clock | None = None) -> None:
+        """``clock`` is that of the client's process, if it can be frozen or killed."""
+        self._context, self._name, self._clock = context, name, clock or context.clock
         self._count = 0
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> Reply:
-        context, clock, parts = self._context, self._context.clock, urlsplit(url)
+        context, clock, parts = self._context, self._clock, urlsplit(url)
         self._count += 1
         draw = (self._name, self._count)
         deadline = clock.monotonic() + timeout
@@ -59,8 +61,39 @@ class ClientHttp:
             raise Lost(f"{url}: the connection was closed")
         return reply_of(data)
 
-    def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
-        raise NotSent("streams are not simulated")
+    async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
+        context, clock, parts = self._context, self._clock, urlsplit(url)
+        self._count += 1
+        latency = context.chance.between(*LATENCY, "stream", self._name, self._count)
+        await clock.sleep(latency)
+        server = context.servers.get(str(parts.hostname))
+        if server is None or not server.listening:
+            raise NotSent(f"{url}: connection refused")
+        received, bell, head = bytearray(), Bell(), b""
+
+        def receive(data: bytes) -> None:
+            received.extend(data)
+            bell.ring()
+
+        closed = server.stream(request_bytes("GET", url.partition(parts.netloc)[2], headers, b"", "1.0"), receive)
+        closed.add_done_callback(lambda _: bell.ring())
+        try:
+            while True:
+                if b"\n" not in received and not closed.done():
+                    await bell.rest(clock, idle)
+                    await clock.sleep(latency)
+                if b"\n" not in received:
+                    raise Lost(f"{url}: the stream was closed, or silent for {idle} s")
+                if head:
+                    line, _, received[:] = received.partition(b"\n")
+                    yield bytes(line)
+                    continue
+                head = bytes(received)
+                if (reply := reply_of(head)).status != HTTPStatus.OK:
+                    raise Declined(url, reply)
+                received[:] = reply.body
+        finally:
+            closed.cancel()
 
     async def close(self) -> None: ...
 

@@ -6,6 +6,7 @@ import multiprocessing
 import os
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor, as_completed
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -24,6 +25,18 @@ def run_all(
     hash_seed: str = "0",
     prepare: tuple[Callable[..., None], Any] | None = None,
 ) -> Iterator[Result]:
+    """The runs of these seeds on so many nodes; see `in_processes`."""
+    return in_processes(partial(run_seed, nodes=nodes), seeds, jobs, hash_seed=hash_seed, prepare=prepare)
+
+
+def in_processes(
+    one: Callable[[int], Result],
+    seeds: Iterable[int],
+    jobs: int,
+    *,
+    hash_seed: str = "0",
+    prepare: tuple[Callable[..., None], Any] | None = None,
+) -> Iterator[Result]:
     """The result of every seed, as soon as it is ready, from processes started with this PYTHONHASHSEED.
 
     Args:
@@ -34,15 +47,17 @@ def run_all(
     # Fresh processes from time to time: what a run leaves in caches adds up. The executor's own way of replacing
     # workers (max_tasks_per_child) can hang when the last ones end together (CPython issue 115634).
     while chunk := list(islice(waiting, jobs * SEEDS_PER_PROCESS)):
-        yield from _run_chunk(chunk, nodes, jobs, prepare or (_nothing, None))
+        yield from _run_chunk(one, chunk, jobs, prepare or (_nothing, None))
 
 
-def _run_chunk(seeds: list[int], nodes: int, jobs: int, prepare: tuple[Callable[..., None], Any]) -> Iterator[Result]:
+def _run_chunk(
+    one: Callable[[int], Result], seeds: list[int], jobs: int, prepare: tuple[Callable[..., None], Any]
+) -> Iterator[Result]:
     pool = ProcessPoolExecutor(
         jobs, mp_context=multiprocessing.get_context("spawn"), initializer=_begin, initargs=prepare
     )
     try:
-        for future in as_completed([pool.submit(run_seed, seed, nodes) for seed in seeds]):
+        for future in as_completed([pool.submit(one, seed) for seed in seeds]):
             yield future.result()
     finally:
         pool.shutdown(cancel_futures=True)

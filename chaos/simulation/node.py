@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
@@ -248,7 +249,19 @@ class NodeProcess(Process):
             answer.add_done_callback(self._answered)
         return answer
 
-    def _connect(self, raw: bytes, answer: asyncio.Future[bytes], member: str | None) -> None:
+    def stream(self, raw: bytes, receive: Callable[[bytes], None]) -> asyncio.Future[bytes]:
+        """See `http.Server`."""
+        closed: asyncio.Future[bytes] = self.loop.create_future()
+
+        def connect() -> None:
+            connection = self._connect(raw, closed, None)
+            connection.receive = receive
+            closed.add_done_callback(lambda _: self.run_when_awake(connection.close))
+
+        self.run_when_awake(connect)
+        return closed
+
+    def _connect(self, raw: bytes, answer: asyncio.Future[bytes], member: str | None) -> http.Connection:
         context = self._context
         if member is None:
             connection = http.connect(self._public(), raw, answer, None)
@@ -257,6 +270,7 @@ class NodeProcess(Process):
             connection = http.connect(self._peer(), raw, answer, certificate)
         self._open[connection] = None
         answer.add_done_callback(lambda _: self._open.pop(connection, None))
+        return connection
 
     def _answered(self, answer: asyncio.Future[bytes]) -> None:
         if not answer.cancelled() and answer.result():

@@ -137,10 +137,10 @@ class Process(Endpoint):
 
     # --- SIGSTOP and SIGCONT ------------------------------------------------------------------------------------------
 
-    def freeze(self) -> None:
-        """Run nothing until `thaw`. What arrives waits in the sockets."""
+    def freeze(self, *, asleep: bool = False) -> None:
+        """Run nothing until `thaw`. What arrives waits in the sockets. ``asleep`` suspends the whole machine."""
         self.frozen = True
-        self.clock.freeze()
+        self.clock.freeze(asleep=asleep)
 
     def thaw(self) -> None:
         """Go on, and receive at once everything that arrived meanwhile, in order."""

@@ -88,7 +88,7 @@ def run(plan: Plan) -> Result:
 class Simulation:
     """One run."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, systems: type[OutsideSystems] = OutsideSystems) -> None:
         self._loop = loop = VirtualLoop()
         asyncio.set_event_loop(loop)
         loop.set_task_factory(owned_task)
@@ -103,7 +103,7 @@ class Simulation:
         self._hosts: dict[str, NodeHost] = {}
         self._checks = Checks(context, self._hosts)
         self._clients = Clients(context)
-        self._systems = OutsideSystems(loop, context.clock)
+        self._systems = systems(loop, context.clock)
         for name in plan.names:
             self._hosts[name] = NodeHost(context, self._systems, name, self._checks)
         for name, offset in zip(plan.names, plan.wall_offsets_us, strict=False):

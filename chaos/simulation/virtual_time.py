@@ -63,12 +63,12 @@ class NodeTimer:
 
     def __init__(self, clock: NodeClock, callback: Callable[[], None]) -> None:
         self.clock, self.callback = clock, callback
-        self.handle: asyncio.Handle | None = None
+        self.handle: asyncio.TimerHandle | None = None
         self.cancelled = False
 
     def cancel(self) -> None:
         self.cancelled = True
-        self.clock.timers.discard(self)
+        self.clock.timers.pop(self, None)
         if self.handle is not None:
             self.handle.cancel()
 
@@ -76,7 +76,7 @@ class NodeTimer:
         if self.clock.held is not None:
             self.clock.held.append(self)
         elif self in self.clock.timers:
-            self.clock.timers.discard(self)
+            del self.clock.timers[self]
             self.clock.run(self.callback)
 
 
@@ -90,12 +90,13 @@ class NodeClock:
         self.wall_offset_us = 0
         self.slept = 0.0
         """For how many seconds the machine was asleep, while monotonic time stood still."""
+        self._asleep_since: float | None = None
         self.dead = False
-        self.timers: set[NodeTimer] = set()
+        self.timers: dict[NodeTimer, None] = {}
         self.held: list[NodeTimer] | None = None
 
     def monotonic(self) -> float:
-        return self.loop.look() - self.slept
+        return (self._asleep_since or self.loop.look()) - self.slept
 
     def wall_us(self) -> int:
         return EPOCH_US + round(self.loop.look() * 1_000_000) + self.wall_offset_us
@@ -119,17 +120,29 @@ class NodeClock:
     def call_later(self, seconds: float, callback: Callable[[], None]) -> NodeTimer:
         timer = NodeTimer(self, callback)
         if not self.dead:
-            self.timers.add(timer)
-            timer.handle = self.loop.call_later(max(0.0, seconds), timer.fire)
+            self.timers[timer] = None
+            timer.handle = self.loop.call_at((self._asleep_since or self.loop.time()) + max(0.0, seconds), timer.fire)
         return timer
 
-    def freeze(self) -> None:
+    def freeze(self, *, asleep: bool = False) -> None:
+        """Hold all timers until `thaw`. While the whole machine is ``asleep``, monotonic time stands still as well."""
         self.held = []
+        self._asleep_since = self.loop.time() if asleep else None
 
     def thaw(self) -> None:
         held, self.held = self.held or [], None
+        if self._asleep_since is not None:
+            self._postpone(self.loop.time() - self._asleep_since)
+            return
         for timer in held:
             timer.fire()
+
+    def _postpone(self, seconds: float) -> None:
+        self._asleep_since, self.slept = None, self.slept + seconds
+        for timer in self.timers:
+            if timer.handle is not None:
+                timer.handle.cancel()
+                timer.handle = self.loop.call_at(timer.handle.when() + seconds, timer.fire)
 
     def kill(self) -> None:
         self.dead = True
