@@ -91,7 +91,7 @@ class Secret:
 
 @dataclass(frozen=True, slots=True)
 class Lines:
-    """What the rules need from the changed lines of a file. ``scan`` makes it, and ``+`` joins the parts of a long diff.
+    """What the rules need from the changed lines of a file. ``scan`` makes it; ``+`` joins the parts of a long diff.
 
     Attributes:
         markers: for each line that looks like a conflict marker, how many more of it there are now.
@@ -257,7 +257,7 @@ def _refusals(changes: Sequence[FileChange], project: Project) -> Iterator[str]:
     )
     yield from _naming(
         (each.path for each in new if each.path.endswith(OTHER_VERSION)),
-        "the other side of a conflict is left in {}; put the right content into the file beside it, and delete this one",
+        "the other side of a conflict is left in {}; delete it once the file beside it has the right content",
     )
 
 

@@ -1,0 +1,169 @@
+"""The submission gate: turns saved work into the commit that an attempt hands in, or says why it cannot.
+
+    the final files break a rule or a hook     refused, with the reasons
+    only the agent's commits do                one commit with the final files, on the base
+    nothing does                               the agent's commits, and one more for what it left uncommitted
+
+So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. The rules
+are in ``policy/submission.py``. Nothing here reads the agent's workspace.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from cluster.agents.git.command import git, signing_as, succeeds
+from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.policy import submission
+from cluster.agents.policy.submission import Project
+from cluster.agents.workspace.gate_facts import Commit, Inspector
+from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, Installed, installed_hooks
+from swoosh.state import TaskRules
+
+if TYPE_CHECKING:
+    from cluster.agents.workspace.factory import Workspaces
+    from cluster.agents.workspace.workspace import GitWorkspace
+
+COMMITS_MAX = 100
+"""A longer history becomes one commit, since each commit costs an inspection and a run of the hooks."""
+
+
+async def gate(
+    workspaces: Workspaces, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+) -> Submission | Refusal:
+    """Inspect saved work, and make the submission.
+
+    Raises:
+        SetupFailed: the setup command fails on the base commit, so the hooks cannot run.
+        RepositoryError: git failed.
+    """
+    if saved.problems:
+        return Refusal(submission.notes(saved.problems))
+    if not await succeeds(workspaces.home.git_folder, "merge-base", saved.base, saved.head):
+        return Refusal((submission.NO_COMMON_HISTORY,))
+    installed = await installed_hooks(workspaces.home, saved.base)
+    project = Project(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
+    inspector = Inspector(workspaces.home, workspaces.clock, saved.base, project)
+    return await _Gate(workspaces, inspector, installed, agent.public_name, task, saved, title, rules).run()
+
+
+@dataclass(frozen=True, slots=True)
+class _Gate:
+    """One passage through the gate."""
+
+    workspaces: Workspaces
+    inspector: Inspector
+    installed: Installed
+    author: str
+    task: str
+    saved: Saved
+    title: str
+    rules: TaskRules
+
+    async def run(self) -> Submission | Refusal:
+        findings = await self.inspector.inspect(self.saved.tree)
+        if findings.refusals:
+            return Refusal(findings.refusals)
+        try:
+            commit = await self._commit()
+        except HookRefused as refusal:
+            return Refusal(submission.notes([str(refusal)]))
+        if (tree := await self._tree(commit)) != self.saved.tree:  # a hook has mended files
+            findings = await self.inspector.inspect(tree)
+            if findings.refusals:
+                return Refusal(findings.refusals)
+        await self._git("update-ref", self._ref(commit), commit)
+        size = await self._git("diff-tree", "-r", "-M", "--shortstat", self.saved.base, commit)
+        return Submission(commit, size.strip(), findings.holds, findings.remarks)
+
+    async def _commit(self) -> str:
+        """The commit to hand in. Raises HookRefused."""
+        saved = self.saved
+        is_committed = await self._tree(saved.head) == saved.tree
+        own = await self._own_commits(is_committed)
+        keeps_history = await self._is_fit_history(own)
+        messages = [submission.title_message(self.title, self.task)]
+        if own and submission.is_fit_message(own[-1].message, self.task):
+            messages.append(submission.with_trailer(own[-1].message, self.task))
+        if not self.installed.names:
+            if keeps_history and is_committed:
+                return saved.head
+            words = ("commit-tree", saved.tree, "-p", saved.head if keeps_history else saved.base)
+            return await self._git(*words, send=messages[0], **signing_as(self.author))
+        async with self._clean_workspace() as workspace:
+            hooks = Hooks(workspace, self.workspaces.clock, self.installed, self.author, self.rules)
+            commit = None
+            if keeps_history and saved.head != saved.base and await self._pass_hooks(own, hooks):
+                if is_committed:
+                    return saved.head
+                with suppress(HookRefused):
+                    commit = await hooks.commit(saved.head, saved.tree, messages)
+            commit = commit or await hooks.commit(saved.base, saved.tree, messages)
+            await workspace.export(commit, self._ref(commit))
+            return commit
+
+    async def _own_commits(self, is_committed: bool) -> list[Commit]:
+        """The agent's commits since the base, oldest first, without those that it has merged from the user's branches.
+
+        An agent that works in the user's repository makes branches there. So a branch that has the very commit which is
+        handed in does not count as the user's, unless it is the one on which agents begin.
+        """
+        listing = ("for-each-ref", "--format=%(objectname) %(refname)")
+        without = ("--no-contains", self.saved.head) if is_committed else ()
+        refs = (await self._git(*listing, *without, "refs/heads", "refs/remotes")).splitlines()
+        if self.rules.base:
+            refs += (await self._git(*listing, f"refs/heads/{self.rules.base}")).splitlines()
+        theirs = [ref.split()[0] for ref in refs if "/swoosh/tasks/" not in ref and "/swoosh/kept/" not in ref]
+        revisions = "".join(f"^{commit}\n" for commit in (self.saved.base, *theirs)) + f"{self.saved.head}\n"
+        words = ("log", "-z", "--topo-order", f"--max-count={COMMITS_MAX + 1}", "--encoding=UTF-8", "--stdin")
+        listed = await self._git(*words, "--format=%H %T %P%n%B", send=revisions)
+        commits = []
+        for record in filter(None, listed.split("\0")):
+            names, _, message = record.partition("\n")
+            commit, tree, *parents = names.split()
+            commits.append(Commit(commit, tree, tuple(parents), message))
+        return commits[::-1]
+
+    async def _is_fit_history(self, own: Sequence[Commit]) -> bool:
+        """Whether the commits up to the agent's head may enter the target's history, as far as the rules go."""
+        base, head = self.saved.base, self.saved.head
+        if head == base:
+            return True
+        if len(own) > COMMITS_MAX or await self._git("merge-base", base, head) != base:
+            return False
+        if await self._git("rev-list", "--max-count=1", "--grep=^Swoosh-Snapshot:", f"{base}..{head}"):
+            return False
+        for commit in own:
+            is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
+            if not submission.is_fit_message(commit.message, self.task):
+                return False
+            if not (is_inspected or await self.inspector.is_clean(commit)):
+                return False
+        return True
+
+    async def _pass_hooks(self, own: Sequence[Commit], hooks: Hooks) -> bool:
+        for commit in own:
+            if not await hooks.accept(commit, await self.inspector.own_entries(commit)):
+                return False
+        return True
+
+    @asynccontextmanager
+    async def _clean_workspace(self) -> AsyncIterator[GitWorkspace]:
+        workspace = await self.workspaces.open_clean("gate", self.saved.base, self.rules)
+        try:
+            yield workspace
+        finally:
+            with suppress(RepositoryError):  # what is left is deleted later, like a workspace after a crash
+                await workspace.remove()
+
+    def _ref(self, commit: str) -> str:
+        return f"refs/swoosh/saved/{self.task}/{commit}"
+
+    async def _tree(self, commit: str) -> str:
+        return await self._git("rev-parse", f"{commit}^{{tree}}")
+
+    async def _git(self, *words: str, send: str = "", **variables: str) -> str:
+        return await git(self.workspaces.home.git_folder, *words, send=send, **variables)
