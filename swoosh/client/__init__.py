@@ -28,7 +28,7 @@ from swoosh.client.client import Client, Draft, Event
 from swoosh.client.retry import Policy
 from swoosh.client.signing import Key
 from swoosh.client.sync import SyncClient
-from swoosh.client.tasks import Board
+from swoosh.client.tasks import Board, Ending, Report
 
 __all__ = [
     "Accepted",
@@ -36,6 +36,7 @@ __all__ = [
     "Client",
     "ClientError",
     "Draft",
+    "Ending",
     "Event",
     "FactAccepted",
     "Invalid",
@@ -45,6 +46,7 @@ __all__ = [
     "Policy",
     "Refused",
     "Rejected",
+    "Report",
     "State",
     "SyncClient",
     "Unavailable",

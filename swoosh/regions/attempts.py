@@ -211,7 +211,7 @@ def finish_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the submission and its attempt. One that is held awaits a person, also if no approval is needed."""
     sent = c.inputs
     held = {"state": "DONE"} if sent.holds else {}
-    attempts = _with(_task(c), _present_attempt(c, "submitted", "", ""))
+    attempts = _appended(_task(c), _present_attempt(c, "submitted", "", ""))
     notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET}
     return _amended(c, tasks.finish_task(c), attempts=attempts, **notes, **held)
 
@@ -220,11 +220,8 @@ def finish_task_v2(c: Context) -> Mapping[str, Any]:
 def return_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the attempt, and open the task again, or let it wait for a person."""
     task, sent = _task(c), c.inputs
-    if c.principal == task.owner or signed_by_operator(c):
-        outcome, cause = sent.outcome or ("failed" if sent.failed else "interrupted"), sent.cause
-    else:
-        outcome, cause = "interrupted", "lease"
-    attempts = _with(task, _present_attempt(c, outcome, cause, sent.reason))
+    outcome, cause = _ending(c)
+    attempts = _appended(task, _present_attempt(c, outcome, cause, sent.reason))
     changes: dict[str, Any] = {"attempts": attempts, "authors": _authors(c)}
     if outcome in _WAITS:
         changes["wait"] = Wait(outcome, sent.reason, sent.until_merges, sent.until_ms)
@@ -236,10 +233,19 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     return _amended(c, tasks._reopened(c, failed=failed), **changes)
 
 
+def _ending(c: Context) -> tuple[str, str]:
+    """Outcome and cause of the attempt that ends now. Only its owner and operators are believed."""
+    sent, is_owner = c.inputs, c.principal == _task(c).owner
+    if not is_owner and not signed_by_operator(c):
+        return "interrupted", "lease"
+    outcome = sent.outcome or ("failed" if sent.failed else "interrupted")
+    return outcome, sent.cause or ("stopped" if outcome == "interrupted" and not is_owner else "")
+
+
 def _lost_leases(attempts: tuple[Attempt, ...]) -> int:
     """How many of the latest attempts in a row have lost their lease."""
-    work = [each for each in attempts if each.role == "work"]
-    return next((count for count, each in enumerate(reversed(work)) if each.cause != "lease"), len(work))
+    lost = [(each.outcome, each.cause) == ("interrupted", "lease") for each in attempts if each.role == "work"]
+    return next((count for count, is_lost in enumerate(reversed(lost)) if not is_lost), len(lost))
 
 
 def _dependencies(c: Context) -> tuple[str, ...]:
@@ -290,7 +296,7 @@ def record_attempt(c: Context) -> Mapping[str, Any]:
     )  # fmt: skip
     known = _work_attempt(task, ended.number) if sent.role == "work" else None
     if known is None:
-        attempts = _with(task, _reported(ended, sent.attempt))
+        attempts = _appended(task, _reported(ended, sent.attempt))
     else:
         attempts = _replaced(task, known, _reported(replace(known, cause=sent.cause or known.cause), sent.attempt))
     return tasks._put(c, [(sent.task, replace(task, attempts=attempts))])
@@ -336,7 +342,7 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission."""
     task, judged = _task(c), tasks.judge_task_v2(c)
     if c.inputs.verdict == tasks.REJECT:
-        return _amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason))
+        return _amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=_with_owner(task))
     if task.holds and not signed_by_operator(c):
         return _amended(c, judged, state="DONE", since_ms=task.since_ms)
     return judged
@@ -346,11 +352,12 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
 def reopen_task_v2(c: Context) -> Mapping[str, Any]:
     """Open the task again. A conflict leaves its failures as they are."""
     task, sent = _task(c), c.inputs
+    authors = _with_owner(task) or UNSET
     if sent.conflict:
-        attempts = _set_back(task, "conflict", sent.reason)
-        return _amended(c, tasks._reopened(c, failed=False), attempts=attempts, wait=Wait("conflict", sent.reason))
+        attempts, wait = _set_back(task, "conflict", sent.reason), Wait("conflict", sent.reason)
+        return _amended(c, tasks._reopened(c, failed=False), attempts=attempts, authors=authors, wait=wait)
     attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
-    return _amended(c, tasks.reopen_task(c), attempts=attempts, wait=UNSET)
+    return _amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET)
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
@@ -382,13 +389,19 @@ def _reported(attempt: Attempt, report: AttemptReport) -> Attempt:
 def _authors(c: Context) -> dict[str, int] | UnsetType:
     """The authors once the present attempt has ended. Its owner is none if it wrote nothing, now or earlier."""
     task, report = _task(c), c.inputs.attempt
-    authors = {task.owner: task.claims, **(task.authors or {})}  # the claim may be older than statechart 5
+    authors = _with_owner(task)
     if report is not None and not report.wrote and authors[task.owner] == task.claims:
         del authors[task.owner]
     return authors or UNSET
 
 
-def _with(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
+def _with_owner(task: BoardTask) -> dict[str, int]:
+    """The authors, with the present owner among them. A claim from before statechart 5 did not record one."""
+    owner = {task.owner: task.claims} if task.owner else {}
+    return owner | (task.authors or {})
+
+
+def _appended(task: BoardTask, attempt: Attempt) -> tuple[Attempt, ...]:
     return (*(task.attempts or ()), attempt)[-limits.ATTEMPTS_KEPT :]
 
 

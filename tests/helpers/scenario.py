@@ -14,7 +14,7 @@ and the output, which is compared to the letter; each file begins on a fresh clu
     fact KIND SUBJECT [by=NAME] [age=MS] [lasts=MS] [term=N] {body}
     again                                          the log's last entry comes once more
     tick MS                                        time passes; `await CLASS` until the window opens that class
-    state Region.Field …                           `show phases` for all of them
+    state Region.Field …                           a number picks from a list; `show phases` for all phases
 
 In inputs `@alice` is a principal, `#corpus` a hash, `$now+1000` milliseconds, `$Council.Basis` what the state says,
 `$chart` and `$cluster` this chart's hash and this cluster's id, and `"...": ""` the three hashes that execution stands
@@ -40,6 +40,7 @@ from swoosh.hlc import HLC
 from swoosh.outcome import Accepted, FactAccepted, ItemOutcome, Refused
 
 HASH = re.compile(r"sha256-[0-9a-f]{64}")
+NOT_SET = "(not set)"
 OPTION = re.compile(r"(\w+)=(\S*)")
 
 
@@ -307,7 +308,7 @@ class Scenario:
         regions = project.regions if project else self._solo.regions()
         value: Any = msgspec.to_builtins(regions, enc_hook=dict)[region]
         for step in rest:
-            value = value[self._value(step)]
+            value = value[int(step)] if isinstance(value, list | tuple) else value.get(self._value(step), NOT_SET)
         return value
 
     @staticmethod

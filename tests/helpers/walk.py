@@ -207,6 +207,14 @@ def _on_board(name: str, state: str, before: str, by: str = "", **more: Any) -> 
     return make
 
 
+def _answer(at: At) -> Move:
+    """Answer a question. If no task waits for an answer, the move that leads there."""
+    asking = [name for name, task in at.r.tasks.entries.items() if task.state == "STUCK" and task.wait]
+    if not asking:
+        return _on_board("TASK_RETURNED", "CLAIMED", "TASK_CLAIMED", outcome="question", reason="which one?")(at)
+    return Move("TASK_ANSWERED", {"task": at.rng.choice(asking), "answer": "the first"}, signer="op")
+
+
 _SAGA = tuple(f"ENVIRONMENT_EFFECT_{name}" for name in ("REQUESTED", "CONFIRMED", "REVERT_REQUESTED", "REVERTED"))
 _REASONED = (
     *("INGESTION_FAILED", "INGESTION_REINDEX_REQUESTED", "INGESTION_INDEX_ROLLED_BACK", "ENVIRONMENT_DEPROVISIONED"),
@@ -243,11 +251,24 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "CONTROL_RECOVERED": _presence,
     "TASKS_ADDED": _new_tasks,
     "TASKS_CONFIGURED": lambda at: Move("TASKS_CONFIGURED", {"approvals": at.rng.randrange(3)}, signer="op"),
+    "TASK_RULES_CHANGED": lambda at: Move("TASK_RULES_CHANGED", {"setup": f"make {at.rng.randrange(3)}"}, signer="op"),
     "TASK_EDITED": _on_board("TASK_EDITED", "OPEN", "TASKS_ADDED", "op", title="other work"),
     "TASK_CLAIMED": _on_board("TASK_CLAIMED", "OPEN", "TASKS_ADDED", agent="ada", lease_ms=60_000),
     "TASK_RENEWED": _on_board("TASK_RENEWED", "CLAIMED", "TASK_CLAIMED", lease_ms=60_000),
     "TASK_DONE": _on_board("TASK_DONE", "CLAIMED", "TASK_CLAIMED", commit="1" * 40),
     "TASK_RETURNED": _on_board("TASK_RETURNED", "CLAIMED", "TASK_CLAIMED", reason="no idea", failed=True),
+    "TASK_ATTEMPT_RECORDED": _on_board(
+        "TASK_ATTEMPT_RECORDED",
+        "DONE",
+        "TASK_DONE",
+        "op",
+        role="review",
+        agent="olga",
+        outcome="unavailable",
+        started_ms=0,
+        attempt={"number": 1},
+    ),
+    "TASK_ANSWERED": _answer,
     "TASK_JUDGED": _on_board("TASK_JUDGED", "DONE", "TASK_DONE", "op", verdict="approve"),
     "TASK_DELAYED": _on_board("TASK_DELAYED", "ACCEPTED", "TASK_JUDGED", "pam", reason="the target is checked out"),
     "TASK_MERGED": _on_board("TASK_MERGED", "ACCEPTED", "TASK_JUDGED", "pam", merged="2" * 40),
