@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from cluster.http.whoosh import ingest, webhooks
+from cluster.http.whoosh import webhooks
+from cluster.network.repositories import place
 from cluster.providers.issue_settings import Issues
 from cluster.providers.role_profiles import Profile
 from cluster.providers.whoosh_settings import Whoosh
@@ -274,9 +275,9 @@ async def test_an_issue_can_be_a_source_of_its_project(site: Site) -> None:
     ],
 )
 def test_a_repository_is_the_same_however_it_is_spelled(address: str) -> None:
-    assert ingest.place(address) == "git.example/chorus/atlas"
+    assert place(address) == "git.example/chorus/atlas"
     for other in ("https://git.example/chorus/atlas2", "file:///srv/chorus/atlas", "https://[bad", "atlas"):
-        assert ingest.place(other) != ingest.place(address)
+        assert place(other) != place(address)
 
 
 async def test_a_webhook_may_name_its_project(site: Site) -> None:

@@ -12,6 +12,7 @@ from cluster.http.whoosh import adapter, councils, ingest, projects
 from cluster.http.whoosh.adapter import Call
 from cluster.http.whoosh.councils import Opportunity
 from cluster.http.whoosh.forges import Event
+from cluster.network.repositories import place
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import Whoosh
@@ -62,7 +63,7 @@ def _known_as(node: Node, event: Event) -> str | None:
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
     here = map(ingest.place, ingest.repositories({"repository": event.repository}))
-    return project.id if ingest.place(project.regions.meta.repository) in here else None
+    return project.id if place(project.regions.meta.repository) in here else None
 
 
 def _full_name(event: Event) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any
-from urllib.parse import urlsplit
 
 from aiohttp import web
 
@@ -13,6 +12,7 @@ from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, reading
 from cluster.http.whoosh.adapter import Call, Intent
+from cluster.network.repositories import place
 from cluster.node.node import Node
 from cluster.providers import lenient
 from swoosh import limits
@@ -20,6 +20,7 @@ from swoosh.errors import Malformed
 from swoosh.hashing import digest_hex
 from swoosh.outcome import Code
 from swoosh.state import Project, ProjectRegions, as_project
+from swoosh.task_ids import task_id
 
 _ADDRESSES = ("clone_url", "html_url", "ssh_url", "git_http_url", "web_url", "git_ssh_url")
 """Members of a repository; the last three are GitLab's."""
@@ -73,7 +74,7 @@ def task_of(said: Mapping[str, Any], *, outside: bool = True) -> dict[str, Any]:
         return {}
     number = lenient.text(issue, "number", "iid", "issue_number")
     return {
-        "id": lenient.task_id(f"issue-{number}" if number else lenient.bare(title)),
+        "id": task_id(f"issue-{number}" if number else lenient.bare(title)),
         "title": title,
         "text": lenient.text(issue, "body", "description", longest=limits.BRIEF_CHARS_MAX),
         "source": lenient.text(issue, "html_url", "issue_url", "url", longest=limits.ADDRESS_CHARS_MAX),
@@ -87,7 +88,7 @@ def called_in(regions: ProjectRegions, task: Mapping[str, Any], where: tuple[str
     places, own = [place(each) for each in where], place(regions.meta.repository)
     if not places or not own or own in places:
         return dict(task)
-    return {**task, "id": lenient.task_id(f"{task['id']}-{digest_hex('repository', places[0].encode())[:8]}")}
+    return {**task, "id": task_id(f"{task['id']}-{digest_hex('repository', places[0].encode())[:8]}")}
 
 
 def _added(
@@ -165,13 +166,3 @@ async def by_repository(node: Node, spelled: tuple[str, ...]) -> str | None:
         if where and place(where) in places:
             found.append((regions.lifecycle.phase == "TERMINATED", where not in spelled, name))
     return min(found)[-1] if found else None
-
-
-def place(address: str) -> str:
-    """Host and path of a repository, which are the same over HTTPS and SSH, with and without ``.git``."""
-    try:
-        parts = urlsplit(address if "://" in address else f"ssh://{address.replace(':', '/', 1)}")
-        host, path = parts.hostname, parts.path.strip("/").removesuffix(".git")
-    except ValueError:
-        return address
-    return f"{host}/{path}".lower() if host and path else address
