@@ -1,11 +1,10 @@
-"""``swoosh tasks`` and ``swoosh task``: what there is to do, and a person's word on it."""
+"""``swoosh tasks`` and ``swoosh task``: what there is to do, and what a person decides about it."""
 
 from __future__ import annotations
 
 import asyncio
-import shlex
+import os
 from collections.abc import Callable, Coroutine
-from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
@@ -14,11 +13,12 @@ import click
 import msgspec
 
 from cluster.agents.git.command import GitError
-from cluster.agents.home import home_of
+from cluster.agents.home import Home, home_of
 from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks, open_items
-from cluster.agents.policy.status import MANY, SHORT, short_line
-from cluster.agents.runner import prompts as orders
-from cluster.cli.init import is_taken
+from cluster.agents.policy import status
+from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.text import one_line
+from cluster.agents.runner import prompts
 from cluster.cli.shared import (
     FILE,
     Connection,
@@ -31,23 +31,25 @@ from cluster.cli.shared import (
     project_option,
     read_text,
     say,
-    why_not,
 )
+from cluster.network.ports import is_taken
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Key, Outcome
 from swoosh.client.tasks import Seen
 from swoosh.hashing import names_result
 from swoosh.hlc import duration_text
-from swoosh.state import BoardTask
+from swoosh.state import AttemptRole, BoardTask, TaskState
 
-ORDER = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
+ORDER = (
+    TaskState.STUCK,
+    TaskState.DONE,
+    TaskState.CLAIMED,
+    TaskState.ACCEPTED,
+    TaskState.OPEN,
+    TaskState.MERGED,
+    TaskState.DROPPED,
+)
 """What needs somebody comes first."""
-NEXT = {
-    "DONE": "swoosh task approve {0}{1}, or swoosh task reject {0}{1} 'what is wrong'",
-    "CLAIMED": "swoosh task release {0} takes it from the agent",
-    "STUCK": "swoosh task retry {0}, or swoosh task drop {0}",
-}
-"""What a person can do about a task."""
 LOOPBACK = ("127.0.0.1", "::1", "localhost")
 
 T = TypeVar("T")
@@ -75,10 +77,16 @@ def _is_free(endpoint: str) -> bool:
 
 def _is_up() -> bool:
     """Whether `swoosh up` runs for the repository here. It may be just starting."""
+    home = _home()
+    return home is not None and home.is_up
+
+
+def _home() -> Home | None:
+    """The repository around the present folder, if there is one."""
     try:
-        return asyncio.run(home_of(Path.cwd())).is_up
+        return asyncio.run(home_of(Path.cwd()))
     except (GitError, OSError):
-        return False
+        return None
 
 
 @click.command(epilog="Example: swoosh tasks --all")
@@ -96,7 +104,7 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     rows = []
     for name in shown:
         task = seen.tasks[name]
-        rows.append((name, task.state, task.agent, _since(task, now_ms), _about(seen, task)))
+        rows.append((name, task.state, one_line(task.agent), _since(task, now_ms), status.summary(name, seen)))
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
     finished = len(seen.tasks) - len(shown)
     if finished:
@@ -107,34 +115,9 @@ def _since(task: BoardTask, now_ms: int) -> str:
     return duration_text(max(1_000, now_ms - task.since_ms))
 
 
-def _about(seen: Seen, task: BoardTask) -> str:
-    """The title, and what one should know about the state."""
-    waits = task.waits_for(seen.tasks)
-    match task.state:
-        case "OPEN" if waits:
-            return f"{task.title} (after {', '.join(waits)})"
-        case "OPEN" | "STUCK" if task.reasons:
-            return f"{task.title} ({short_line(task.reasons[-1])})"
-        case "CLAIMED" | "DROPPED" if task.note:
-            return f"{task.title} ({short_line(task.note)})"
-        case "ACCEPTED" if task.delay:
-            return f"{task.title} ({short_line(task.delay)})"
-        case "DONE":
-            return f"{task.title} (look: {_look(seen, task)})" if task.commit else task.title
-        case _:
-            return task.title
-
-
-def _look(seen: Seen, task: BoardTask) -> str:
-    """The command that shows what was changed for a task."""
-    if task.state == "MERGED":
-        return f"git show --first-parent {task.merged[:SHORT]}"
-    return f"git diff {shlex.quote(seen.rules.target)}...{task.commit[:SHORT]}"
-
-
 @click.group()
 def task() -> None:
-    """Add a task, or say what you think of one."""
+    """Add a task, answer its question, or say what you think of it."""
 
 
 @task.command(epilog="Example: swoosh task show parser")
@@ -142,7 +125,7 @@ def task() -> None:
 @project_option
 @connected
 def show(connection: Connection, project: str, task: str) -> None:
-    """Show a task, what was tried, and what you can do."""
+    """Show a task, its attempts, why it waits, and what you can do."""
     seen = _read(connection, project)
     found = seen.tasks.get(task)
     if found is None:
@@ -150,17 +133,33 @@ def show(connection: Connection, project: str, task: str) -> None:
     if connection.as_json:
         print_json(msgspec.to_builtins(found))
         return
-    by = f" by {found.agent}" if found.agent else ""
-    lines = [f"{found.state}{by} for {_since(found, SystemClock().wall_us() // 1000)}"]
-    if found.note or found.delay:
-        lines.append(found.delay or found.note)
-    lines += [f"{verdict.verdict}: {verdict.reason}".removesuffix(": ") for verdict in found.verdicts.values()]
-    if found.commit:
-        lines.append(f"Look at the work: {_look(seen, found)}")
-    if found.state in NEXT:
-        seen_work = f" --commit {found.commit[:SHORT]}" if found.commit else ""
-        lines.append(f"You can: {NEXT[found.state].format(task, seen_work)}")
-    click.echo(plain("\n".join([orders.about(found), *lines])))
+    by = f" by {one_line(found.agent)}" if found.agent else ""
+    state = f"{found.state}{by} for {_since(found, SystemClock().wall_us() // 1000)}"
+    click.echo(plain("\n".join([prompts.about(found), *_attempts(task, found), state, *status.details(task, seen)])))
+
+
+def _attempts(name: str, task: BoardTask) -> list[str]:
+    """Each attempt that the board remembers, and the one that is running, with their transcripts."""
+    is_running = task.state == TaskState.CLAIMED
+    home = _home() if task.attempts or is_running else None
+    lines = []
+    for attempt in task.attempts or ():
+        lines.append(status.attempt_line(attempt))
+        reviewer = f".{one_line(attempt.agent)}" if attempt.role == AttemptRole.REVIEW else ""
+        file_name = f"{name}.{attempt.number}{reviewer}.log"
+        if path := _transcript(home, file_name):
+            lines.append(f"  transcript: {path}")
+        elif attempt.transcript:
+            lines.append(f"  transcript: .git/swoosh/logs/{file_name} in the repository where the agent ran")
+    if is_running and (path := _transcript(home, f"{name}.{task.claims}.log")):
+        lines += [f"Attempt {task.claims} by {one_line(task.agent)}: running", f"  transcript: {path}"]
+    return [*lines, ""] if lines else []
+
+
+def _transcript(home: Home | None, file_name: str) -> Path | None:
+    """Where a transcript is, if this repository has it."""
+    path = home.folder / "logs" / file_name if home else None
+    return path if path and os.path.isfile(path) else None
 
 
 @task.command(epilog='Example: swoosh task add "Write the parser" --after grammar')
@@ -204,53 +203,86 @@ def add(
     added = _ask(connection, put, key)
     if not added:
         fail(f"{path} has no open item, `- [ ] Do this`, that the board lacks")
-    say(f"Added {', '.join(added)}." if len(added) <= MANY else f"Added {len(added)} tasks.")
+    say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
 
 
-def _word(
-    name: str,
-    help_: str,
-    step: Callable[..., Coroutine[Any, Any, Outcome]],
-    default: str | None = None,
-    more: Callable[[Callable[..., None]], Callable[..., None]] = lambda command: command,
-) -> None:
-    """Define a command that signs one step about a task. The user must give a reason if there is no default. ``more``:
-    an option for the step."""
-    needed = default is None
+@task.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
+@_id
+@click.argument("text")
+@project_option
+@_key
+@connected
+def answer(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+    """Answer an agent's question. The task is open again, and the next attempt gets the answer."""
+    if not text.strip():
+        raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
+    _accepted(_ask(connection, lambda client: Board(client, project).answer(task, text), key))
+    say(f"{task} is open again; the next attempt gets your answer.")
 
-    @task.command(name, help=help_, epilog=f"Example: swoosh task {name} parser" + " 'It lacks a test'" * needed)
-    @_id
-    @(click.argument("reason") if needed else click.argument("reason", default=default))
-    @more
+
+def _verdict_command(verdict: str, help_: str, default: str | None) -> None:
+    """Define `swoosh task approve` or `swoosh task reject`."""
+
+    @_command(verdict, help_, default)
+    @click.option("--commit", default="", help="Only if this is the work: what you have looked at.")
     @project_option
     @_key
     @connected
-    def command(connection: Connection, project: str, key: Key, task: str, reason: str, **about: str) -> None:
-        _accepted(_ask(connection, lambda client: step(Board(client, project), task, reason, **about), key))
+    def command(connection: Connection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
+        _refuse_inside_attempt(task, key)
+
+        async def judge(client: Client) -> str:
+            board = Board(client, project)
+            held = (await board.read()).tasks.get(task)
+            work = (held.commit or held.evidence) if held else ""
+            judged = work if not commit or names_result(commit, work) else commit
+            _accepted(await board.judge(task, judged, verdict, reason))
+            return work
+
+        say(f"{verdict}: {task}, {one_line(_ask(connection, judge, key))}")
 
 
-async def _judge(verdict: str, board: Board, task: str, reason: str, commit: str) -> Outcome:
-    held = (await board.read()).tasks.get(task)
-    work = (held.commit or held.evidence) if held else ""
-    outcome = await board.judge(task, work if not commit or names_result(commit, work) else commit, verdict, reason)
-    if isinstance(outcome, Accepted):
-        say(f"{verdict}: {task}, {work}")
-    return outcome
+def _refuse_inside_attempt(task: str, key: Key) -> None:
+    """End the command if an agent judges from inside its workspace, unless it was started to review this task."""
+    own_task, role = os.environ.get("SWOOSH_TASK_ID"), os.environ.get("SWOOSH_ROLE")
+    if not own_task or not role or (role == AttemptRole.REVIEW and own_task == task):
+        return
+    home = _home()
+    if home is None or home.identity is None or home.key().principal != key.principal:
+        return
+    if role == AttemptRole.REVIEW:
+        fail(f"you were started to review task {own_task}, and cannot judge {task}; give your verdict on {own_task}")
+    fail(
+        f"an agent that works on task {own_task} cannot approve or reject anything; "
+        "leave your work in this folder and finish, and somebody else will review it"
+    )
 
 
-_seen = click.option("--commit", default="", help="Only if this is the work: what you have looked at.")
-_word("approve", "Accept the work, so that it is merged.", partial(_judge, "approve"), default="", more=_seen)
-_word("reject", "Open it again, and say what is wrong.", partial(_judge, "reject"), more=_seen)
-_word("retry", "Open a stuck or finished task again.", lambda b, t, r: b.reopen(t, r), default="try it again")
-_word(
-    "release", "Take it from the agent that has it.", lambda b, t, r: b.give_back(t, r), default="a person took it back"
-)
-_word(
-    "drop",
-    "Take it off the board. Nothing waits for it any more.",
-    lambda b, t, r: b.drop(t, r),
-    default="not needed any more",
-)
+def _step_command(
+    name: str, help_: str, step: Callable[[Board, str, str], Coroutine[Any, Any, Outcome]], default: str
+) -> None:
+    """Define a command that signs one step about a task, with a reason."""
+
+    @_command(name, help_, default)
+    @project_option
+    @_key
+    @connected
+    def command(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+        _accepted(_ask(connection, lambda client: step(Board(client, project), task, reason), key))
+
+
+def _command(name: str, help_: str, default: str | None) -> Callable[[Callable[..., None]], click.Command]:
+    """Makes a function `swoosh task NAME TASK REASON`. Without a ``default``, the user must give the reason."""
+    example = f"Example: swoosh task {name} parser" + " 'It lacks a test'" * (default is None)
+    reason = click.argument("reason") if default is None else click.argument("reason", default=default)
+    return lambda function: task.command(name, help=help_, epilog=example)(_id(reason(function)))
+
+
+_verdict_command("approve", "Accept the work, so that it is merged.", default="")
+_verdict_command("reject", "Open it again, and say what is wrong.", default=None)
+_step_command("retry", "Open a stuck or finished task again.", Board.reopen, "try it again")
+_step_command("release", "Take it from the agent that has it.", Board.give_back, "a person took it back")
+_step_command("drop", "Take it off the board. Nothing waits for it any more.", Board.drop, "not needed any more")
 
 
 def _accepted(outcome: Outcome) -> None:

@@ -1,55 +1,271 @@
-"""What has happened on a board, in sentences."""
+"""Everything that SWOOSH says about the state of a task: why it waits, what a person can do, and what has changed.
+
+Titles, reasons, questions and agents' names come from others. Each becomes one line of plain text here, so that it
+cannot pass for a line of ours. The page of a node words the same causes in cluster/http/static/board.js.
+"""
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
-from swoosh.state import BoardTask
+from cluster.agents.policy.text import SHORT, one_line, short_line
+from swoosh.hlc import duration_text, time_text
+from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState, Usage
 
-SHORT = 10
-"""Digits of a commit that are enough to name it."""
-LINE_CHARS = 160
+if TYPE_CHECKING:
+    from swoosh.client.tasks import Seen
+
 MANY = 10
+"""Of more new tasks than this, only the number is told."""
+LATEST_TIME_MS = 253_402_300_799_999
+"""The end of the year 9999. An agent may report a later time, but no date can be written for it."""
+_CAUSES: Mapping[str, str] = {
+    AttemptCause.LOGIN: "not logged in",
+    AttemptCause.LIMIT: "rate or usage limit",
+    AttemptCause.OUTAGE: "service outage",
+    AttemptCause.MACHINE: "no workspace",
+    AttemptCause.UNKNOWN: "command failed at once",
+    AttemptCause.STOPPED: "stopped",
+    AttemptCause.SLEEP: "machine slept",
+    AttemptCause.LEASE: "no heartbeat",
+}
+
+# --- why a task waits -------------------------------------------------------------------------------------------------
 
 
-def short_line(text: str, chars: int = LINE_CHARS) -> str:
-    """A text in one line. Of a long one, the middle is left out: programs say what is wrong at the end."""
-    line = " ".join(text.split())
-    return line if len(line) <= chars else f"{line[: chars // 2 - 2]} … {line[1 - chars // 2 :]}"
+def cause(name: str, board: Seen) -> str | None:
+    """Why a task waits, in one line. None if it is under way or finished, or simply has not had its turn yet."""
+    task = board.tasks[name]
+    match task.state:
+        case TaskState.OPEN:
+            return _why_open(task, board.tasks)
+        case TaskState.STUCK:
+            return _why_returned(task)
+        case TaskState.DONE:
+            return _why_unapproved(task)
+        case TaskState.ACCEPTED:
+            return short_line(task.delay) or None
+        case _:
+            return None
+
+
+def question(task: BoardTask) -> str | None:
+    """The whole question that a stuck task waits to have answered."""
+    if task.state == TaskState.STUCK and task.wait and task.wait.outcome == AttemptOutcome.QUESTION:
+        return task.wait.reason
+    return None
+
+
+def _why_open(task: BoardTask, tasks: Mapping[str, BoardTask]) -> str | None:
+    needed = ", ".join(task.waits_for(tasks))
+    if not task.wait or task.wait.outcome != AttemptOutcome.BLOCKED:
+        return f"after {needed}" if needed else _why_returned(task)
+    reason = short_line(task.wait.reason)
+    merges = task.wait.until_merges - sum(each.is_finished for each in tasks.values())
+    if needed:
+        return f"after {needed}; blocked: {reason}"
+    if merges > 0:
+        more = "1 more task is" if merges == 1 else f"{merges} more tasks are"
+        return f"blocked until {more} finished, or nothing else is under way: {reason}"
+    return f"no longer blocked: {reason}"
+
+
+def _why_returned(task: BoardTask) -> str | None:
+    """What last happened to an open or stuck task. None if it is new."""
+    last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
+    if task.wait:
+        label = _outcome(task.wait.outcome, last.cause if last else "", task.wait.until_ms)
+        return f"{label}: {short_line(task.wait.reason)}"
+    if last and last.outcome == AttemptOutcome.QUESTION and task.answers:
+        answered = task.answers[-1]
+        if answered.question.startswith(last.reason):
+            return f"answered: {short_line(answered.answer)}"
+    if not task.reasons:
+        return None
+    reason = short_line(task.reasons[-1])
+    if last and last.outcome == AttemptOutcome.INTERRUPTED and last.ended_ms == task.since_ms:
+        return f"{_outcome(last.outcome, last.cause)}: {reason}"
+    return reason
+
+
+def _why_unapproved(task: BoardTask) -> str | None:
+    """What keeps a submission from being accepted, other than that no reviewer has come to it yet."""
+    causes = [f"only a person can approve it: {short_line('; '.join(task.holds))}"] if task.holds else []
+    causes += [_review_trouble(review) for review in reviews_without_verdict(task)[-1:]]
+    return "; ".join(causes) or None
+
+
+def reviews_without_verdict(task: BoardTask) -> list[Attempt]:
+    """The latest review of the present submission by each reviewer who came to no verdict, oldest first."""
+    latest: dict[str, Attempt] = {}
+    for each in task.attempts or ():
+        if (each.role, each.number) == (AttemptRole.REVIEW, task.claims) and each.owner not in task.verdicts:
+            latest.pop(each.owner, None)
+            latest[each.owner] = each
+    return [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
+
+
+def _review_trouble(review: Attempt) -> str:
+    match review.outcome:
+        case AttemptOutcome.QUESTION:
+            what = "asks"
+        case AttemptOutcome.UNAVAILABLE | AttemptOutcome.INTERRUPTED:
+            what = f"was {_outcome(review.outcome, review.cause)}"
+        case _:
+            what = "came to no verdict"
+    return _with_reason(f"the reviewer {one_line(review.agent)} {what}", review.reason)
+
+
+def _outcome(outcome: str, why: str, until_ms: int = 0) -> str:
+    """An outcome with its cause, such as ``unavailable (rate or usage limit, until 2026-01-01 17:00 UTC)``."""
+    notes = [_CAUSES.get(why, why)] if why else []
+    if 0 < until_ms <= LATEST_TIME_MS:
+        notes.append(f"until {time_text(until_ms)[:16].replace('T', ' ')} UTC")
+    return one_line(f"{outcome} ({', '.join(notes)})" if notes else outcome)
+
+
+def _with_reason(text: str, reason: str) -> str:
+    return f"{text}: {short_line(reason)}" if reason.strip() else text
+
+
+# --- what a person can do ---------------------------------------------------------------------------------------------
+
+
+def next_step(name: str, task: BoardTask) -> str | None:
+    """The commands with which a person can move a task on. None if there is nothing for them to do."""
+    match task.state:
+        case TaskState.STUCK if question(task) is not None:
+            return f"swoosh task answer {name} 'your answer'"
+        case TaskState.STUCK:
+            return f"swoosh task retry {name}, or swoosh task drop {name}"
+        case TaskState.DONE:
+            which = f"{name} --commit {task.commit[:SHORT]}" if task.commit else name
+            return f"swoosh task approve {which}, or swoosh task reject {which} 'what is wrong'"
+        case TaskState.CLAIMED:
+            return f"swoosh task release {name} takes it from the agent"
+        case _:
+            return None
+
+
+def diff_command(task: BoardTask, target: str) -> str:
+    """The git command that shows what was changed for a task that has a commit."""
+    if task.state == TaskState.MERGED:
+        return f"git show --first-parent {task.merged[:SHORT]}"
+    return f"git diff {shlex.quote(one_line(target))}...{task.commit[:SHORT]}"
+
+
+# --- tables and details -----------------------------------------------------------------------------------------------
+
+
+def summary(name: str, board: Seen) -> str:
+    """The title of a task and what to know about its state, for a row of a table."""
+    task = board.tasks[name]
+    notes = [cause(name, board)]
+    if question(task) is not None:
+        notes.append(next_step(name, task))
+    elif task.state in (TaskState.CLAIMED, TaskState.DROPPED):
+        notes.append(short_line(task.note))
+    elif task.state == TaskState.DONE and task.commit:
+        notes.append(f"look: {diff_command(task, board.rules.target)}")
+    told = "; ".join(filter(None, notes))
+    return one_line(task.title) + (f" ({told})" if told else "")
+
+
+def details(name: str, board: Seen) -> Iterator[str]:
+    """All that the board knows about the present state of a task, and what a person can do, line by line."""
+    task = board.tasks[name]
+    if task.delay or task.note:
+        yield one_line(task.delay or task.note)
+    if (asked := question(task)) is not None:
+        yield f"The agent asks: {one_line(asked)}"
+    elif task.state in (TaskState.OPEN, TaskState.STUCK) and (why := cause(name, board)):
+        yield f"Cause: {why}"
+    if task.state == TaskState.DONE:
+        yield from (f"Only a person can approve it: {one_line(hold)}" for hold in task.holds or ())
+        yield from (f"Cause: {_review_trouble(review)}" for review in reviews_without_verdict(task))
+    if task.state in (TaskState.DONE, TaskState.ACCEPTED):
+        yield from (f"For the reviewer: {one_line(remark)}" for remark in task.remarks or ())
+    for verdict in task.verdicts.values():
+        yield f"{verdict.verdict}: {one_line(verdict.reason)}".removesuffix(": ")
+    if task.commit:
+        yield f"Look at the work: {diff_command(task, board.rules.target)}"
+    if step := next_step(name, task):
+        yield f"You can: {step}"
+
+
+def attempt_line(attempt: Attempt) -> str:
+    """Who made an attempt, how it ended, how long it took and what it used."""
+    is_review = attempt.role == AttemptRole.REVIEW
+    what = f"Review of attempt {attempt.number}" if is_review else f"Attempt {attempt.number}"
+    has_verdict = is_review and attempt.outcome == AttemptOutcome.SUBMITTED
+    outcome = "verdict given" if has_verdict else _outcome(attempt.outcome, attempt.cause)
+    took = duration_text(max(1_000, attempt.ended_ms - attempt.started_ms))
+    line = f"{what} by {one_line(attempt.agent)}: {outcome} after {took}; {usage_text(attempt.usage)}"
+    return f"{line}; {short_line(attempt.reason)}" if attempt.reason else line
+
+
+def usage_text(usage: Usage) -> str:
+    """Tokens and cost. What the agent did not report is called unknown, never zero."""
+    if usage == Usage():
+        return "usage unknown"
+    cached = "" if usage.cached_tokens is None else f" ({usage.cached_tokens:,} cached)"
+    tokens_in = "input unknown" if usage.input_tokens is None else f"{usage.input_tokens:,} tokens in"
+    tokens_out = "output unknown" if usage.output_tokens is None else f"{usage.output_tokens:,} tokens out"
+    return f"{tokens_in}{cached}, {tokens_out}, {_cost(usage.cost_micros)}"
+
+
+def _cost(micros: int | None) -> str:
+    if micros is None:
+        return "cost unknown"
+    return "under $0.01" if 0 < micros < 10_000 else f"${micros / 1_000_000:,.2f}"
+
+
+# --- news -------------------------------------------------------------------------------------------------------------
 
 
 def news(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> Iterator[str]:
-    """One sentence for each task that is new or has changed its state."""
+    """One sentence for each task that is new or has changed its state, or whose review has run into trouble."""
     new = after.keys() - before.keys()
     if len(new) > MANY:
         yield f"{len(new)} new tasks"
     for name, task in after.items():
         old = before.get(name)
         if old is None and len(new) <= MANY:
-            yield f"new task {name}: {task.title}"
-        if (
-            (old.state, old.claims, old.failures) != (task.state, task.claims, task.failures)
-            if old
-            else (task.state != "OPEN")
-        ):
+            yield f"new task {name}: {one_line(task.title)}"
+        if _is_news(old, task):
             yield sentence(name, task)
+
+
+def _is_news(old: BoardTask | None, task: BoardTask) -> bool:
+    if old is None:
+        return task.state != TaskState.OPEN
+    if (old.state, old.claims, old.failures) != (task.state, task.claims, task.failures):
+        return True
+    return task.state == TaskState.DONE and _why_unapproved(task) not in (None, _why_unapproved(old))
 
 
 def sentence(name: str, task: BoardTask) -> str:
     """Where a task stands."""
-    why = short_line(task.reasons[-1]) if task.reasons else "no reason was given"
+    agent = one_line(task.agent)
     match task.state:
-        case "CLAIMED":
-            return f"{task.agent} works on {name}"
-        case "DONE":
-            return f"{task.agent} has done {name}; somebody else must look at it"
-        case "ACCEPTED":
+        case TaskState.CLAIMED:
+            return f"{agent} works on {name}"
+        case TaskState.DONE if trouble := _why_unapproved(task):
+            return f"{agent} has done {name}; {trouble} (`swoosh task show {name}`)"
+        case TaskState.DONE:
+            return f"{agent} has done {name}; somebody else must look at it"
+        case TaskState.ACCEPTED:
             return f"{name} is accepted" + ("" if task.is_finished else " and waits to be merged")
-        case "MERGED":
+        case TaskState.MERGED:
             return f"{name} is merged as {task.merged[:SHORT]}"
-        case "STUCK":
-            return f"{name} needs you, it failed {task.failures} times: {why} (`swoosh task show {name}`)"
-        case "DROPPED":
+        case TaskState.DROPPED:
             return f"{name} is dropped: {short_line(task.note)}"
+        case TaskState.STUCK if (asked := question(task)) is not None:
+            return f"{name} needs you, the agent asks: {short_line(asked)} (`{next_step(name, task)}`)"
+        case TaskState.STUCK:
+            why = _why_returned(task) or "no reason was given"
+            return f"{name} needs you, it failed {task.failures} times: {why} (`swoosh task show {name}`)"
         case _:
-            return f"{name} is open again: {why}"
+            return f"{name} is open again: {_why_returned(task) or 'no reason was given'}"
