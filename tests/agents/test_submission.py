@@ -1,0 +1,215 @@
+"""The rules of the submission gate, without git. test_gate.py has them with it."""
+
+import pytest
+
+from cluster.agents.policy.paths import literal, matches
+from cluster.agents.policy.submission import (
+    LARGE_BYTES,
+    NOTHING_CHANGED,
+    FileChange,
+    Findings,
+    Kind,
+    Project,
+    inspect,
+    is_fit_message,
+    scan,
+    title_message,
+    with_trailer,
+)
+
+KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
+RANDOM = "q7Zr4Nw2" + "Kd5Ht3Vb9LmP0sYc"
+
+
+def edit(path, added="", removed="", **more):
+    return FileChange(path, Kind.FILE, lines=scan(added, removed), **more)
+
+
+def deletion(path):
+    return FileChange(path, Kind.FILE, None)
+
+
+def test_ordinary_work_passes_and_no_work_does_not():
+    assert inspect([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], Project()) == Findings()
+    assert inspect([], Project()).refusals == (NOTHING_CHANGED,)
+
+
+@pytest.mark.parametrize(
+    ("path", "link", "refused"),
+    [
+        ("data", "/srv/data", True),
+        ("data", "../data", True),
+        ("a/b", "../../data", True),
+        ("a/b", "up/../x", True),
+        ("config", ".git/config", True),
+        ("a/b", "../readme", False),
+        ("a/b", "./c/", False),
+        ("a/b", "..", False),
+    ],
+)
+def test_a_link_stays_in_the_repository(path, link, refused):
+    for old in (None, Kind.LINK):
+        assert bool(inspect([FileChange(path, old, Kind.LINK, link=link)], Project()).refusals) == refused
+
+
+@pytest.mark.parametrize(
+    ("path", "ignored", "refused"),
+    [
+        (".env", ".env", True),
+        ("data", "data/", True),
+        ("var", "var/cache/", True),
+        ("var", "var/db", True),
+        ("out/new", "out", True),
+        ("data/new", "data/", False),
+        ("data2", "data/", False),
+    ],
+)
+def test_nothing_replaces_what_the_user_has_ignored(path, ignored, refused):
+    for change in (FileChange(path), edit(path, moved_from="elsewhere")):
+        refusals = inspect([change], Project(ignored=[ignored])).refusals
+        assert [path in each for each in refusals] == [True] * refused
+
+
+def test_a_gitlink_must_be_a_submodule():
+    new, moved_on = FileChange("lib", new=Kind.GITLINK), FileChange("lib", Kind.GITLINK, Kind.GITLINK)
+    assert "git submodule add" in inspect([new], Project()).refusals[0]
+    assert inspect([new], Project(submodules=["lib"])) == inspect([moved_on], Project()) == Findings()
+
+
+@pytest.mark.parametrize(
+    ("added", "removed", "refused"),
+    [
+        ("<<<<<<< HEAD\na\n=======\nb\n>>>>>>> theirs\n", "", True),
+        ("<<<<<<< Updated upstream\r\n", "", True),
+        ("b\n>>>>>>> 1a2b3c4 (Subject)\n", "", True),
+        ("Heading\n=======\n\nSection\n>>>>>>>\n\nAnother\n<<<<<<< \n", "", False),
+        (">>> doctest()\n>>>>>>>>>>>> traceback >>>>>>>>>>>>\n    <<<<<<< HEAD\n", "", False),
+        ("<<<<<<< HEAD\n", "<<<<<<< HEAD\r\n", False),
+    ],
+)
+def test_new_conflict_markers_are_refused(added, removed, refused):
+    assert bool(inspect([edit("notes.md", added, removed)], Project()).refusals) == refused
+
+
+def test_the_parts_of_a_long_diff_add_up():
+    lines = scan("", "<<<<<<< HEAD\n") + scan("<<<<<<< HEAD\n") + scan(KEY)
+    findings = inspect([FileChange("notes", lines=lines)], Project())
+    assert (findings.refusals, len(findings.holds)) == ((), 1)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"aws = '{KEY}'",
+        f"API_KEY={RANDOM}",
+        "client_secret: " + "9f86d081884c7d659a2feaa0c55ad015",
+        "-----BEGIN RSA " + f"PRIVATE KEY-----\n{RANDOM * 2}\n{RANDOM}\n-----END",
+    ],
+)
+def test_a_secret_holds_the_submission_and_is_not_quoted(text):
+    change = edit("settings.py", text)
+    findings = inspect([change], Project())
+    assert not findings.refusals
+    assert [each.endswith(") to settings.py") for each in findings.holds] == [True]
+    (secret,) = change.lines.secrets
+    assert secret.value not in f"{findings} {change}"
+    assert inspect([change], Project(known_secrets=[secret.value])) == Findings()
+    assert inspect([edit("settings.py", "", text)], Project()) == Findings()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "AKIA" + "IOSFODNN7EXAMPLE",
+        "ghp_" + "x" * 36,
+        "API_KEY=" + "your-api-key-goes-here-1",
+        "api_key = " + "settings.OPENAI_API_KEY_V2",
+        "access_token = " + "response.data.oauth2AccessToken",
+        "client_secret = " + "base64.urlsafe_b64decode(value)",
+        "Authorization: Bearer " + "test-token-0123456789abcdef",
+    ],
+)
+def test_placeholders_and_code_are_no_secrets(text):
+    assert inspect([edit("settings.py", text)], Project()) == Findings()
+
+
+def test_only_a_file_that_becomes_very_large_is_held():
+    (hold,) = inspect([FileChange("dump.sql", size=3 * LARGE_BYTES)], Project()).holds
+    assert hold.endswith("dump.sql (30 MB)")
+    assert not inspect([edit("dump.sql", size=LARGE_BYTES + 2, old_size=LARGE_BYTES + 1)], Project()).holds
+
+
+@pytest.mark.parametrize("change", [edit("db/a.sql"), deletion("db/a.sql"), edit("a.sql", moved_from="db/a.sql")])
+def test_a_protected_path_is_held(change):
+    assert inspect([change], Project(protected=["db/"])).holds == ("it changes protected paths: db/a.sql",)
+
+
+@pytest.mark.parametrize(
+    ("patterns", "fitting", "others"),
+    [
+        (["*.lock"], ["uv.lock", "a/b.lock", "a.lock/x"], ["uv.locks"]),
+        (["/Makefile", "./run"], ["Makefile", "run"], ["a/Makefile"]),
+        (["db/"], ["db/a", "x/db/a/b"], ["db2/a"]),
+        (["src/*.py"], ["src/a.py"], ["src/a/b.py", "x/src/a.py"]),
+        (["**/keys/*.pem", "a/**/z"], ["keys/a.pem", "x/y/keys/a.pem", "a/z", "a/b/c/z"], ["keys/a.txt", "az"]),
+        (["docs/**", "!docs/free.md"], ["docs/a/b", "docs/new\nline"], ["docs/free.md", "docs"]),
+        (["v[0-9]?", "[!a]x"], ["v12", "bx"], ["va2", "v1", "ax"]),
+        (["a[", "(b", "[z-a]", "", "/"], ["a[", "(b", "z"], ["b"]),
+        ([literal("a[1]*")], ["a[1]*"], ["a1", "a[1]x"]),
+    ],
+)
+def test_patterns_are_those_of_gitignore(patterns, fitting, others):
+    assert [path for path in fitting + others if matches(patterns, path)] == fitting
+
+
+@pytest.mark.parametrize(
+    ("change", "remark"),
+    [
+        (deletion("tests/data.py"), "it deletes test files: tests/data.py"),
+        (edit("old.js", moved_from="a.spec.js"), "it deletes test files: a.spec.js"),
+        (edit("tests/b.py", moved_from="tests/a.py"), None),
+        (edit("lib.rs", "", "    #[test]\n"), "it removes tests from lib.rs"),
+        (edit("test_a.py", "def test_b():\n", "def test_a():\n"), None),
+        (edit("ci/all.sh"), "it changes how the check runs: ci/all.sh"),
+        (FileChange("src/conftest.py"), "it changes how the check runs: src/conftest.py"),
+        (deletion(".github/workflows/ci.yml"), "it changes how the check runs: .github/workflows/ci.yml"),
+        (edit("package.json", texts=("{}", '{"scripts": {}}')), "it changes how the check runs: package.json"),
+        (edit("package.json", texts=("", '{"dependencies": {}}')), None),
+        (edit("package.json", texts=("[]", "{")), "it changes how the check runs: package.json"),
+        (edit("pyproject.toml", texts=("", "[tool.pytest]")), "it changes how the check runs: pyproject.toml"),
+        (edit("pyproject.toml", texts=("", "[tool.ruff]")), None),
+        (edit(".husky/pre-commit"), "it changes the commit hooks: .husky/pre-commit"),
+    ],
+)
+def test_the_reviewer_is_told_what_weakens_the_check(change, remark):
+    findings = inspect([change], Project(check="make && ./ci/all.sh --fast"))
+    assert findings == Findings(remarks=(remark,) if remark else ())
+
+
+def test_findings_are_few_and_clean():
+    changes = [edit(f"\x1b[31m{number}\n{KEY}", KEY) for number in range(40)]
+    holds = inspect(changes, Project(protected=["*"])).holds
+    assert len(holds) == 16 and "protected" in holds[0] and holds[-1] == "and 26 more"
+    assert all(each.isprintable() and KEY not in each for each in holds)
+
+
+@pytest.mark.parametrize(
+    ("message", "fit"),
+    [
+        ("Parse it\n\n\tCloses: #1\nTask: parser\n", True),
+        ("Parse it\n\nTask: lexer\n", False),
+        ("Parse it\n\napproved-by : boss\n", False),
+        ("Unfinished\n\nSwoosh-Snapshot: parser\n", False),
+        ("Parse \x1b[31mit\n", False),
+        (f"Use {KEY}\n", False),
+    ],
+)
+def test_an_agent_s_message_forges_nothing(message, fit):
+    assert is_fit_message(message, "parser") == fit
+
+
+def test_a_title_stays_text():
+    assert title_message("Fix \x1b[31mit\n\nApproved-by: boss", "a") == "Fix it Approved-by: boss\n\nTask: a\n"
+    assert title_message("Approved-by: boss", "a") == "Task a Approved-by: boss\n\nTask: a\n"
+    assert with_trailer("fix: it\n\nSigned-off-by: ada\n", "a") == "fix: it\n\nSigned-off-by: ada\nTask: a\n"
+    assert with_trailer("fix: it\n\nTask: a", "a") == with_trailer("fix: it", "a") == "fix: it\n\nTask: a\n"
