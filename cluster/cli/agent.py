@@ -1,10 +1,9 @@
-"""``swoosh agent``: makes an agent of any program."""
+"""``swoosh agent``: runs workers or reviewers, with a known coding agent or with any command."""
 
 from __future__ import annotations
 
 import asyncio
 import re
-import shutil
 import signal
 from pathlib import Path
 
@@ -23,14 +22,25 @@ def _named(_: click.Context, __: click.Parameter, name: str) -> str:
 
 @click.command(
     context_settings={"allow_interspersed_args": False},
-    epilog="Example: swoosh agent --count 3 -- claude -p --permission-mode acceptEdits",
+    epilog="Example: swoosh agent --count 3 --agent claude",
 )
-@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.argument("command", nargs=-1, type=click.UNPROCESSED)
+@click.option(
+    "--agent",
+    "known",
+    metavar="NAME",
+    help="claude, codex, gemini or opencode, instead of COMMAND. Flags may follow: 'claude --model opus'.",
+)
 @click.option("--count", type=click.IntRange(1, 100), default=1, show_default=True, help="How many agents to run.")
-@click.option("--name", default="", callback=_named, help="Default: that of COMMAND, with a number.")
+@click.option("--name", default="", callback=_named, help="Default: that of the program, with a number.")
 @click.option("--review", is_flag=True, help="Judge the work of others instead: exit code 0 approves.")
 @click.option(
-    "--timeout", type=click.FloatRange(min=1), default=3600.0, show_default=True, help="Seconds for one task."
+    "--sandbox",
+    type=click.Choice(["off", "protect", "strict"]),
+    help="What the agents may write and see. Default: protect with --agent, off with COMMAND.",
+)
+@click.option(
+    "--timeout", type=click.FloatRange(min=1), default=3600.0, show_default=True, help="Seconds for one attempt."
 )
 @click.option(
     "--lease",
@@ -39,48 +49,68 @@ def _named(_: click.Context, __: click.Parameter, name: str) -> str:
     show_default=True,
     help="Seconds after which others may take the task of an agent that is not heard from.",
 )
-@click.option("--once", is_flag=True, help="End after one task; exit 1 if it was not done.")
-@click.option("--until-done", is_flag=True, help="End when all tasks are merged, dropped or stuck.")
-@click.option("-v", "--verbose", is_flag=True, help="Show what COMMAND prints.")
+@click.option("--once", is_flag=True, help="End after one attempt; exit 1 unless it submitted.")
+@click.option("--until-done", is_flag=True, help="End when all tasks are finished, or only a person can help.")
+@click.option("-v", "--verbose", is_flag=True, help="Show what the agents print.")
 def agent(
     command: tuple[str, ...],
+    known: str | None,
     count: int,
     name: str,
     review: bool,
+    sandbox: str | None,
     timeout: float,
     lease: float,
     once: bool,
     until_done: bool,
     verbose: bool,
 ) -> None:
-    """Do the tasks of this repository with COMMAND.
+    """Do the tasks of this repository with a coding agent, or with any COMMAND.
 
-    It runs for one task after the other, each in a git worktree of its own. It gets the task on its standard input, or
-    in place of the word {}. Exit code 0 means that it is done; then all that has changed is committed.
+    It runs for one task after the other, each time in a private copy of the repository. COMMAND gets the task on its
+    standard input, or in place of the word {}. Exit code 0 means that it is done; then its changes are submitted.
     """
-    from cluster.agents.git.command import GitError
-    from cluster.agents.runner.pool import Orders
-    from cluster.agents.runner.start import serve
+    from cluster.agents.adapters.plain import Plain
+    from cluster.agents.adapters.registry import adapter_for
+    from cluster.agents.home import home_of
+    from cluster.agents.interfaces import RepositoryError, SandboxMode
+    from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
+    from cluster.agents.runner.pool import Options
+    from cluster.agents.runner.start import Team, run_agents
+    from cluster.agents.workspace.sandbox import choose
+    from cluster.runtime.clock import SystemClock
+    from swoosh.state import AttemptRole
 
-    program = shutil.which(command[0])
-    if program is None:
-        hint = "leave out the quotes around it" if " " in command[0] else "install it, or give its path"
-        fail(f"there is no program {command[0]}; {hint}")
-    words = (str(Path(program).absolute()), *command[1:])
-    orders = Orders(words, timeout, lease, once, until_done)
+    if known is None and not command:
+        raise click.UsageError("name a coding agent, such as --agent claude, or give a command after --")
+    if known is not None and command:
+        raise click.UsageError(
+            f"give --agent or a command, not both. Flags go into quotes: --agent '{known} --model M'"
+        )
 
     async def go() -> bool:
-        working = asyncio.ensure_future(
-            serve(Path.cwd(), orders, size=count, name=name, review=review, say=say, verbose=verbose)
+        adapter = Plain(command) if known is None else adapter_for(known)
+        home = await home_of(Path.cwd())
+        default = SandboxMode.OFF if known is None else SandboxMode.PROTECT
+        mode = await choose(SandboxMode(sandbox) if sandbox else None, default, say)
+        launcher = ProcessLauncher(
+            adapter,
+            home.folder / "logs",
+            SystemClock(),
+            seconds=timeout,
+            silence=None if known is None else SILENCE_SECONDS,
+            show=(lambda who, line: say(f"{who} | {line}")) if verbose else None,
         )
+        team = Team(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
+        working = asyncio.ensure_future(run_agents(home, [team], Options(lease, once, until_done), mode, say))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working
 
     try:
-        well = run(go())
+        succeeded = run(go())
     except asyncio.CancelledError:
         return  # by SIGTERM: a service that was stopped has not failed
-    except (GitError, OSError, ValueError) as error:
+    except (RepositoryError, OSError, ValueError) as error:
         fail(str(error))
-    if not well:
+    if not succeeded:
         raise click.exceptions.Exit(1)

@@ -1,8 +1,10 @@
 """The Model Context Protocol over HTTP, for several agents of this machine: ``/mcp/ada`` is the agent ada.
 
-An agent is present while it calls or listens. Its tasks are open again when it ends its session, or has been silent for
-half an hour. Callers are not asked who they are, so only this machine can reach the server, and a web page whose name
-was made to point here is refused.
+An agent's tasks are open again once it has neither called nor listened for half an hour. Older versions of the protocol
+have sessions, which a client can end sooner; since 2026-07-28 a server cannot tell that a client has ended.
+
+Callers are not asked who they are. So only this machine can reach the server, and a web page whose name was made to
+point here is refused.
 """
 
 from __future__ import annotations
@@ -20,8 +22,8 @@ from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
 
 from cluster.agents.mcp.server import server
-from cluster.agents.mcp.session import Presence, seated
-from cluster.agents.mcp.tools import Session
+from cluster.agents.mcp.session import LazySession, joined
+from cluster.agents.mcp.tools import Tools
 from cluster.runtime.clock import Clock, done_by
 from swoosh.regions.tasks import check_ids
 
@@ -32,12 +34,12 @@ CLOSING_SECONDS = 1
 HERE = ("127.0.0.1", "localhost", "[::1]")
 
 
-class Guest:
-    """One agent, with an address and a session of its own."""
+class Endpoint:
+    """The address of one agent, with its session."""
 
     def __init__(self, where: Path, name: str, clock: Clock) -> None:
-        self._presence, self._clock = Presence(lambda: seated(where, name, clock, exactly=True)), clock
-        self._server = server(Session(self._presence.seat))
+        self._session, self._clock = LazySession(lambda: joined(where, name, clock, exactly=True)), clock
+        self._server = server(Tools(self._session.get))
         self._app = self._server.streamable_http_app(streamable_http_path=PATH + name, session_idle_timeout=None)
         self._requests, self._heard = 0, clock.monotonic()
         self._ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -45,7 +47,7 @@ class Guest:
 
     async def stay(self) -> None:
         """Keep the agent present until it leaves or is silent for too long."""
-        async with self._presence, self._server.session_manager.run():
+        async with self._session, self._server.session_manager.run():
             self._ready.set_result(None)
             while self._requests or self._clock.monotonic() < self._heard + SILENT_SECONDS:
                 if await done_by(self._clock, self._clock.monotonic() + LOOK_SECONDS, self._left):
@@ -64,12 +66,12 @@ class Guest:
                 self._left.set_result(None)
 
 
-class Guests:
-    """The application: finds the agent of an address, or lets it in."""
+class Application:
+    """Passes each request to the endpoint of its agent, which is made at the first one."""
 
     def __init__(self, where: Path, clock: Clock, group: asyncio.TaskGroup) -> None:
         self._where, self._clock, self._group = where, clock, group
-        self._present: dict[str, Guest] = {}
+        self._present: dict[str, Endpoint] = {}
         self._guard = TransportSecurityMiddleware(
             TransportSecuritySettings(
                 allowed_hosts=[f"{host}:*" for host in HERE], allowed_origins=[f"http://{host}:*" for host in HERE]
@@ -83,12 +85,12 @@ class Guests:
             check_ids("the agent's name in the address", name)
         except ValueError as error:
             answer = answer or PlainTextResponse(f"{error}; use for example {PATH}ada\n", 404)
-        await (answer or self._guest(name).serve)(scope, receive, send)
+        await (answer or self._endpoint(name).serve)(scope, receive, send)
 
-    def _guest(self, name: str) -> Guest:
+    def _endpoint(self, name: str) -> Endpoint:
         if name not in self._present:
-            guest = self._present[name] = Guest(self._where, name, self._clock)
-            self._group.create_task(guest.stay()).add_done_callback(lambda _: self._present.pop(name))
+            endpoint = self._present[name] = Endpoint(self._where, name, self._clock)
+            self._group.create_task(endpoint.stay()).add_done_callback(lambda _: self._present.pop(name))
         return self._present[name]
 
 
@@ -103,6 +105,6 @@ class _Web(uvicorn.Server):
 async def over_http(where: Path, listener: socket.socket, clock: Clock) -> None:
     """Serve agents until this is cancelled; then all of them leave."""
     async with asyncio.TaskGroup() as group:
-        app = Guests(where, clock, group)
+        app = Application(where, clock, group)
         settings = uvicorn.Config(app, log_level="warning", lifespan="off", timeout_graceful_shutdown=CLOSING_SECONDS)
         await _Web(settings).serve([listener])

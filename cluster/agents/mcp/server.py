@@ -1,23 +1,23 @@
 """The Model Context Protocol: offers the tools of ``tools.py`` to an agent in an interactive session.
 
 Over standard input and output, a process serves the agent that started it, which is present until it closes the input.
-``cluster.agents.mcp.http`` serves several.
+http.py serves several.
 """
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from inspect import getdoc
 from pathlib import Path
 
 from mcp.server import MCPServer
 from mcp.types import CallToolResult, TextContent, ToolAnnotations
 
-from cluster.agents.git.command import GitError
-from cluster.agents.mcp.session import Presence, seated
-from cluster.agents.mcp.tools import NotDone, Session
-from cluster.agents.process import Failed
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.mcp.session import LazySession, joined
+from cluster.agents.mcp.tools import NotDone, Tools
+from cluster.agents.runner.attempt import NotAccepted
 from cluster.runtime.clock import Clock
 from swoosh.client import ClientError
 
@@ -25,22 +25,21 @@ INSTRUCTIONS = """\
 This project keeps its tasks on a board that several agents and people share. Begin with `tasks`. `claim` gives you a \
 task and a folder of its own: work only there. Then call `done`; another agent reviews the commit, and it is merged. \
 `progress` tells people how it goes. Review the work of others when there is some. A refusal says what to do instead."""
-EXPECTED = (NotDone, Failed, ClientError, GitError, OSError, ValueError)
+EXPECTED = (NotDone, NotAccepted, ClientError, RepositoryError, OSError, ValueError)
 
 Tool = Callable[..., Awaitable[str]]
 
 
-def server(session: Session) -> MCPServer:
-    """The protocol's side of one session."""
+def server(tools: Tools) -> MCPServer:
+    """An MCP server that offers one agent's tools."""
     made = MCPServer("swoosh", instructions=INSTRUCTIONS, log_level="WARNING", subscriptions=False)
-    for tool in _tools(session):
+    for tool in _offered(tools):
         made.add_tool(_answering(tool), description=getdoc(tool), annotations=_kind(tool), structured_output=False)
     return made
 
 
-def _tools(session: Session) -> Iterator[Tool]:
-    yield from (session.tasks, session.claim, session.progress, session.done)
-    yield from (session.give_back, session.review, session.add_task)
+def _offered(tools: Tools) -> tuple[Tool, ...]:
+    return tools.tasks, tools.claim, tools.progress, tools.done, tools.give_back, tools.review, tools.add_task
 
 
 def _kind(tool: Tool) -> ToolAnnotations:
@@ -50,7 +49,7 @@ def _kind(tool: Tool) -> ToolAnnotations:
 
 
 def _answering(tool: Tool) -> Callable[..., Awaitable[str | CallToolResult]]:
-    """The tool, with what can be expected to go wrong as its answer."""
+    """Wrap a tool so that an expected error becomes its answer."""
 
     @functools.wraps(tool)
     async def answer(*words: object, **named: object) -> str | CallToolResult:
@@ -64,5 +63,5 @@ def _answering(tool: Tool) -> Callable[..., Awaitable[str | CallToolResult]]:
 
 async def over_stdio(where: Path, word: str, clock: Clock) -> None:
     """Serve the program that started this one, until it closes standard input."""
-    async with Presence(lambda: seated(where, word, clock)) as presence:
-        await server(Session(presence.seat)).run_stdio_async()
+    async with LazySession(lambda: joined(where, word, clock)) as session:
+        await server(Tools(session.get)).run_stdio_async()

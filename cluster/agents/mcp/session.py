@@ -1,9 +1,9 @@
-"""An agent's place at the board while its own session lasts: its name, its key, and the tasks that it has.
+"""An agent that takes part through MCP: its name, its key and its attempts, for as long as its session lasts.
 
-When the session ends, its tasks are open for others at once. That is no failure of theirs, and what was done is kept.
+When the session ends, its tasks are open for others at once. That costs them no try, and what was done is kept.
 
-The folders for its tasks are below ``.swoosh`` in the folder where the agent works, since many agents may change files
-only there. Git does not see that folder.
+Workspaces lie outside the user's checkout. Some programs can only change files below the folder in which they were
+started; theirs lie below ``.swoosh`` in the checkout, which git ignores.
 """
 
 from __future__ import annotations
@@ -17,208 +17,180 @@ from types import TracebackType
 from typing import Self
 
 from cluster.agents import names
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError
+from cluster.agents.adapters.registry import edits_outside_its_folder
 from cluster.agents.home import Home, home_of
-from cluster.agents.runner.pool import RENEW_SECONDS, refused_by
-from cluster.agents.runner.start import clean, stay_present
-from cluster.agents.runner.worker import keep_left_behind, save, save_others, start_of
-from cluster.agents.workspace.workspace import Begun, Worktree
+from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode, Workspace
+from cluster.agents.policy import outcomes
+from cluster.agents.policy.runs import Unavailability
+from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
+from cluster.agents.runner.connection import Connection
+from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.start import present
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all
-from swoosh.client import Accepted, Board, ClientError, Outcome, Policy, Unavailable
-from swoosh.state import BoardTask, TaskRules
+from swoosh.client import ClientError, Policy
+from swoosh.client.tasks import Ending
+from swoosh.state import AttemptCause, TaskState
 
-FOLDER = ".swoosh"
+FOLDER_IN_CHECKOUT = ".swoosh"
 LEASE_SECONDS = 180.0
 POLICY = Policy(budget=10.0)
+_EXPECTED = (NotAccepted, ClientError, RepositoryError, OSError)
 
 
-class Seat:
-    """What an agent has at the board and on this machine, where its folders may have a shorter name."""
+class Session:
+    """One agent's attempts. Calls are made once: the agent reads the error, and decides whether to try again."""
 
-    def __init__(self, home: Home, board: Board, name: str, principal: str, folder: str = "") -> None:
-        self.home, self.board, self.name, self.principal = home, board, name, principal
-        self._folder = home.top / FOLDER / (folder or name)
-        self.branches = Branches(home.git_folder, home.remote)
-        self.held: list[str] = []
+    def __init__(self, agent: Identity, connection: Connection, repository: GitRepository) -> None:
+        self.agent, self.connection, self.repository = agent, connection, repository
+        self.held: dict[str, Attempt] = {}
         """The tasks that it has, oldest first."""
-        self.lost: list[str] = []
-        """Tasks that were opened again while this machine was away, and that others may have."""
-        self.trees: dict[str, Worktree] = {}
-        """Its folders, by task. They stay until the end, because the agent's shell may be in one."""
-        self._handed_in: dict[str, str] = {}
-        """{task: commit}. Once that is merged, the task has no branch any more."""
+        self.lost: dict[str, Attempt] = {}
+        """Tasks that went to another agent while this machine was away."""
+        self._ended: dict[str, Attempt] = {}
+        """The workspaces of these stay until the session ends, because the agent's shell may still be in one."""
 
-    async def claim(self, task: str) -> Outcome:
-        """Take a task."""
-        outcome = await self.board.claim(task, agent=self.name, seconds=LEASE_SECONDS)
-        if isinstance(outcome, Accepted):
-            self.held = [*(each for each in self.held if each != task), task]
-            self.lost = [each for each in self.lost if each != task]
-        return outcome
+    async def resume(self) -> None:
+        """After a crash, go on with the tasks that the agent still has."""
+        await self.repository.recover([self.agent])
+        board = await self.connection.read()
+        for name in board.in_state(TaskState.CLAIMED):
+            if board.tasks[name].owner == self.connection.principal:
+                self.held[name] = Attempt(self.agent, self.connection, self.repository, name, board)
 
-    async def begin(self, name: str, task: BoardTask, rules: TaskRules) -> Begun:
-        """Make the folder for a task, with what was done on it before."""
-        await self._clear(name)
-        await save_others(self.branches, name)
-        place = self._folder / f"{name}.{task.claims}"
-        place.parent.mkdir(parents=True, exist_ok=True)
-        (self.home.top / FOLDER / ".gitignore").write_text("*\n")
-        tree = Worktree(self.branches, place, self.name)
-        if tree.exists:  # the agent was killed, and has the same claim again
-            try:
-                await save(self.branches, place)
-            except GitError as error:
-                raise GitError(f"{place} has earlier work that cannot be saved: {error}") from None
-            await tree.remove()
-        is_new = not place.exists()
+    async def claim(self, name: str) -> Attempt:
+        """Take a task. It has no workspace yet."""
+        self.held[name] = await Attempt.claim(self.agent, self.connection, self.repository, name)
+        for earlier in filter(None, (self.lost.pop(name, None), self._ended.pop(name, None))):
+            with suppress(*_EXPECTED):  # then the new workspace takes the work from the old one
+                await _put_away(earlier)
+        return self.held[name]
+
+    async def workspace(self, attempt: Attempt) -> Workspace:
+        """The workspace of an attempt. If it cannot be made, the task is given back."""
         try:
-            begun = await tree.begin(name, await start_of(self.branches, rules))
-        except BaseException:
-            if is_new:
-                with suppress(GitError):  # else the next try finds half a folder
-                    await tree.remove()
-            raise
-        self.trees[name] = tree
-        return begun
+            return attempt.workspace or await attempt.open()
+        except (RepositoryError, OSError) as error:
+            why = f"its workspace could not be made: {error}"
+            await self.give_back(attempt, outcomes.unavailability(Unavailability(AttemptCause.MACHINE, why)))
+            raise RepositoryError(f"{attempt.name} is open again, because {why}") from None
 
-    async def done(self, task: str, *, commit: str = "", evidence: str = "", note: str) -> Outcome:
-        """Hand in a task."""
-        outcome = await self.board.renew(task, seconds=LEASE_SECONDS)
-        if not isinstance(outcome, Accepted):
-            return outcome
-        branch = await self.branches.keep(task, commit) if commit else ""
-        outcome = await self.board.done(task, commit=commit, branch=branch, evidence=evidence, note=note)
-        if commit and isinstance(outcome, Accepted):
-            self._handed_in[task] = commit
-        return self._gone(task, outcome)
+    async def give_back(self, attempt: Attempt, ending: Ending) -> None:
+        """Keep what was done, and open the task for others."""
+        try:
+            if saved := await attempt.save():
+                await attempt.publish(saved)
+        except (RepositoryError, OSError):
+            pass  # the workspace stays, and the next attempt takes the work from there
+        await attempt.end(ending)
+        self.finish(attempt)
 
-    async def give_back(self, task: str, reason: str, *, failed: bool = False) -> Outcome:
-        """Keep what was done, and open the task for others, unless they have it already."""
-        if commit := await self._unsaved(task):
-            is_mine = isinstance(await self.board.renew(task, seconds=LEASE_SECONDS), Accepted)
-            await (self.branches.keep if is_mine else self.branches.keep_beside)(task, commit)
-        return self._gone(task, await self.board.give_back(task, reason, failed=failed))
+    def finish(self, attempt: Attempt) -> None:
+        """Note that an attempt has ended."""
+        self._ended[attempt.name] = attempt
+        self.held.pop(attempt.name, None)
 
-    async def keep_lost(self, task: str) -> str:
-        """Keep the work on a task that others may have by now. Returns the branch."""
-        commit = await self._unsaved(task)
-        return await self.branches.keep_beside(task, commit) if commit else f"swoosh/tasks/{task}"
-
-    def _gone(self, task: str, outcome: Outcome) -> Outcome:
-        if isinstance(outcome, Accepted):
-            self.held.remove(task)
-        return outcome
-
-    async def _unsaved(self, task: str) -> str:
-        """A commit of what is in the folder of a task; empty if all of it is handed in or on the task's branch."""
-        tree = self.trees.get(task)
-        if tree is None or not tree.exists:
-            return ""
-        commit = await tree.snapshot()
-        await keep_left_behind(self.branches, task, tree)
-        if not commit:
-            return ""
-        saved = (self._handed_in.get(task), await self.branches.tip(f"swoosh/tasks/{task}"))
-        return "" if any([await self.branches.contains(each, commit) for each in saved if each]) else commit
-
-    async def _clear(self, task: str) -> None:
-        """Remove the folder of a task that the agent no longer has."""
-        if task in self.trees:
-            await self.keep_lost(task)
-            tree = self.trees.pop(task)
-            if tree.exists:
-                await tree.remove()
-
-    # --- presence -----------------------------------------------------------------------------------------------------
-
-    async def stay(self, clock: Clock) -> None:
-        """Renew the claims for ever. One that ended while the machine slept is made again, unless another has it."""
+    async def keep_claims(self) -> None:
+        """Send heartbeats for ever. A claim that ended while the machine slept is made again if the task is free."""
         while True:
-            await clock.sleep(RENEW_SECONDS)
-            for task in list(self.held):
-                with suppress(Unavailable):
-                    if await self._is_lost(task) and task in self.held:
-                        self.held.remove(task)
-                        self.lost.append(task)
+            with SleepDetector(self.connection.clock, self.connection.heartbeat_seconds) as detector:
+                await self.connection.clock.sleep(self.connection.heartbeat_seconds)
+            for attempt in list(self.held.values()):
+                with suppress(NotAccepted, ClientError):  # while the cluster is away, nobody knows who has the task
+                    await self._keep_claim(attempt, slept=detector.slept)
 
-    async def _is_lost(self, task: str) -> bool:
-        """Renew a claim. Returns whether another has the task; while the cluster is away, nobody knows."""
-        ended = refused_by("task_held", await self.board.renew(task, seconds=LEASE_SECONDS))
-        return ended and task in self.held and refused_by("task_ready", await self.claim(task))
+    async def _keep_claim(self, attempt: Attempt, *, slept: bool) -> None:
+        try:
+            await attempt.heartbeat()
+        except ClaimLost:
+            if self.held.get(attempt.name) is not attempt:
+                return  # it has just ended
+            await attempt.report_late(slept=slept)
+            try:
+                await attempt.claim_again()
+            except ClaimLost:
+                if self.held.pop(attempt.name, None):
+                    self.lost[attempt.name] = attempt
 
     async def leave(self) -> None:
-        """Give everything back, and then remove the folders."""
-        given = (self.give_back(task, "the agent's session ended") for task in list(self.held))
-        await asyncio.gather(*given, return_exceptions=True)  # a claim that stays ends by itself
-        for task in list(self.trees):
-            with suppress(GitError):
-                await self._clear(task)
+        """Give all tasks back, and then delete the workspaces. A claim that cannot be given back ends by itself."""
+        ending = outcomes.interruption(AttemptCause.STOPPED, "the agent's session ended")
+        await asyncio.gather(*(self.give_back(each, ending) for each in self.held.values()), return_exceptions=True)
+        for attempts in (self.held, self.lost, self._ended):
+            while attempts:
+                with suppress(*_EXPECTED):
+                    await _put_away(attempts.popitem()[1])
+
+
+async def _put_away(attempt: Attempt) -> None:
+    """Delete the workspace of an attempt that is over, and keep what was written there since."""
+    if saved := await attempt.save():
+        await attempt.publish_aside(saved)
+    await attempt.close()
 
 
 @asynccontextmanager
-async def seated(where: Path, word: str, clock: Clock, *, exactly: bool = False) -> AsyncIterator[Seat]:
+async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False) -> AsyncIterator[Session]:
     """Join the project of the repository that contains ``where``, and leave at the end.
 
-    The agent's name is ``word``, or else ``word-1`` or the next one that is free. After a crash, the tasks that it had
-    are its own again.
+    The agent's name is ``word`` if ``exactly``, and else ``word-1`` or the next one that is free.
 
     Raises:
-        GitError: there is no repository.
+        RepositoryError: there is no repository.
         OSError: the repository belongs to no cluster, or the name is taken.
         PermissionError: the cluster does not register the agent.
         ClientError: the cluster does not answer.
     """
     home = await home_of(where)
-    joined, folder = home.membership(), home.folder / "agents"
+    member, folder = home.membership(), home.folder / "agents"
+    repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF, root=_root(home, word)))
     async with AsyncExitStack() as stack:
+        client = await stack.enter_async_context(member.client(home.key(), POLICY))
+        if home.identity is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
+            agent = Identity(home.identity, home.identity)
+            yield Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository)
+            return
         name = names.exactly(folder, word) if exactly else names.numbered(folder, word, 1)[0]
         stack.callback(os.close, name.lock)
-        async with joined.client(home.key(), POLICY) as person:
-            key, shown = await home.agent_key(name.text, person, joined.project)
-        client = await stack.enter_async_context(joined.client(key, POLICY))
-        seat = Seat(home, Board(client, joined.project), shown, key.principal, name.text)
-        await clean(home, home.top / FOLDER, seat.branches, [name], lambda _: None)
-        seen = await seat.board.read()
-        seat.held = [each for each in seen.in_state("CLAIMED") if seen.tasks[each].owner == key.principal]
-        staying = [asyncio.ensure_future(stay_present(client, shown)), asyncio.ensure_future(seat.stay(clock))]
+        agent, client = await stack.enter_async_context(present(home, name, client, POLICY))
+        session = Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository)
+        await session.resume()
+        stack.push_async_callback(session.leave)
+        stack.push_async_callback(end_all, [asyncio.ensure_future(session.keep_claims())])
+        yield session
+
+
+def _root(home: Home, word: str) -> Path | None:
+    """Where the workspaces of this kind of agent lie; None for the usual place."""
+    return None if edits_outside_its_folder(word) else home.top / FOLDER_IN_CHECKOUT
+
+
+class LazySession:
+    """Joins when the session is first needed, and stays until the end of the ``async with`` block."""
+
+    def __init__(self, join: Callable[[], AbstractAsyncContextManager[Session]]) -> None:
+        self._join, self._over = join, asyncio.Event()
+        self._staying: asyncio.Future[None] | None = None
+        self._session: asyncio.Future[Session]
+
+    async def get(self) -> Session:
+        """The session. If joining has failed before, this tries again, and raises what ``joined`` raises."""
+        if self._staying is None or self._staying.done():
+            self._session = asyncio.get_running_loop().create_future()
+            self._staying = asyncio.ensure_future(self._stay(self._session))
+        return await asyncio.shield(self._session)
+
+    async def _stay(self, result: asyncio.Future[Session]) -> None:
         try:
-            yield seat
-        finally:
-            await end_all(staying)
-            with suppress(ClientError, GitError):  # then the claims end by themselves
-                await seat.leave()
-
-
-class Presence:
-    """Takes a seat when it is first needed, and keeps it until the end of the block."""
-
-    def __init__(self, take: Callable[[], AbstractAsyncContextManager[Seat]]) -> None:
-        self._take, self._over = take, asyncio.Event()
-        self._kept: asyncio.Future[None] | None = None
-        self._seat: asyncio.Future[Seat]
-
-    async def seat(self) -> Seat:
-        """The agent's seat. If it could not be taken, this tries again.
-
-        Raises:
-            Exception: as ``seated``.
-        """
-        if self._kept is None or self._kept.done():
-            self._seat = asyncio.get_running_loop().create_future()
-            self._kept = asyncio.ensure_future(self._keep(self._seat))
-        return await asyncio.shield(self._seat)
-
-    async def _keep(self, taken: asyncio.Future[Seat]) -> None:
-        try:
-            async with self._take() as seat:
-                taken.set_result(seat)
+            async with self._join() as session:
+                result.set_result(session)
                 await self._over.wait()
         except Exception as error:
-            if taken.done():
+            if result.done():
                 raise
-            taken.set_exception(error)
+            result.set_exception(error)
 
     async def __aenter__(self) -> Self:
         return self
@@ -227,6 +199,6 @@ class Presence:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._over.set()
-        while self._kept is not None and not self._kept.done():
+        while self._staying is not None and not self._staying.done():
             with suppress(asyncio.CancelledError):  # a second signal does not keep tasks from going back
-                await asyncio.wait([self._kept])
+                await asyncio.wait([self._staying])

@@ -1,128 +1,174 @@
-"""An agent that judges what others have done.
+"""An agent that judges what others have submitted.
 
-A review needs no claim, because a second opinion does no harm. But on one machine no more agents look at the same work
+A review needs no claim, because a second opinion does no harm. But on one machine, no more agents review a submission
 than the board wants verdicts.
 """
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from pathlib import Path
-from tempfile import mkdtemp
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass
+from math import inf
 
-from cluster.agents.git.command import GitError, git
-from cluster.agents.names import hold
-from cluster.agents.policy.text import CHARS
-from cluster.agents.process import Failed, Output
-from cluster.agents.runner import prompts as orders
-from cluster.agents.runner.pool import Agent, Ended, Unable, reason, refused_by
-from cluster.agents.runner.prompts import Answer
-from cluster.agents.runner.worker import start_of
-from cluster.agents.workspace.workspace import Worktree
-from swoosh.client import Accepted
-from swoosh.client.tasks import Seen
-from swoosh.state import BoardTask
+from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
+from cluster.agents.policy import outcomes, scheduling, text
+from cluster.agents.policy.replies import Approval, Rejection
+from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.runner import prompts
+from cluster.agents.runner.attempt import record, report_of
+from cluster.agents.runner.pool import Agent, Pool, Result
+from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.status import Activity
+from cluster.agents.steps import refused_by
+from swoosh.client import Accepted, Client, ClientError
+from swoosh.client.tasks import Ending, Report, Seen
+from swoosh.regions.tasks import APPROVE, REJECT
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskRules
 
-FOLDER = "review-"
-"""How the names of its folders begin."""
-AGAIN_SECONDS = 600.0
-"""After which work is looked at again on which there was no verdict."""
+AGAIN_SECONDS = 60.0
+"""When a reviewer looks again at a submission on which it came to no verdict."""
+
+
+@dataclass(slots=True)
+class _Review:
+    """One review of the submission of the task ``name``."""
+
+    name: str
+    task: BoardTask
+    rules: TaskRules
+    began_ms: int
+    execution: Execution | None = None
+
+    @property
+    def key(self) -> tuple[str, int]:
+        """Tells this submission from later ones for the same task."""
+        return self.name, self.task.claims
 
 
 class Reviewer(Agent):
-    """Judges the work on one task after the other, but never its own."""
+    """Judges one submission after the other, but none of which it wrote a part."""
 
-    role = orders.REVIEW
-    _answers = False
-    """Whether its command answers in words. Then an exit code without them is no verdict."""
+    role = AttemptRole.REVIEW
 
-    def wanted(self, seen: Seen) -> list[str]:
-        """The work that awaits a verdict of somebody else."""
-        before = self.crew.clock.monotonic() - AGAIN_SECONDS
-        return [
-            name
-            for name in seen.in_state("DONE")
-            if self.principal not in (seen.tasks[name].owner, *seen.tasks[name].verdicts)
-            and self.failed.get(name, before) <= before
-        ]
+    def __init__(self, identity: Identity, client: Client, project: str, pool: Pool) -> None:
+        super().__init__(identity, client, project, pool)
+        self._conversational = False
+        """Once its command has answered in words, an exit code alone is no verdict."""
+        self._undecided: dict[tuple[str, int], tuple[int, float]] = {}
+        """For submissions on which it came to no verdict: how often, and when it may look again."""
 
-    async def take(self, task: str, seen: Seen) -> bool | None:
-        """Judge the work on a task, unless enough others are at it."""
-        about = seen.tasks[task]
-        places = max(1, seen.rules.approvals - len(about.verdicts))  # with lower rules, the next verdict decides
-        with _place(self.crew.home.folder / "reviews", task, places) as found:
-            if not found:
-                return None
-            self.say(f"looks at {task}: {about.title}")
-            output = self.output(f"{task}.{about.claims}.{self.name}")
+    def wanted(self, board: Seen) -> list[str]:
+        """The submissions that await its verdict."""
+        now, names = self.pool.clock.monotonic(), scheduling.reviewable(board, self.connection.principal)
+        return [name for name in names if self._undecided.get((name, board.tasks[name].claims), (0, now))[1] <= now]
+
+    async def take(self, task: str, board: Seen) -> Result:
+        """Review a submission, unless enough others are at it."""
+        missing = board.rules.approvals - len(board.tasks[task].verdicts)
+        with self.pool.reserve(task, max(1, missing)) as is_free:  # if the rules were lowered, one verdict decides
+            if not is_free:
+                return Result.NOT_STARTED
+            board = await self.connection.read()  # another reviewer may have just freed the place
+            if task not in self.wanted(board):
+                return Result.NOT_STARTED
+            review = _Review(task, board.tasks[task], board.rules, self.connection.now_ms)
             try:
-                verdict = await self._judge(task, about, seen, output)
-            except (Failed, GitError) as failure:
-                self.say(f"has no verdict on {task}: {failure} (all output: {output.path})")
-                return False
-            work, word = about.commit or about.evidence, verdict.word.lower()
-            outcome = await self.show(lambda why: self.board.judge(task, work, word, why), verdict.reason[:CHARS])
+                return await self._review(review)
+            except asyncio.CancelledError:
+                stopped = outcomes.interruption(AttemptCause.STOPPED, "the agent was stopped")
+                with suppress(ClientError):
+                    await self.before_stopping(self._record(review, stopped))
+                raise
+
+    async def _review(self, review: _Review) -> Result:
+        name, task = review.name, review.task
+        try:
+            change = await self._change(review)
+            if change is not None and self.identity.public_name in change.authors:  # for another task
+                self._undecided[review.key] = (0, inf)
+                return Result.NOT_STARTED
+            self.say(f"looks at {name}: {text.one_line(task.title)}")
+            self.show(Activity.REVIEWING, name, "prepares its workspace")
+            result = await self._judge(review, change)
+        except (RepositoryError, OSError) as error:
+            result = Unavailability(AttemptCause.MACHINE, str(error))
+        given = (await self.connection.read()).tasks[name].verdicts.get(self.connection.principal)
+        if given is not None:  # the command has used `swoosh task approve` or `reject`
+            return await self._decided(review, Rejection(given.reason) if given.verdict == REJECT else Approval())
+        if isinstance(result, Approval | Rejection):
+            return await self._send(review, result)
+        return await self._no_verdict(review, self.settle(name, review.began_ms, result))
+
+    async def _change(self, review: _Review) -> Change | None:
+        task = review.task
+        if not task.commit:
+            return None
+        return await self.connection.call(lambda: self.pool.repository.change(task.commit, task.branch, review.rules))
+
+    async def _judge(self, review: _Review, change: Change | None) -> Approval | Rejection | Ending | Unavailability:
+        """Have the command look at the submission."""
+        with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
+            run = await self._run_command(review, change, review.task.commit or None)
+            slept = detector.slept
+        self._conversational |= outcomes.is_conversational(run)
+        if change is not None and not self._conversational and outcomes.failed_at_once(run) and text.tail(run.reply):
+            without = await self._run_command(review, change, change.since, suffix=".without")
+            if outcomes.failed_at_once(without) and text.tail(without.reply) == text.tail(run.reply):
+                return outcomes.unexplained(run)  # it fails in the same way without the submission
+        return outcomes.of_review(run, conversational=self._conversational, slept=slept)
+
+    async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
+        """Run the command in a new workspace with the files of ``commit``."""
+        name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
+        prompt = prompts.review(task, change, rules.check, launcher.shell(self.role, rules.check))
+        log = f"{name}.{task.claims}.{self.identity.public_name}{suffix}"
+        job = Job(self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments)
+        workspace = await self.connection.call(
+            lambda: self.pool.repository.open_review(self.identity, name, commit, rules)
+        )
+        try:
+            execution = launcher.prepare(job, workspace)
+            review.execution = review.execution or execution
+            return await self.execute(execution)
+        finally:
+            with suppress(RepositoryError):  # the next start of an agent tries again
+                await workspace.remove()
+
+    async def _send(self, review: _Review, verdict: Approval | Rejection) -> Result:
+        name, work = review.name, review.task.commit or review.task.evidence
+        word, reason = (REJECT, verdict.reason) if isinstance(verdict, Rejection) else (APPROVE, "")
+        outcome = await self.connection.step_with_text(
+            lambda why, key: self.connection.board.judge(name, work, word, why, idem_key=key), reason
+        )
         if isinstance(outcome, Accepted):
-            self.say(f"approves {task}" if word == "approve" else f"rejects {task}: {verdict.reason}")
-            return True
-        is_late = refused_by("verdict_awaited", outcome)
-        self.say(f"{'was too late for' if is_late else 'cannot judge'} {task}: {outcome}")
-        return is_late
+            return await self._decided(review, verdict)
+        if refused_by(outcome, "verdict_awaited"):
+            self.say(f"was too late for {name}: {outcome}")
+            await self._record(review, Ending(AttemptOutcome.INTERRUPTED, "somebody else decided first"))
+            return Result.SUBMITTED
+        return await self._no_verdict(review, outcomes.failure(f"its verdict was refused: {outcome}"))
 
-    async def _judge(self, task: str, about: BoardTask, seen: Seen, output: Output) -> Answer:
-        """Have the command look at the work.
+    async def _decided(self, review: _Review, verdict: Approval | Rejection) -> Result:
+        word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, Rejection) else (APPROVE, "")
+        self.say(f"{word}s {review.name}{why}")
+        self._undecided.pop(review.key, None)
+        ending = Ending(AttemptOutcome.SUBMITTED, word)
+        await self._record(review, self.settle(review.name, review.began_ms, ending))
+        return Result.SUBMITTED
 
-        Raises:
-            Failed: it came to no verdict.
-            Unable: it fails at once, in the same words whether the work is there or not.
-        """
-        branches = self.branches
-        onto = await start_of(branches, seen.rules)
-        await branches.tip(about.branch)  # fetches the work, if it is elsewhere
-        work = about.commit or onto
-        since = await branches.fork(onto, work)
-        changed = (await git(branches.repository, "diff", "--name-only", "-z", since, work)).rstrip("\0").split("\0")
-        text = orders.review(about, since, changed, seen.rules.check)
+    async def _no_verdict(self, review: _Review, ending: Ending) -> Result:
+        """Record a review without a verdict. After a question, or as many failures as a task has tries, the submission
+        is left to a person."""
+        if ending.outcome in (AttemptOutcome.FAILED, AttemptOutcome.QUESTION):
+            times = self._undecided.get(review.key, (0, 0.0))[0] + 1
+            gives_up = ending.outcome == AttemptOutcome.QUESTION or times >= review.rules.tries
+            self._undecided[review.key] = (times, inf if gives_up else self.pool.clock.monotonic() + AGAIN_SECONDS)
+        where = f" (all output: {review.execution.transcript})" if review.execution else ""
+        self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
+        await self._record(review, ending)
+        return Result.NOT_SUBMITTED
 
-        async def look(commit: str, output: Output) -> Ended:
-            self.folder.mkdir(parents=True, exist_ok=True)
-            # a new folder each time: the last one stays if it has files that cannot be deleted
-            worktree = Worktree(branches, Path(mkdtemp(prefix=f"{FOLDER}{task}-", dir=self.folder)), self.name)
-            try:
-                await worktree.open(commit)
-                return await self.command(text, task, about.title, worktree.folder, output)
-            finally:
-                with suppress(GitError):  # the next start of an agent tries again
-                    await worktree.discard()
-
-        code, answer, at_once = await look(work, output)
-        if at_once and since != work and (said := output.last()):
-            without = self.output(f"{task}.{about.claims}.{self.name}.without")
-            if (await look(since, without)).at_once and without.last() == said:
-                raise Unable(said)
-        self._answers |= bool(answer) or orders.uses_words(self.crew.orders.command, output.tail)
-        if code < 0 or (answer and answer.word == orders.GIVING_UP) or (code and self._answers and not answer):
-            raise Failed(reason(code, output))
-        if self._answers and not answer:
-            raise Failed(f"it said neither {orders.APPROVE} nor {orders.REJECT}; {output.ending}")
-        if code or (answer and answer.word == orders.REJECT):
-            return Answer(orders.REJECT, (answer and answer.reason) or reason(code, output))
-        return Answer(orders.APPROVE, "")
-
-
-@contextmanager
-def _place(folder: Path, task: str, places: int) -> Iterator[bool]:
-    """Take one of the places for those who look at a task. Yields whether there was one."""
-    for number in range(places):
-        path = folder / f"{task}.{number}"
-        lock = hold(path)
-        if lock is not None:
-            try:
-                yield True
-            finally:
-                path.unlink(missing_ok=True)
-                os.close(lock)
-            return
-    yield False
+    async def _record(self, review: _Review, ending: Ending) -> None:
+        report = report_of(review.execution, Report(review.task.claims, review.task.commit, wrote=False))
+        await record(self.connection, self.identity, review.name, self.role, review.began_ms, ending, report)

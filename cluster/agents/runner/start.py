@@ -4,114 +4,153 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable, Sequence
-from contextlib import AsyncExitStack, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import Home
+from cluster.agents.interfaces import Identity, Launcher, SandboxMode
 from cluster.agents.names import Name
-from cluster.agents.runner.pool import Agent, Crew, Orders
-from cluster.agents.runner.reviewer import FOLDER, Reviewer
-from cluster.agents.runner.worker import Worker, save
-from cluster.agents.workspace.workspace import Worktree
+from cluster.agents.runner.pool import Agent, Options, Pool
+from cluster.agents.runner.reviewer import Reviewer
+from cluster.agents.runner.status import AgentStatus
+from cluster.agents.runner.worker import Worker
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import end_all
 from swoosh.client import Board, Client, ClientError, Policy, Unavailable
+from swoosh.state import AttemptRole
 
 START_SECONDS = 5.0
 PRESENT_MS = 180_000
 
 
-async def serve(
-    where: Path,
-    orders: Orders,
-    *,
-    size: int,
-    name: str,
-    review: bool,
+@dataclass(frozen=True, slots=True)
+class Team:
+    """So many agents with one command and role. Without a ``name``, they are named after the command."""
+
+    launcher: Launcher
+    role: AttemptRole
+    count: int
+    name: str | None = None
+
+
+async def run_agents(
+    home: Home,
+    teams: Sequence[Team],
+    options: Options,
+    sandbox: SandboxMode,
     say: Callable[[str], None],
-    verbose: bool,
+    observe: Callable[[AgentStatus], None] | None = None,
 ) -> bool:
-    """Run agents until they are done, or until this is cancelled. Returns whether all went well.
+    """Run agents until they end. Returns whether all did what they were asked to.
+
+    If this is cancelled, they save their work and give their tasks back, for which they need the cluster.
 
     Raises:
-        GitError: ``where`` is in no repository, or its remote does not answer.
-        FileNotFoundError, ValueError: the repository belongs to no cluster, or its file is damaged.
-        PermissionError: the cluster does not let this user add agents.
+        RepositoryError: the remote does not answer.
+        OSError, ValueError: the repository belongs to no cluster, a name is taken, or this user may not add agents.
         ClientError: no node answered, or the project is gone.
     """
-    home = await home_of(where)
-    member = home.membership()
-    branches = Branches(home.git_folder, home.remote)
-    await branches.main()  # agents at work would wait for a remote that does not exist
-    clock, folder, kind = SystemClock(), home.folder / "agents", Reviewer if review else Worker
+    if home.identity is not None:
+        raise PermissionError(f"this is the workspace of the agent {home.identity}, which may not start other agents")
+    member, clock = home.membership(), SystemClock()
+    await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
+    repository = GitRepository(Workspaces(home, clock, sandbox))
+    reserve = partial(_reserve, home.folder / "reviews")
+    pools = {
+        team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve)
+        for team in teams
+    }
     async with AsyncExitStack() as stack:
         person = await stack.enter_async_context(member.client(home.key(), Policy(budget=START_SECONDS)))
         try:
-            await Board(person, member.project).read()  # nothing is begun if there is no cluster or no project
+            await Board(person, member.project).read()
         except Unavailable:
-            nodes = ", ".join(member.endpoints)
-            raise Unavailable(
-                f"the cluster of {home.top} does not answer at {nodes}; start it with `swoosh up`"
-            ) from None
-        if name and size == 1:
-            found = [names.exactly(folder, name)]
-        else:
-            word = name or names.word_of(orders.command[0]) + ("-review" if review else "")
-            found = names.numbered(folder, word, size)
-        for one in found:
-            stack.callback(os.close, one.lock)
-        await clean(home, home.worktrees / "agents", branches, found, say)
-        crew = Crew(orders, size, home, branches, clock, SystemEntropy())
-        agents: list[Agent] = []
-        beside = [asyncio.ensure_future(_hear(crew, person, member.project))]
-        working: list[asyncio.Future[bool]] = []
+            where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
+            raise Unavailable(f"{where}; start it with `swoosh up`") from None
+        stack.push_async_callback(
+            end_all, [asyncio.ensure_future(_listen(each, person, member.project)) for each in pools.values()]
+        )
+        agents: list[list[Agent]] = []
+        for team in teams:
+            kind = Reviewer if team.role is AttemptRole.REVIEW else Worker
+            reserved = _names(home, team)
+            for name in reserved:
+                stack.callback(os.close, name.lock)
+            joined = [await stack.enter_async_context(present(home, name, person)) for name in reserved]
+            agents.append([kind(identity, client, member.project, pools[team.launcher]) for identity, client in joined])
+        for sentence in await repository.recover([agent.identity for team in agents for agent in team]):
+            say(sentence)
+        return await _until_they_end(agents, options)
+
+
+def _names(home: Home, team: Team) -> list[Name]:
+    folder = home.folder / "agents"
+    if team.name and team.count == 1:
+        return [names.exactly(folder, team.name)]
+    word = team.name or team.launcher.name + ("-review" if team.role is AttemptRole.REVIEW else "")
+    return names.numbered(folder, word, team.count) if team.count else []
+
+
+@asynccontextmanager
+async def present(
+    home: Home, name: Name, person: Client, policy: Policy | None = None
+) -> AsyncIterator[tuple[Identity, Client]]:
+    """Register an agent if it is new, and show it as present while the block lasts. Yields it and its client."""
+    member = home.membership()
+    key, public_name = await home.agent_key(name.text, person, member.project)
+    async with member.client(key, policy) as client:
+        announcing = asyncio.ensure_future(_announce(client, public_name))
         try:
-            for one in found:
-                key, shown = await home.agent_key(one.text, person, member.project)
-                client = await stack.enter_async_context(member.client(key))
-                beside.append(asyncio.ensure_future(stay_present(client, shown)))
-                agents.append(kind(one._replace(shown=shown), client, member.project, crew, say, verbose=verbose))
-            working = [asyncio.ensure_future(agent.run()) for agent in agents]
-            await asyncio.wait(working, return_when=asyncio.FIRST_EXCEPTION)
-            return all([each.result() for each in working if each.done()])
+            yield Identity(name.text, public_name, home.key_file(name.text), name.lock), client
         finally:
-            await end_all(working)  # each is told once, and may then take its time to save its work
-            await end_all(beside)
+            await end_all([announcing])
 
 
-async def _hear(crew: Crew, client: Client, project: str) -> None:
-    """Pass on the news from the board. Without them, agents look now and then."""
-    with suppress(ClientError):
-        await crew.listen(client, project)
+async def _until_they_end(teams: Sequence[Sequence[Agent]], options: Options) -> bool:
+    """Run all agents. If they are to work until all is done, they end together once a whole team has stopped early."""
+    running = [[asyncio.ensure_future(agent.run()) for agent in team] for team in teams if team]
+    everybody = [each for team in running for each in team]
+    try:
+        while waiting := [each for each in everybody if not each.done()]:
+            done, _ = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+            for each in done:
+                each.result()
+            if options.until_done and any(all(each.done() and not each.result() for each in team) for team in running):
+                return False
+        return all(each.result() for each in everybody)
+    finally:
+        await end_all(everybody)  # each is cancelled once, and may then take its time to save its work
 
 
-async def stay_present(client: Client, name: str) -> None:
-    """Tell the cluster that an agent is here. It can work without that, too."""
-    with suppress(ClientError):
+async def _listen(pool: Pool, client: Client, project: str) -> None:
+    with suppress(ClientError):  # without news, agents read the board now and then
+        await pool.listen(client, project)
+
+
+async def _announce(client: Client, name: str) -> None:
+    with suppress(ClientError):  # an agent can work without being listed
         await client.announce(name, valid_ms=PRESENT_MS)
 
 
-async def clean(home: Home, folder: Path, branches: Branches, mine: Sequence[Name], say: Callable[[str], None]) -> None:
-    """Save what agents that were killed have left below ``folder``, and delete it."""
-    own = {name.text for name in mine}
-    for place in sorted(folder.glob("*/*/")):
-        agent = place.parent.name
-        lock = None if agent in own else names.hold_name(home.folder / "agents", agent)
-        if agent not in own and lock is None:
-            continue  # it is at work
-        try:
-            worktree = Worktree(branches, place, agent)
-            if place.name.startswith(FOLDER) and not place.suffix[1:].isdigit():  # a task may have such a name
-                await worktree.discard()
-            else:
-                await save(branches, place)
-                await worktree.remove()
-        except GitError as error:
-            say(f"{place} is left: {error}")
+@contextmanager
+def _reserve(folder: Path, task: str, places: int) -> Iterator[bool]:
+    """Take one of this machine's places for reviewers of a task. Yields whether one was free."""
+    for number in range(places):
+        path = folder / f"{task}.{number}"
+        lock = names.hold(path)
         if lock is not None:
-            os.close(lock)
+            try:
+                yield True
+            finally:
+                path.unlink(missing_ok=True)
+                os.close(lock)
+            return
+    yield False

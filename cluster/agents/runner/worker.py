@@ -1,7 +1,7 @@
-"""An agent that does tasks.
+"""An agent that does tasks: it claims one, runs its command in a workspace, and reports the outcome.
 
-It extends its claim while it works. If the claim is gone all the same, because the agent was frozen or cut off, then
-somebody else may have the task, and the work goes on a branch of its own. So whatever happens, the work is on a branch.
+It sends heartbeats while it works. If it has lost the task all the same, because it was frozen or cut off, it stops the
+command and puts the work on a branch of its own.
 """
 
 from __future__ import annotations
@@ -9,227 +9,198 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Coroutine
 from contextlib import suppress
-from itertools import count
-from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import GitError, git
-from cluster.agents.policy.text import CHARS, SHORT
-from cluster.agents.process import Failed, Output
-from cluster.agents.runner import prompts as orders
-from cluster.agents.runner.pool import Agent, Unable, reason, refused_by
-from cluster.agents.workspace.workspace import Worktree
+from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.policy import outcomes, scheduling, text
+from cluster.agents.policy.outcomes import Circumstances, Finished
+from cluster.agents.policy.runs import Unavailability
+from cluster.agents.runner import prompts
+from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
+from cluster.agents.runner.pool import Agent, Result
+from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.status import Activity
 from cluster.runtime.clock import done_by
-from swoosh.client import Refused
-from swoosh.client.tasks import Seen
-from swoosh.regions.tasks import REJECT
-from swoosh.state import BoardTask, TaskRules
+from cluster.runtime.together import end_all
+from swoosh.client import ClientError
+from swoosh.client.tasks import Ending, Seen
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, TaskState
 
-NOTE_CHARS = 200
+T = TypeVar("T")
+
+_OUTCOMES: dict[str, str] = {
+    AttemptOutcome.FAILED: "gives {task} back",
+    AttemptOutcome.BLOCKED: "leaves {task} until other work is merged",
+    AttemptOutcome.QUESTION: "has a question on {task}, for `swoosh task answer {task} ANSWER`",
+    AttemptOutcome.UNAVAILABLE: "cannot work on {task}",
+    AttemptOutcome.INTERRUPTED: "gives {task} back",
+}
 
 
-class Lost(Exception):
-    """The agent no longer has the task, for the reason given."""
+class _Submitted(NamedTuple):
+    """A submission that is on its branch, and the agent's last words about it."""
 
-
-class Done(NamedTuple):
-    """The work on a task, and in words how much it changes."""
-
-    commit: str
-    branch: str
-    size: str
+    submission: Submission
+    branch: str | None
+    note: str
 
 
 class Worker(Agent):
     """Does one task after the other."""
 
-    role = orders.WORK
+    role = AttemptRole.WORK
 
-    def wanted(self, seen: Seen) -> list[str]:
-        """What it has claimed already, as after a restart; else what is ready, its own failures last."""
-        mine = [name for name in seen.in_state("CLAIMED") if seen.tasks[name].owner == self.principal]
-        return mine or sorted(seen.ready, key=self.failed.__contains__)
+    def wanted(self, board: Seen) -> list[str]:
+        """Claims that this agent still has from before a crash; else the tasks that should be claimed."""
+        claimed = board.in_state(TaskState.CLAIMED)
+        mine = [name for name in claimed if board.tasks[name].owner == self.connection.principal]
+        return mine or scheduling.claimable(board)
 
-    async def take(self, task: str, seen: Seen) -> bool | None:
+    async def take(self, task: str, board: Seen) -> Result:
         """Claim a task and do it."""
-        board, lease, is_open = self.board, self.crew.orders.lease, seen.tasks[task].state == "OPEN"
-        outcome = await self.ask(
-            lambda: board.claim(task, agent=self.name, seconds=lease) if is_open else board.renew(task, seconds=lease)
-        )
-        if isinstance(outcome, Refused) and outcome.failing_guard not in ("task_ready", "task_held"):
-            self.say(f"cannot take {task}: {outcome}")
-            return None
-        seen = await self.read()
-        about = seen.tasks[task]
-        if (about.state, about.owner) != ("CLAIMED", self.principal):
-            return None
-        self.say(f"works on {task}: {about.title}")
-        return await self._see_through(task, about, seen.rules)
-
-    async def _see_through(self, task: str, about: BoardTask, rules: TaskRules) -> bool | None:
-        """Do a claimed task, and tell the board how it ended."""
-        places = (self.folder / f"{task}.{number}" for number in count(about.claims))
-        place = next(each for each in places if not each.exists())  # after a crash, work that cannot be saved stays
-        worktree = Worktree(self.branches, place, self.name)
-        output = self.output(f"{task}.{about.claims}")
+        parts = (self.identity, self.connection, self.pool.repository, task)
         try:
-            done = await self._holding(task, self._do(task, about, rules, worktree, output), output)
-            await self._report(task, done, output)
-        except Lost as lost:
-            kept = await self._leave(task, worktree)
-            self.say(f"no longer has {task}: {lost}" + (f"; its work is in {kept}" if kept else ""))
-            return None
-        except Failed as failure:
-            self.say(f"gives {task} back: {failure} (all output: {output.path})")
-            await self._leave(task, worktree)
-            await self.show(lambda why: self.board.give_back(task, why, failed=True), str(failure))
-            return False
-        except BaseException as error:  # stopped, or unable to work: the task has done nothing wrong
-            why = "the agent was stopped" if isinstance(error, asyncio.CancelledError) else "the agent could not work"
-            kept = await self._leave(task, worktree)
-            if await self.soon(lambda: self.board.give_back(task, why)):
-                self.say(f"gives {task} back: {why}")
-            elif kept:
-                self.say(f"stops; its work on {task} is in {kept}")
-            raise
-        self.say(f"has done {task}: {done.size}")
-        await self._remove(worktree)
-        return True
+            if board.tasks[task].state == TaskState.CLAIMED:
+                await Attempt(*parts, board).end(outcomes.interruption(AttemptCause.LEASE, "the agent was restarted"))
+                return Result.NOT_STARTED
+            attempt = await Attempt.claim(*parts)
+        except ClaimLost:
+            return Result.NOT_STARTED
+        except NotAccepted as error:
+            self.say(f"cannot take {task}: {error}")
+            return Result.NOT_STARTED
+        self.say(f"works on {task}: {text.one_line(attempt.task.title)}")
+        self.show(Activity.WORKING, task, "prepares its workspace")
+        with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
+            try:
+                return await self._see_through(attempt, detector)
+            except NotAccepted as error:
+                await self._step_aside(attempt, error, slept=detector.slept)
+                return Result.NOT_SUBMITTED
+            except BaseException as error:
+                await self._stop(attempt, error)
+                raise
+            finally:
+                try:
+                    await attempt.close()
+                except RepositoryError as error:
+                    self.say(f"could not delete its workspace: {error}")
 
-    async def _do(self, task: str, about: BoardTask, rules: TaskRules, worktree: Worktree, output: Output) -> Done:
-        """Run the command, and put its work on the task's branch.
+    async def _see_through(self, attempt: Attempt, detector: SleepDetector) -> Result:
+        """Do a claimed task, and tell the board how that ended."""
+        task = attempt.name
+        result = await self._with_heartbeats(attempt, self._work(attempt, detector))
+        if isinstance(result, _Submitted):
+            self.availability.ran(task, attempt.started_ms, succeeded=True)
+            await attempt.submit(*result)
+            held = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
+            self.say(f"has done {task}: {result.submission.size}{held}")
+            return Result.SUBMITTED
+        if isinstance(result, Unavailability) and result.cause is AttemptCause.MACHINE and self._is_short():
+            ending = outcomes.unavailability(result)  # the pool waits until there is room again
+        else:
+            ending = self.settle(task, attempt.started_ms, result)
+        await attempt.end(ending)
+        where = f" (all output: {attempt.execution.transcript})" if attempt.execution else ""
+        self.say(f"{_OUTCOMES[ending.outcome].format(task=task)}: {ending.reason}{where}")
+        return Result.NOT_SUBMITTED
 
-        Raises:
-            Failed: the command or a hook says so, or there is no work.
-            Unable: the command failed at once, and has done nothing.
-        """
-        branches = self.branches
-        onto = await start_of(branches, rules)
-        await save_others(branches, task)
-        begun = await worktree.begin(task, onto)
-        text = orders.work(about, begun, rules.check)
-        code, answer, at_once = await self.command(text, task, about.title, worktree.folder, output)
-        if at_once and not await worktree.snapshot():
-            raise Unable(reason(code, output))
-        if code or (answer and answer.word == orders.GIVING_UP):
-            raise Failed(answer.reason[:CHARS] if answer and answer.reason else reason(code, output))
-        commit = await worktree.commit(f"{about.title.strip()}\n\nTask: {task}\n")
-        if begun.conflicts and (left := await worktree.conflicts(onto)):
-            raise Failed(f"conflicts are still marked in {', '.join(left)}"[:CHARS])
-        is_old = await is_rejected(about, commit, worktree)
-        if is_old or await branches.contains(onto, commit):
-            behind = " ".join(commit[:SHORT] for commit in await worktree.left_behind())
-            what = "nothing was changed" + (" since it was rejected" if is_old else "")
-            what = f"the work was left on another branch, as commit {behind}" if behind else what
-            raise Failed(f"{what}; {output.ending}")
-        await self._extend(task, output)
-        for newer in await worktree.left_behind():  # the agent has looked at an older commit, and did not go back
-            if await branches.contains(newer, commit):
-                await branches.keep_beside(task, newer)
-        size = await git(worktree.folder, "diff", "--shortstat", onto, "HEAD")
-        return Done(commit, await branches.keep(task, commit), size.strip() or "no file differs")
+    def _is_short(self) -> bool:
+        return self.pool.repository.shortage() is not None
 
-    async def _holding(self, task: str, work: Coroutine[Any, Any, Done], output: Output) -> Done:
-        """Extend the claim until ``work`` is done.
-
-        Raises:
-            Lost: somebody else may have the task; the work was stopped.
-            Unable: the cluster refuses this agent; the work was stopped.
-        """
-        doing, clock = asyncio.ensure_future(work), self.crew.clock
+    async def _work(self, attempt: Attempt, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
+        """Run the command, and publish whatever comes of it."""
         try:
-            while not await done_by(clock, clock.monotonic() + self.crew.orders.pause, doing):
-                await self._extend(task, output)
+            return await self._run_and_inspect(attempt, detector)
+        except (RepositoryError, OSError) as error:
+            await self._save_and_publish(attempt)
+            return Unavailability(AttemptCause.MACHINE, str(error))
+
+    async def _run_and_inspect(self, attempt: Attempt, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
+        name, title, check = attempt.name, attempt.task.title, attempt.board.rules.check
+        workspace, launcher = await attempt.open(), self.pool.launcher
+        prompt = prompts.work(name, attempt.board, workspace.resumed, launcher.shell(self.role, check))
+        job = Job(self.role, self.identity, name, title, prompt.text, check, f"{name}.{attempt.number}")
+        attempt.execution = launcher.prepare(job, workspace)
+        run = await self.execute(attempt.execution)
+        self.show(Activity.WORKING, name, "hands in its work")
+        saved = await attempt.save()
+        assert saved is not None, "the workspace is open"
+        about = Circumstances(name, await self.connection.read(), attempt.merges, attempt.wrote, detector.slept)
+        result = outcomes.of_work(run, about)
+        if not isinstance(result, Finished):
+            await attempt.publish(saved)
+            return result
+        inspected = await attempt.inspect(saved, title)
+        if isinstance(inspected, Refusal):
+            await attempt.publish(saved)
+            return outcomes.failure("\n".join(inspected.reasons))
+        return _Submitted(inspected, await attempt.publish(saved, inspected), text.tail(run.reply))
+
+    async def _with_heartbeats(self, attempt: Attempt, work: Coroutine[Any, Any, T]) -> T:
+        """Send heartbeats until ``work`` is done. If one is refused, the work is stopped."""
+        doing, clock = asyncio.ensure_future(work), self.pool.clock
+        try:
+            while not await done_by(clock, clock.monotonic() + self.connection.heartbeat_seconds, doing):
+                await attempt.heartbeat(attempt.execution.activity if attempt.execution else "")
             return doing.result()
         finally:
-            doing.cancel()
-            await asyncio.wait([doing])
+            await end_all([doing])
+            if not doing.cancelled():
+                doing.exception()  # it may have been refused at the same time as the heartbeat
 
-    async def _extend(self, task: str, output: Output) -> None:
-        """Extend the claim, and show the last line of output beside the task."""
-        lease = self.crew.orders.lease
-        outcome = await self.show(
-            lambda note: self.board.renew(task, seconds=lease, note=note), output.last(1, NOTE_CHARS)
-        )
-        if isinstance(outcome, Refused):
-            raise _end(outcome)
+    # --- attempts that are cut short ----------------------------------------------------------------------------------
 
-    async def _report(self, task: str, done: Done, output: Output) -> None:
-        """Tell the board. If it refuses, that may be because it has heard it already."""
-        outcome = await self.show(
-            lambda note: self.board.done(task, commit=done.commit, branch=done.branch, note=note), output.last()
-        )
-        if isinstance(outcome, Refused) and (await self.read()).tasks[task].commit != done.commit:
-            raise _end(outcome)
-
-    async def _leave(self, task: str, worktree: Worktree) -> str:
-        """Put unfinished work on a branch, and delete the folder. Returns the branch; empty if there was nothing."""
-        lease = self.crew.orders.lease
+    async def _save(self, attempt: Attempt) -> Saved | None:
         try:
-            commit = await worktree.snapshot()
-            branch = await keep_left_behind(self.crew.branches, task, worktree)
-            if commit and await self.soon(lambda: self.board.renew(task, seconds=lease)):
-                branch = await self.crew.branches.keep(task, commit)
-            elif commit:
-                branch = await self.crew.branches.keep_beside(task, commit)
-        except GitError as error:
-            if worktree.folder.exists():
-                self.say(f"leaves its work on {task} in {worktree.folder}: {error}")
-            return ""
-        await self._remove(worktree)
-        return branch
+            return await attempt.save()
+        except (RepositoryError, OSError) as error:
+            self._leaves(attempt, error)
+            return None
 
-    async def _remove(self, worktree: Worktree) -> None:
-        try:
-            await worktree.remove()
-        except GitError as error:
-            self.say(f"could not delete {worktree.folder}: {error}")
+    async def _save_and_publish(self, attempt: Attempt) -> None:
+        """Keep unfinished work on the task's branch if that is possible, and else in its workspace."""
+        if saved := await self._save(attempt):
+            try:
+                await attempt.publish(saved)
+            except (RepositoryError, OSError) as error:
+                self._leaves(attempt, error)
 
+    async def _step_aside(self, attempt: Attempt, why: NotAccepted, *, slept: bool) -> None:
+        """End an attempt for which the board takes no more steps. Somebody else may have the task by now."""
+        branch = None
+        if saved := await self._save(attempt):
+            try:
+                branch = await attempt.publish_aside(saved)
+            except (RepositoryError, OSError) as error:
+                self._leaves(attempt, error)
+        self.say(f"no longer has {attempt.name}: {why}" + (f"; its work is in {branch}" if branch else ""))
+        if isinstance(why, ClaimLost):
+            await attempt.report_late(slept=slept)
+        else:  # the cluster refuses this agent, and would do so again at once
+            refusal = Unavailability(AttemptCause.LOGIN, f"the cluster refuses the agent's steps: {why}")
+            self.availability.begin_pause(refusal, attempt.started_ms, self.connection.now_ms)
 
-def _end(refused: Refused) -> Lost | Unable:
-    """What a refusal means for the work on a task. Only one guard says that the agent no longer has the task; after any
-    other refusal, it would take the task again at once."""
-    return (Lost if refused_by("task_held", refused) else Unable)("; ".join(refused.reasons) or refused.code)
+    async def _stop(self, attempt: Attempt, cause: BaseException) -> None:
+        """Save the work and give the task back, without waiting long. The task has done nothing wrong."""
+        why = "the agent was stopped" if isinstance(cause, asyncio.CancelledError) else "the agent could not go on"
+        saved = await self._save(attempt)
 
+        async def give_back() -> None:
+            with suppress(RepositoryError, OSError):  # the work stays in the workspace
+                if saved:
+                    await attempt.publish(saved)
+            await attempt.end(outcomes.interruption(AttemptCause.STOPPED, why))
+            self.say(f"gives {attempt.name} back: {why}")
 
-async def start_of(branches: Branches, rules: TaskRules) -> str:
-    """The commit on which new work begins: all that was merged, else the base branch, else what is checked out."""
-    merged = await branches.tip(rules.target) or await branches.tip(rules.base)
-    return merged or await git(branches.repository, "rev-parse", "HEAD")
+        with suppress(NotAccepted, ClientError):
+            await self.before_stopping(give_back())
+        if saved and not attempt.is_published:
+            with suppress(RepositoryError, OSError):
+                await self.before_stopping(attempt.publish_aside(saved))
+        if saved and not attempt.is_published:
+            self._leaves(attempt, "it could not be put on a branch in time")
 
-
-async def is_rejected(about: BoardTask, commit: str, worktree: Worktree | None) -> bool:
-    """Whether this is the rejected work, also if it was only brought up to date."""
-    was_rejected = about.commit and any(each.verdict == REJECT for each in about.verdicts.values())
-    return bool(was_rejected) and about.commit in (commit, worktree and await worktree.found(commit))
-
-
-async def save_others(branches: Branches, task: str) -> None:
-    """Save what agents of this machine did on a task. They no longer have it, but may be frozen and not know it."""
-    listed = await git(branches.repository, "worktree", "list", "--porcelain", "-z")
-    for line in listed.split("\0"):
-        folder = Path(line.removeprefix("worktree "))
-        if line.startswith("worktree ") and folder.name.startswith(f"{task}."):
-            with suppress(GitError):
-                await save(branches, folder)
-
-
-async def save(branches: Branches, folder: Path) -> None:
-    """Put what an agent left in the folder of a task on a branch. The folder is only read.
-
-    Raises:
-        GitError: it cannot be read.
-    """
-    task = folder.name.rpartition(".")[0]
-    worktree = Worktree(branches, folder, folder.parent.name)
-    commit = await worktree.snapshot()
-    await keep_left_behind(branches, task, worktree)
-    if task and commit:
-        await branches.keep_beside(task, commit)
-
-
-async def keep_left_behind(branches: Branches, task: str, worktree: Worktree) -> str:
-    """Put commits on branches that are no part of what lies in the folder. Returns a branch; empty if there is none."""
-    kept = [await branches.keep_beside(task, commit) for commit in await worktree.left_behind()]
-    return kept[0] if kept else ""
+    def _leaves(self, attempt: Attempt, why: object) -> None:
+        where = attempt.workspace.folder if attempt.workspace else "its workspace"
+        self.say(f"leaves its work on {attempt.name} in {where}, where the next attempt finds it: {why}")

@@ -1,0 +1,107 @@
+"""Whether a command can work now: when its agents pause, and when a fault is the task's after all.
+
+A known cause, such as a usage limit, pauses all agents with that command: until the reset if the agent named one, and
+otherwise for twice as long each time. An error without a known cause may be the command's or the task's. It costs no
+try at first, and other tasks go ahead. If the command works with those and fails again with this one, the fault is the
+task's.
+
+A restart forgets all this, which costs one more run to find out again.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from cluster.agents.policy.runs import Unavailability
+from swoosh.state import AttemptCause
+
+PAUSE_MS_FIRST, PAUSE_MS_MAX = 10_000, 1_800_000
+RESET_MARGIN_MS = 2_000
+"""Clocks differ, so agents wait a little longer than until the reset."""
+RESET_MS_MAX = 8 * 24 * 3_600_000
+"""The longest limits are weekly. A later reset was misread."""
+ERRORS_UNTIL_BLAMED = 10
+"""After so many unexplained errors with one task, the fault is the task's if the command has ever worked."""
+FAILED_TASKS_MAX = 3
+PAUSES_UNTIL_HOPELESS = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
+"""After so many pauses in a row, only a person can help. Limits and outages end by themselves."""
+UNEXPLAINED = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
+
+
+@dataclass(frozen=True, slots=True)
+class Pause:
+    """Agents start nothing from ``since_ms`` to ``until_ms``. It is the ``number``-th pause in a row."""
+
+    why: Unavailability
+    since_ms: int
+    until_ms: int
+    number: int
+
+    @property
+    def is_hopeless(self) -> bool:
+        """Whether waiting is unlikely to help any more."""
+        return self.number >= PAUSES_UNTIL_HOPELESS.get(self.why.cause, self.number + 1)
+
+
+class Availability:
+    """What the runs of one command in one role have shown so far."""
+
+    def __init__(self) -> None:
+        self.pause: Pause | None = None
+        """The latest pause, unless the command has worked since. It may be over."""
+        self._worked: dict[str, bool] = {}
+        """For each task, whether the command got going in its latest run. The newest run is last."""
+        self._errors: Counter[str] = Counter()
+        """For each task, its unexplained errors in a row."""
+        self._failed: set[str] = set()
+        self._has_succeeded = False
+
+    def ran(self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False) -> None:
+        """Note a run that got going, whatever came of it."""
+        self._note(task, worked=True)
+        self._has_succeeded |= succeeded
+        if failed:
+            self._failed.add(task)
+        else:
+            self._failed.discard(task)
+            del self._errors[task]
+        if self.pause is not None and began_ms >= self.pause.since_ms:
+            self.pause = None
+
+    def blames(self, task: str, why: Unavailability) -> bool:
+        """Whether this error is the task's fault."""
+        if why.cause not in UNEXPLAINED or not self._errors[task]:
+            return False
+        others = [worked for other, worked in self._worked.items() if other != task]
+        return any(others) and (others[-1] or self._errors[task] >= ERRORS_UNTIL_BLAMED)
+
+    def could_not_run(self, task: str, why: Unavailability, began_ms: int, now_ms: int) -> None:
+        """Note a run that was unavailable, and begin a pause."""
+        self._note(task, worked=False)
+        self._errors[task] += why.cause in UNEXPLAINED
+        self.begin_pause(why, began_ms, now_ms)
+
+    def begin_pause(self, why: Unavailability, began_ms: int, now_ms: int) -> None:
+        """Pause because of a run that began at ``began_ms``. Runs that fail together make one pause."""
+        last = self.pause
+        number = 1 if last is None else last.number + (began_ms >= last.since_ms)
+        doublings = number - 1 - (why.cause is AttemptCause.UNKNOWN)  # the first time, another task is tried at once
+        until = now_ms + (0 if doublings < 0 else min(PAUSE_MS_FIRST << min(doublings, 20), PAUSE_MS_MAX))
+        if why.until_ms is not None and now_ms < why.until_ms <= now_ms + RESET_MS_MAX:
+            until = why.until_ms + RESET_MARGIN_MS
+        if last is None or number > last.number or until > last.until_ms:
+            self.pause = Pause(why, now_ms, until, number)
+
+    def in_order(self, tasks: Sequence[str]) -> list[str]:
+        """The tasks, with those last that the command had trouble with, so that they keep no others waiting."""
+        return sorted(tasks, key=lambda task: (self._errors[task], task in self._failed))
+
+    def only_fails(self, agents: int) -> bool:
+        """Whether the command has failed with so many tasks, and succeeded with none, that it is probably wrong."""
+        return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_MAX + agents - 1
+
+    def _note(self, task: str, *, worked: bool) -> None:
+        self._worked.pop(task, None)
+        self._worked[task] = worked

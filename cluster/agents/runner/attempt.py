@@ -1,0 +1,241 @@
+"""One attempt at one task, from its claim to its end. `swoosh agent` and MCP both use this, and only this.
+
+The order of the steps is what keeps work safe:
+
+1. The workspace is saved to the user's repository.
+2. The work is published on the task's branch, but only right after a heartbeat has shown that the claim still holds.
+   Otherwise it goes on a branch of its own.
+3. The board is told, so the next agent finds the branch.
+4. The workspace is deleted, but only if all in it was published.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from dataclasses import dataclass
+from functools import partial
+
+from cluster.agents.interfaces import Execution, Identity, Refusal, Repository, Saved, Submission, Workspace
+from cluster.agents.policy import outcomes, scheduling
+from cluster.agents.runner.connection import Connection
+from cluster.agents.steps import FORBIDDEN, refused_by
+from swoosh.client import Accepted, Outcome, Refused, Unknown
+from swoosh.client.tasks import Ending, Report, Seen
+from swoosh.outcome import Code
+from swoosh.regions.tasks import REJECT
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
+
+_OLD_CHART = "this cluster's statechart cannot hold a submission; an admin changes that: swoosh upgrade activate"
+
+
+class NotAccepted(Exception):
+    """The board has not taken a step, or it is unknown whether it has."""
+
+    def __init__(self, outcome: Refused | Unknown) -> None:
+        unknown = "the cluster did not answer in time, so this may or may not have happened"
+        super().__init__("; ".join(outcome.reasons) or outcome.code if isinstance(outcome, Refused) else unknown)
+        self.outcome = outcome
+
+
+class ClaimLost(NotAccepted):
+    """The agent does not have the task: its lease has ended, a person took it, or another agent was faster."""
+
+
+@dataclass(frozen=True, slots=True)
+class Published:
+    """Saved work, and the branch that has it; None if there was nothing new."""
+
+    saved: Saved
+    branch: str | None
+
+
+class Attempt:
+    """A claim on the task ``name``, and the workspace for it. ``board`` was read after the claim.
+
+    Steps raise ``ClaimLost`` or ``NotAccepted``, and calls to the repository ``RepositoryError``.
+    """
+
+    def __init__(self, agent: Identity, connection: Connection, repository: Repository, name: str, board: Seen) -> None:
+        self._agent, self._connection, self._repository = agent, connection, repository
+        self.name, self.board = name, board
+        self.number, self.merges = self.task.claims, scheduling.merges(board)
+        self.started_ms = connection.now_ms
+        self.workspace: Workspace | None = None
+        self.execution: Execution | None = None
+        """The run of the agent's program, if SWOOSH has started it."""
+        self._saved: Saved | None = None
+        self._published: Published | None = None
+        self.wrote = True
+        """Whether the attempt may have changed something. Only a save can show that it has not."""
+
+    @classmethod
+    async def claim(cls, agent: Identity, connection: Connection, repository: Repository, name: str) -> Attempt:
+        """Claim a task."""
+        return cls(agent, connection, repository, name, await _claim(agent, connection, name))
+
+    async def claim_again(self) -> None:
+        """Take the task back after the lease has ended, if nobody else has. The workspace stays as it is."""
+        self.number = (await _claim(self._agent, self._connection, self.name)).tasks[self.name].claims
+
+    @property
+    def task(self) -> BoardTask:
+        """The task as it was at the claim."""
+        return self.board.tasks[self.name]
+
+    async def open(self) -> Workspace:
+        """Make the workspace."""
+        self.wrote = False
+        self.workspace = await self._connection.call(
+            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules)
+        )
+        self.wrote = True
+        return self.workspace
+
+    async def heartbeat(self, note: str = "") -> None:
+        """Renew the lease, and show ``note`` beside the task."""
+        board, lease = self._connection.board, self._connection.lease
+        _check(
+            await self._connection.step_with_text(
+                lambda text, key: board.renew(self.name, seconds=lease, note=text, idem_key=key), note
+            )
+        )
+
+    # --- the work -----------------------------------------------------------------------------------------------------
+
+    async def save(self) -> Saved | None:
+        """Put all that is in the workspace on refs of the user's repository. None if there is no workspace."""
+        if self.workspace is not None:
+            self._saved, self.wrote = None, True
+            self._saved = await self.workspace.save()
+            self.wrote = self._saved.changed or bool(self._saved.strays)
+        return self._saved
+
+    async def inspect(self, saved: Saved, title: str) -> Submission | Refusal:
+        """Take saved work through the submission gate."""
+        resumed = self.workspace.resumed if self.workspace else None
+        is_rejected = any(each.verdict == REJECT for each in self.task.verdicts.values())
+        unchanged = resumed.commit if resumed and not saved.changed else saved.snapshot
+        if is_rejected and self.task.commit == unchanged:
+            return Refusal(("nothing was changed since it was rejected",))
+        return await self._connection.call(
+            lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules)
+        )
+
+    async def publish(self, saved: Saved, submission: Submission | None = None) -> str | None:
+        """Put saved work on the task's branch, and return the branch."""
+        await self.heartbeat()
+        return await self._publish(saved, submission, owner=True)
+
+    async def publish_aside(self, saved: Saved) -> str | None:
+        """Put saved work on a branch of its own, since somebody else may have the task. Returns the branch."""
+        if self._published is not None and self._published.saved == saved:
+            return self._published.branch
+        return await self._publish(saved, None, owner=False)
+
+    async def _publish(self, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+        branch = await self._connection.call(
+            lambda: self._repository.publish(self.name, saved, submission, owner=owner)
+        )
+        self._published = Published(saved, branch)
+        return branch
+
+    @property
+    def is_published(self) -> bool:
+        """Whether the workspace, as it was last saved, holds nothing that is not on a branch."""
+        return self.workspace is None or (self._published is not None and self._published.saved == self._saved)
+
+    async def close(self) -> None:
+        """Delete the workspace, unless it holds work that is not on a branch. Then ``Repository.recover`` does both."""
+        if self.workspace is not None and self.is_published:
+            workspace, self.workspace = self.workspace, None
+            await workspace.remove()
+
+    # --- the end ------------------------------------------------------------------------------------------------------
+
+    async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
+        """Hand in a published submission, or the address of a result that is not in the repository."""
+        work = submission or Submission(commit="", size="")
+        holds = work.holds
+        as_released = partial(
+            self._connection.board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence
+        )
+
+        def done(text: str, key: str | None) -> Awaitable[Outcome]:
+            shown = ([FORBIDDEN] * bool(holds), ()) if text is FORBIDDEN else (holds, work.remarks)
+            return as_released(note=text, holds=shown[0], remarks=shown[1], report=self._report(), idem_key=key)
+
+        outcome = await self._connection.step_with_text(done, note)
+        if is_from_older_chart(outcome) and holds:
+            await self.end(outcomes.failure(f"{holds[0]}; {_OLD_CHART}"))
+            raise NotAccepted(Refused(Code.INPUTS_INVALID, (_OLD_CHART,)))
+        if is_from_older_chart(outcome):
+            outcome = await self._connection.step_with_text(
+                lambda text, key: as_released(note=text, idem_key=key), note
+            )
+        _check(outcome)
+
+    async def end(self, ending: Ending) -> None:
+        """Give the task back, and say how the attempt ended."""
+        board, take = self._connection.board, self._connection.step_with_text
+        outcome = await take(
+            lambda text, key: board.end_attempt(self.name, ending._replace(reason=text), self._report(), idem_key=key),
+            ending.reason,
+        )
+        if is_from_older_chart(outcome):  # it has no waits, so only a failure keeps the task from being tried for ever
+            failed = ending.outcome not in (AttemptOutcome.UNAVAILABLE, AttemptOutcome.INTERRUPTED)
+            outcome = await take(
+                lambda text, key: board.give_back(self.name, text, failed=failed, idem_key=key), ending.reason
+            )
+        _check(outcome)
+
+    async def report_late(self, *, slept: bool) -> None:
+        """Complete the record of an attempt that has lost its claim. If the machine slept, that costs no try."""
+        cause = AttemptCause.SLEEP if slept else ""
+        ending = Ending(AttemptOutcome.INTERRUPTED, "the agent had lost its claim", cause)
+        await record(
+            self._connection, self._agent, self.name, AttemptRole.WORK, self.started_ms, ending, self._report()
+        )
+
+    def _report(self) -> Report:
+        base = self.workspace.base if self.workspace else ""
+        return report_of(self.execution, Report(self.number, base, self.merges, self.wrote))
+
+
+def report_of(execution: Execution | None, report: Report) -> Report:
+    """The report with the usage and the transcript of a run."""
+    return report._replace(usage=execution.usage, transcript=execution.transcript_hash) if execution else report
+
+
+async def record(
+    connection: Connection, agent: Identity, task: str, role: AttemptRole, began_ms: int, ending: Ending, report: Report
+) -> None:
+    """Record an attempt that does not move its task. A refusal is ignored: nothing depends on the record."""
+    await connection.step_with_text(
+        lambda text, key: connection.board.record_attempt(
+            task, ending._replace(reason=text), report, role=role, agent=agent.public_name, started_ms=began_ms,
+            idem_key=key,
+        ),
+        ending.reason,
+    )  # fmt: skip
+
+
+def is_from_older_chart(outcome: Outcome) -> bool:
+    """Whether a step was refused because the cluster has not taken up statechart 5 yet."""
+    is_invalid = isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID
+    return is_invalid and "unknown field" in str(outcome)
+
+
+async def _claim(agent: Identity, connection: Connection, name: str) -> Seen:
+    """Claim a task, and return the board as it is afterwards."""
+    claim, lease = connection.board.claim, connection.lease
+    _check(await connection.step(lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key)))
+    board = await connection.read()
+    if (board.tasks[name].state, board.tasks[name].owner) != (TaskState.CLAIMED, connection.principal):
+        raise ClaimLost(Refused(Code.GUARD_REJECTED, (f"task {name} is {board.tasks[name].state} by now",)))
+    return board
+
+
+def _check(outcome: Outcome) -> None:
+    if not isinstance(outcome, Accepted):
+        is_lost = refused_by(outcome, "task_ready", "task_held", "task_returnable", "attempt_current")
+        raise (ClaimLost if is_lost else NotAccepted)(outcome)
