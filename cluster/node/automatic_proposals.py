@@ -30,7 +30,7 @@ from swoosh.outlook import holds
 from swoosh.proposal import DEFAULT_PROJECT, STEWARD_KEY
 from swoosh.reducer import Place
 from swoosh.regions.license import is_active
-from swoosh.state import SERVED, BoardTask, Project, ProjectRegions, Task
+from swoosh.state import SERVED, AttemptCause, AttemptOutcome, BoardTask, Project, ProjectRegions, Task
 
 PACE_SECONDS = 0.05
 SWEEP_SECONDS = 0.5
@@ -39,6 +39,8 @@ PROJECTS_BETWEEN_PAUSES = 16
 BATCH_MAX = 64
 GRACE_MS = 60_000
 """How long agents have to be heard again after a time when nobody could be. The slowest renew a claim every 20 s."""
+GAP_MS = 1_500
+"""If this much time passes between two sweeps, the node was frozen or its machine slept, and nobody could be heard."""
 
 
 class Seen(NamedTuple):
@@ -135,6 +137,9 @@ class AutomaticProposals:
         self._began_ms = leadership.now_ms
         self._open_since: dict[str, float] = {}
         """For each project that was on hold in this term: when that ended, or infinity."""
+        self._awake_ms = self._began_ms
+        """When this node was last seen to run."""
+        self._gap_ended_ms = self._gap_grace_ends_ms = 0
 
     def on_applied(self, applied: Applied) -> None:
         """Check the projects that this entry changed before all others."""
@@ -148,6 +153,7 @@ class AutomaticProposals:
         while True:
             if not self._moved:
                 await self._bell.rest(self._clock, sweep_at - self._clock.monotonic())
+            self._note_gap()
             moved, self._moved = self._moved, {}
             projects = list(moved)
             if self._clock.monotonic() >= sweep_at:
@@ -201,9 +207,8 @@ class AutomaticProposals:
         for name, behalf in self._expired_tasks(project_id, seen.regions):
             yield from self._if_accepted(project, "EXECUTION_TASK_RELEASED", {"task": name}, behalf=behalf)
         for name, task in self._ended_claims(project_id, seen.regions):
-            reason = f"{task.agent} was not heard in time"
             behalf = task.owner if task.owner.startswith(PREFIX) else None
-            inputs = {"task": name, "reason": reason, "failed": True}
+            inputs = {"task": name, "reason": f"{task.agent} was not heard in time", **self._lost_lease()}
             yield from self._if_accepted(project, "TASK_RETURNED", inputs, behalf=behalf)
         for inputs in self._elections_of_lost_nodes(seen.regions):
             yield from self._if_accepted(project, "COUNCIL_PROFILES_LOADED", inputs)
@@ -253,6 +258,12 @@ class AutomaticProposals:
             if has_ended or self._is_gone(task.owner):
                 yield name, task
 
+    def _lost_lease(self) -> dict[str, Any]:
+        """The inputs of TASK_RETURNED that say that a lease was lost. Before statechart 5, that is a failure."""
+        if "TASK_ATTEMPT_RECORDED" not in self._machine.chart.project.transitions:
+            return {"failed": True}
+        return {"outcome": AttemptOutcome.INTERRUPTED.value, "cause": AttemptCause.LEASE.value}
+
     def _elections_of_lost_nodes(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
         """A new election in place of one whose electors are nodes, of which too few are left. After a restore, none
         is."""
@@ -289,9 +300,24 @@ class AutomaticProposals:
         elif self._open_since.get(project.id) == inf:
             self._open_since[project.id] = self._leadership.now_ms
 
+    def _note_gap(self) -> None:
+        """Notice if this node has not run for a while, and give agents time to be heard again.
+
+        They get as long as the gap lasted, up to GRACE_MS. A fixed time would let a busy node that stalls once a minute
+        keep the claims of dead agents for ever.
+        """
+        now_ms = self._leadership.now_ms
+        gap_ms, self._awake_ms = now_ms - self._awake_ms, now_ms
+        if gap_ms >= GAP_MS:
+            self._gap_ended_ms = now_ms
+            self._gap_grace_ends_ms = max(self._gap_grace_ends_ms, now_ms + min(gap_ms, GRACE_MS))
+
     def _could_be_heard(self, project_id: str, last_ms: int) -> bool:
         """Whether an agent that was last heard then would have been heard again if it still worked. Nobody is heard
-        while there is no leader, or while the project is on hold."""
+        while there is no leader, while the leader is frozen or asleep, or while the project is on hold."""
+        self._note_gap()  # the node may have been frozen in the middle of this sweep
+        if last_ms < self._gap_ended_ms and self._awake_ms < self._gap_grace_ends_ms:
+            return False
         since_ms = max(self._began_ms, self._open_since.get(project_id, 0))
         return last_ms >= since_ms or self._leadership.now_ms >= since_ms + GRACE_MS
 

@@ -17,6 +17,7 @@ from swoosh import proposal
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Answer, Code, not_admitted
 from swoosh.state import Formation
+from tests.helpers.charts import released_chart
 from tests.helpers.electors import NODES, accepted, claim, let_nodes_vote, register
 from tests.helpers.leading import Leading
 from tests.helpers.running import running
@@ -290,7 +291,63 @@ async def test_a_task_comes_back_when_its_agent_is_not_heard_any_more() -> None:
     assert house.solo.regions().tasks.entries["parser"].state == "CLAIMED", "the claim still holds"
     await house.run(LATER)
     task = house.solo.regions().tasks.entries["parser"]
-    assert (task.state, task.failures, task.reasons) == ("OPEN", 1, ("ada was not heard in time",))
+    assert (task.state, task.failures, task.reasons) == ("OPEN", 0, ("ada was not heard in time",))
+    assert [(each.outcome, each.cause) for each in task.attempts] == [("interrupted", "lease")]
+
+
+async def claimed(lease_ms, house=None, **how):
+    """A leader, and a task that has just been claimed."""
+    house = house or House()
+    house.grant_license()
+    await house.run(LATER)
+    house.must("TASKS_ADDED", {"tasks": [{"id": "parser", "title": "Write the parser"}]}, signer="alice")
+    house.must("TASK_CLAIMED", {"task": "parser", "agent": "ada", "lease_ms": lease_ms}, **{"signer": "alice", **how})
+    return house
+
+
+def parser(house):
+    return house.solo.regions().tasks.entries["parser"]
+
+
+async def test_an_agent_without_a_key_that_is_gone_costs_its_task_no_try():
+    house = House()
+    register(house.solo, "ada", lasts_ms=8_000)
+    await claimed(3_600_000, house, signer="n1", behalf="whoosh:ada")
+    await house.run(LATER)
+    task = parser(house)
+    assert (task.state, task.failures, task.attempts[-1].cause) == ("OPEN", 0, "lease")
+
+
+async def test_a_lost_lease_is_a_failure_until_statechart_5_is_activated(monkeypatch):
+    monkeypatch.setattr("tests.helpers.leading.the_chart", lambda: released_chart(4))
+    house = await claimed(2_000)
+    await house.run(LATER)
+    assert (parser(house).state, parser(house).failures) == ("OPEN", 1)
+
+
+@pytest.mark.parametrize(("gap", "grace"), [(7, 7), (8 * 3600, 60)])
+@pytest.mark.parametrize("how", ["frozen", "asleep"])
+async def test_a_leader_that_did_not_run_gives_agents_time_to_be_heard(how, gap, grace):
+    house = await claimed(4_000)
+    async with house.running():
+        await house.pass_time(SOON)
+        if how == "frozen":
+            house.clock.advance(gap)
+        else:
+            house.clock.set_wall(house.clock.wall_us() + gap * 1_000_000)  # timers stand still
+        await house.pass_time(grace - 1)
+        assert parser(house).state == "CLAIMED"
+        await house.pass_time(2)
+        assert (parser(house).state, parser(house).failures) == ("OPEN", 0), "it did not renew its claim"
+
+
+async def test_a_leader_that_stalls_again_and_again_still_ends_claims():
+    house = await claimed(4_000)
+    async with house.running():
+        for _ in range(3):
+            house.clock.advance(2)
+            await house.pass_time(3)
+    assert parser(house).state == "OPEN"
 
 
 @pytest.mark.parametrize("hold", ["pause", "no leader"])
@@ -313,9 +370,9 @@ async def test_an_agent_keeps_its_task_over_a_time_in_which_nobody_is_heard(hold
         await house.run(SOON)
     house.must("TASK_RENEWED", lease, signer="alice")
     await house.run(SOON)
-    assert house.solo.regions().tasks.entries["parser"].failures == 0
+    assert parser(house).state == "CLAIMED"
     await house.run(61.0)
-    assert house.solo.regions().tasks.entries["parser"].failures == 1, "it did not renew its claim again"
+    assert parser(house).state == "OPEN", "it did not renew its claim again"
 
 
 async def test_the_plan_of_a_council_that_the_cluster_formed_waits_for_whoever_comes_back() -> None:
