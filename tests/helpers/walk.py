@@ -17,7 +17,7 @@ from swoosh import quorum
 from swoosh.chart import Transition
 from swoosh.outcome import Accepted
 
-STEPS = 160
+STEPS = 200
 ENDS = ("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED")
 
 Edge = tuple[str, str]

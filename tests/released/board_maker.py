@@ -1,8 +1,10 @@
-"""Makes the stored sample of format 2: a cluster of `swoosh up` whose board has a task in each state.
+"""Makes the stored sample of the newest format: a cluster of `swoosh up` whose board has a task in each state, and one
+for each way in which an attempt can end.
 
     .venv/bin/python -m tests.released.board_maker tests/released
 
-It writes `board-2.tar.xz` (the node's files without its logs) and `board-2.json` (the state that it answered).
+It writes `board-FORMAT.tar.xz` (the node's files without its logs) and `board-FORMAT.json` (the state that it
+answered). Make it anew whenever its statechart changes before the release, and never afterwards.
 """
 
 from __future__ import annotations
@@ -15,13 +17,16 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from chaos.live import LiveCluster
+from chaos.live import LiveCluster, free_base_port
 from cluster.cli.init import Plan, create
-from cluster.cli.up import PEOPLE
+from cluster.cli.local_cluster import PEOPLE
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
-from swoosh.client import Accepted, Board, Client, Key
+from swoosh.client import Accepted, Board, Client, Ending, Key, Report
+from swoosh.hashing import digest
+from swoosh.state import Usage
 
+FORMAT = 3
 WORK, MERGED = "1" * 40, "2" * 40
 
 
@@ -44,21 +49,52 @@ async def fill(client: Client) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def fill_attempts(board: Board) -> None:
+    """One task for each outcome of an attempt, and every member that statechart 5 adds."""
+    report = Report(1, MERGED, 2, usage=Usage(1_200, 80, cost_micros=4_100), transcript=digest("sample", "transcript"))
+    endings = {
+        "asking": Ending("question", "In memory or on disk?"),
+        "answered": Ending("question", "Which disk?"),
+        "blocked": Ending("blocked", "there is no model yet", needs=("open",), until_merges=3),
+        "unavailable": Ending("unavailable", "usage limit reached", "limit", until_ms=1_800_000_000_000),
+        "interrupted": Ending("interrupted", "the machine slept", "sleep"),
+    }
+    names = (*endings, "conflict", "held")
+    steps = [await board.change_rules(setup="npm ci", protected=[".ci/**"])]
+    steps.append(await board.add([{"id": name, "title": f"A task that is {name}"} for name in names]))
+    steps += [await board.claim(name, agent="ada", seconds=3600) for name in names]
+    steps += [await board.end_attempt(name, ending, report) for name, ending in endings.items()]
+    steps.append(await board.answer("answered", "Any."))
+    steps.append(await board.done("conflict", commit=WORK, report=report))
+    steps.append(await board.judge("conflict", WORK, "approve"))
+    steps.append(await board.reopen("conflict", "it conflicts in parser.py", commit=WORK, conflict=True))
+    steps.append(await board.done("held", commit=WORK, holds=["a very large file"], remarks=["a test is deleted"]))
+    no_verdict = Ending("failed", "it gave no verdict")
+    steps.append(await board.record_attempt("held", no_verdict, report, role="review", agent="bo", started_ms=1))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "cluster"
-        create(home, Plan(1, base_port=29_500, people=PEOPLE), SystemClock(), SystemEntropy())
+        create(home, Plan(1, base_port=free_base_port(1), people=PEOPLE), SystemClock(), SystemEntropy())
         cluster = LiveCluster(home)
         cluster.start()
         await cluster.ready()
         async with Client(cluster.endpoints, key=Key.load(home / "keys" / "person.pem")) as client:
             await fill(client)
+            await fill_attempts(Board(client, "atlas"))
             state = await client.state("atlas")
         assert cluster.stop("node-1") == 0 and state is not None
         commit = subprocess.run(["git", "rev-parse", "HEAD"], capture_output=True, text=True, check=True).stdout.strip()
-        answered = {"format": 2, "commit": commit, "state_hash": state.state_hash, "tasks": state.projection["Tasks"]}
-        (target / "board-2.json").write_text(json.dumps(answered, indent=1) + "\n")
-        with tarfile.open(target / "board-2.tar.xz", "w:xz") as archive:
+        answered = {
+            "format": FORMAT,
+            "commit": commit,
+            "state_hash": state.state_hash,
+            "tasks": state.projection["Tasks"],
+        }
+        (target / f"board-{FORMAT}.json").write_text(json.dumps(answered, indent=1) + "\n")
+        with tarfile.open(target / f"board-{FORMAT}.tar.xz", "w:xz") as archive:
             skip = ("LOG", "node-1.log")
             archive.add(home, "cluster", filter=lambda each: None if Path(each.name).name.startswith(skip) else each)
 

@@ -1,40 +1,96 @@
-"""A stored board opens in this build: it verifies, replays, and has the tasks that its node answered."""
-
-from __future__ import annotations
+"""A stored board opens in this build: it verifies, replays, has the tasks that its node answered, and goes on."""
 
 import json
 import tarfile
-from contextlib import closing
 from pathlib import Path
 
 import msgspec
+import pytest
 from click.testing import CliRunner
 
+from chaos.live import LiveCluster, free_base_port
 from cluster.cli import main
 from cluster.config import packaged_chart
 from cluster.integrity import stored
-from cluster.runtime import exits
-from cluster.storage.kv import RocksKeyValue
 from cluster.storage.store import Store
 from swoosh import Machine
-from swoosh.state import as_project
+from swoosh.client import Accepted, Board, Client, Ending, Key, Refused, Report
+from swoosh.state import TaskState, as_project
 from tests.helpers.archives import unpack
+from tests.helpers.terminal import typed
+from tests.released.test_sample import move, opened, restore
 
-SAMPLE = Path(__file__).with_name("board-2.json")
+HERE = Path(__file__).parent
+SAMPLES = sorted(path.stem for path in HERE.glob("board-*.json"))
+WORK = "1" * 40
+ADVICE = "if its statechart is not released yet and has changed, make the sample anew, as board_maker.py says"
 
 
-def test_a_stored_board_has_its_tasks(tmp_path: Path) -> None:
-    answered = json.loads(SAMPLE.read_text())
-    with tarfile.open(SAMPLE.with_suffix(".tar.xz")) as archive:
-        unpack(archive, tmp_path)
-    home = tmp_path / "cluster" / "node-1"
-    done = CliRunner().invoke(main, ["verify", str(home), "--replay"])
-    assert done.exit_code == 0, done.output
-    with exits.raised(), closing(RocksKeyValue.open(home / "store")) as kv:
+def unpacked(sample, folder):
+    """The cluster of a sample, and what its node answered."""
+    with tarfile.open(HERE / f"{sample}.tar.xz") as archive:
+        unpack(archive, folder)
+    return folder / "cluster", json.loads((HERE / f"{sample}.json").read_text())
+
+
+def assert_verifies(node):
+    done = CliRunner().invoke(main, ["verify", str(node), "--replay"])
+    assert done.exit_code == 0, f"{done.output}{ADVICE}"
+
+
+def assert_has_board(node, answered):
+    with opened(node) as kv:
         project = Machine(packaged_chart(), stored.subject(kv, packaged_chart()).cluster_id, Store(kv)).project("atlas")
-        assert project is not None and project.state_hash == answered["state_hash"]
+        assert project.state_hash == answered["state_hash"]
         board = as_project(project.regions).tasks
         assert json.loads(msgspec.json.encode(dict(board.entries))) == answered["tasks"]["Entries"]
-    assert {task["State"].lower(): name for name, task in answered["tasks"]["Entries"].items()} == {
-        name: name for name in answered["tasks"]["Entries"]
-    }
+        assert json.loads(msgspec.json.encode(board.rules)) == answered["tasks"]["Rules"]
+
+
+@pytest.mark.parametrize("sample", SAMPLES)
+def test_a_stored_board_has_its_tasks(sample, tmp_path):
+    home, answered = unpacked(sample, tmp_path)
+    assert_verifies(home / "node-1")
+    assert_has_board(home / "node-1", answered)
+    assert all(answered["tasks"]["Entries"][state.lower()]["State"] == state for state in TaskState)
+
+
+@pytest.mark.parametrize("sample", SAMPLES)
+def test_a_stored_board_can_be_restored(sample, tmp_path):
+    home, answered = unpacked(sample, tmp_path)
+    assert_has_board(restore(tmp_path / "restored", "--from-store", home / "node-1"), answered)
+
+
+@pytest.mark.system
+async def test_a_board_of_format_2_is_upgraded_and_goes_on(tmp_path):
+    home, _ = unpacked("board-2", tmp_path)
+    move(home, free_base_port(1))
+    cluster, key = LiveCluster(home), home / "keys" / "person.pem"
+    try:
+        cluster.start()
+        await cluster.ready()
+        async with Client(cluster.endpoints, key=Key.load(key)) as client:
+            board = Board(client, "atlas")
+            assert isinstance(await board.claim("open", agent="ada", seconds=600), Accepted)
+            question = ("open", Ending("question", "Which one?"), Report(1))
+            assert isinstance(await board.end_attempt(*question), Refused), "the old statechart is still in force"
+
+            activated = await typed("upgrade", "activate", "--wait", "--key", key, "--endpoint", cluster.endpoints[0])
+            assert activated.exit_code == 0, activated.output
+            steps = [
+                await board.end_attempt(*question),
+                await board.answer("open", "The first."),
+                await board.judge("done", WORK, "reject", "no test"),
+                await board.reopen("accepted", "it conflicts", commit=WORK, conflict=True),
+                await board.reopen("stuck", "try it again"),
+                await board.change_rules(setup="npm ci"),
+            ]
+            assert all(isinstance(step, Accepted) for step in steps), steps
+            tasks = (await board.read()).tasks
+        assert cluster.stop("node-1") == 0
+    finally:
+        cluster.close()
+    failures = {name: task.failures for name, task in tasks.items() if task.state == "OPEN" and name != "claimed"}
+    assert failures == {"open": 0, "done": 1, "accepted": 0, "stuck": 0}
+    assert tasks["open"].answers[0].answer == "The first." and tasks["merged"].state == "MERGED"
+    assert_verifies(home / "node-1")
