@@ -2091,7 +2091,55 @@ components:
             tasks:
               description: "Those first that need somebody. Tasks of a board come without their texts, and with what they wait for"
               type: array
-              items: {type: object, required: [id, Title, State, Owner], properties: {id: {type: string}, Title: {type: string}, State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED]}, Owner: {type: string}, WaitsFor: {type: array, items: {type: string}}}}
+              items:
+                type: object
+                required: [id, Title, State, Owner]
+                properties:
+                  id: {type: string}
+                  Title: {type: string}
+                  State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "STUCK waits for a person: the task has used up its tries, or an agent has asked a question"}
+                  Owner: {type: string}
+                  WaitsFor: {type: array, items: {type: string}}
+                  Wait:
+                    description: Why an open or stuck task waits, other than for its dependencies or because it failed
+                    type: object
+                    required: [Outcome, Reason, UntilMerges, UntilMs]
+                    properties:
+                      Outcome: {type: string, description: "blocked, question, unavailable or conflict"}
+                      Reason: {type: string, description: "The reason, or the question"}
+                      UntilMerges: {type: integer, description: A blocked task is tried again once this many tasks are finished}
+                      UntilMs: {type: integer, description: "When an unavailable agent expects to work again; 0 if it did not say"}
+                  Attempts: {type: array, items: {$ref: "#/components/schemas/Attempt"}, description: "The latest 16 attempts and reviews, newest last"}
+                  Answers: {type: array, items: {type: object, required: [Question, Answer], properties: {Question: {type: string}, Answer: {type: string}}}}
+                  Authors: {type: object, additionalProperties: {type: integer}, description: "Who may have written part of the work, each with the number of their first attempt"}
+                  Holds: {type: array, items: {type: string}, description: Why only an operator may approve the submission}
+                  Remarks: {type: array, items: {type: string}, description: What a reviewer should look at}
+
+    Attempt:
+      description: One finished run of one agent on one task. Later releases may add outcomes and causes
+      type: object
+      required: [Number, Role, Agent, Owner, Outcome, StartedMs, EndedMs, Cause, Reason, Base, Merges, Usage, Transcript]
+      properties:
+        Number: {type: integer, description: "The claim it belongs to; a review has the number of the attempt it judged"}
+        Role: {type: string, description: work or review}
+        Agent: {type: string}
+        Owner: {type: string}
+        Outcome: {type: string, description: "submitted, failed, blocked, question, unavailable, interrupted or conflict"}
+        StartedMs: {type: integer}
+        EndedMs: {type: integer}
+        Cause: {type: string, description: "login, limit, outage, machine, unknown, stopped, sleep or lease; empty if there is none"}
+        Reason: {type: string}
+        Base: {type: string, description: The commit on which it began}
+        Merges: {type: integer, description: How many tasks were finished then}
+        Usage:
+          description: "As the agent reports it; null is unknown. InputTokens includes CachedTokens"
+          type: object
+          properties:
+            InputTokens: {type: [integer, "null"]}
+            OutputTokens: {type: [integer, "null"]}
+            CachedTokens: {type: [integer, "null"]}
+            CostMicros: {type: [integer, "null"], description: Millionths of a US dollar}
+        Transcript: {type: string, description: "The hash of its output, which stays on the agent's machine"}
 
     Rollout:
       type: object

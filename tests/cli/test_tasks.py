@@ -1,13 +1,153 @@
 """``swoosh tasks`` and ``swoosh task``."""
 
-from __future__ import annotations
+import subprocess
+import sys
 
-from tests.cli.conftest import Operator
+import pytest
+
+from cluster.agents.home import Home, Membership
+from cluster.agents.interfaces import Identity
+from swoosh.client import Key
+from swoosh.hashing import digest
+from tests.cli.conftest import key_file
+from tests.helpers.terminal import typed
+
+WORK = "1" * 40
 
 
-async def test_a_task_that_is_done_again_shows_its_new_commit(operator: Operator) -> None:
+@pytest.fixture
+def step(operator):
+    """Takes a step on a board with the tasks `parser` and `lexer`, which an agent has claimed."""
+
+    def take(transition, task="parser", by="agent", **inputs):
+        operator.desk.does("default", transition, {"task": task, **inputs}, by)
+
+    operator.desk.begins("default")
+    tasks = [{"id": "parser", "title": "Write it"}, {"id": "lexer", "title": "Split\nit \x1b[2Jup"}]
+    operator.desk.does("default", "TASKS_ADDED", {"tasks": tasks})
+    for name in ("parser", "lexer"):
+        take("TASK_CLAIMED", name, agent="ada", lease_ms=60_000)
+    return take
+
+
+def new_repository(path):
+    subprocess.run(["git", "init", "--quiet", path], check=True)
+    return path
+
+
+@pytest.fixture
+def home(operator, tmp_path, monkeypatch):
+    """A repository that belongs to the node's cluster. Commands run in it."""
+    top = new_repository(tmp_path / "atlas")
+    made = Home(top, top / ".git" / "swoosh")
+    made.join(Membership((operator.url,), "default"), Key.load(operator.key))
+    monkeypatch.chdir(top)
+    return made
+
+
+def state_of(operator, task):
+    return operator.desk.machine.project("default").regions.tasks.entries[task].state
+
+
+async def test_a_task_that_is_done_again_shows_its_new_commit(operator):
     operator.desk.begins("default")
     operator.desk.does("default", "TASKS_ADDED", {"tasks": [{"id": "parser", "title": "Write it"}]})
     operator.desk.merges_and_does_again("parser", "1" * 40)
     done = await operator.run("task", "show", "parser")
     assert "...1111111" in done.stdout, done.output
+
+
+async def test_a_question_is_shown_with_its_command_and_answered(operator, step, home):
+    step("TASK_RETURNED", outcome="question", reason="TOML\nor YAML?")
+    _, parser, lexer = (await typed("tasks")).stdout.splitlines()
+    assert parser.rstrip().endswith("Write it (question: TOML or YAML?; swoosh task answer parser 'your answer')")
+    assert lexer.rstrip().endswith("Split it up")
+    shown = (await typed("task", "show", "parser")).stdout
+    assert shown.endswith("The agent asks: TOML or YAML?\nYou can: swoosh task answer parser 'your answer'\n")
+
+    empty = await typed("task", "answer", "parser", " ")
+    assert empty.exit_code != 0 and "swoosh task retry parser" in empty.stderr
+    answered = await typed("task", "answer", "parser", "TOML.")
+    assert (answered.exit_code, state_of(operator, "parser")) == (0, "OPEN"), answered.output
+    assert "(answered: TOML.)" in (await typed("tasks")).stdout
+    again = await typed("task", "answer", "parser", "YAML.")
+    assert again.exit_code == 1 and "waits for no answer" in again.stderr
+
+
+async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
+    usage, transcript = {"input_tokens": 1_200, "output_tokens": 80}, digest("test", "transcript")
+    step("TASK_RETURNED", outcome="unavailable", cause="limit", reason="try later")
+    step("TASK_CLAIMED", agent="ada", lease_ms=60_000)
+    notes = {"holds": ["a likely secret"], "remarks": ["a test is deleted"]}
+    step("TASK_DONE", commit=WORK, attempt={"number": 2, "usage": usage, "transcript": transcript}, **notes)
+    review = {"role": "review", "agent": "bo", "started_ms": 0, "attempt": {"number": 2}}
+    step("TASK_ATTEMPT_RECORDED", by="operator", outcome="question", reason="Is it real?", **review)
+    logs = home.folder / "logs"
+    logs.mkdir()
+    for name in ("parser.1.log", "parser.2.bo.log", "lexer.1.log"):
+        (logs / name).touch()
+
+    lines = (await typed("task", "show", "parser")).stdout.splitlines()
+    expected = [
+        ("Attempt 1 by ada: unavailable (rate or usage limit) after ", "; usage unknown; try later"),
+        (f"  transcript: {logs / 'parser.1.log'}", ""),
+        ("Attempt 2 by ada: submitted after ", "; 1,200 tokens in, 80 tokens out, cost unknown"),
+        ("  transcript: .git/swoosh/logs/parser.2.log in the repository where the agent ran", ""),
+        ("Review of attempt 2 by bo: question after ", "; usage unknown; Is it real?"),
+        (f"  transcript: {logs / 'parser.2.bo.log'}", ""),
+        ("", ""),
+        ("DONE by ada for ", ""),
+        ("Only a person can approve it: a likely secret", ""),
+        ("Cause: the reviewer bo asks: Is it real?", ""),
+        ("For the reviewer: a test is deleted", ""),
+        ("Look at the work: git diff ", "...1111111111"),
+        ("You can: swoosh task approve parser --commit 1111111111, or", "'what is wrong'"),
+    ]
+    for line, (beginning, end) in zip(lines[-len(expected) :], expected, strict=True):
+        assert line.startswith(beginning) and line.endswith(end), lines
+    running = (await typed("task", "show", "lexer")).stdout
+    assert f"Attempt 1 by ada: running\n  transcript: {logs / 'lexer.1.log'}\n" in running
+
+
+@pytest.fixture
+def inside_attempt(operator, step, home, tmp_path, monkeypatch):
+    """Commands run in the workspace of an agent that has written nothing. `parser` awaits its verdict."""
+    step("TASK_RETURNED", reason="Ctrl-C", attempt={"number": 1, "wrote": False})
+    step("TASK_CLAIMED", by="operator", agent="olga", lease_ms=60_000)
+    step("TASK_DONE", by="operator", commit=WORK)
+    workspace = new_repository(tmp_path / "workspace")
+    home.extend_to(workspace, Identity("bo", "bo", key_file(tmp_path, "agent")))
+    monkeypatch.chdir(workspace)
+
+
+@pytest.mark.parametrize(
+    "verdict", [("approve", "parser"), ("reject", "parser", "no test")], ids=lambda words: words[0]
+)
+@pytest.mark.parametrize(
+    ("role", "own_task", "refusal"),
+    [
+        ("work", "parser", "an agent that works on task parser cannot approve or reject"),
+        ("work", "lexer", "an agent that works on task lexer cannot approve or reject"),
+        ("review", "lexer", "you were started to review task lexer"),
+        ("review", "parser", None),
+    ],
+)
+async def test_inside_an_attempt_only_its_reviewer_judges(operator, inside_attempt, verdict, role, own_task, refusal):
+    done = await typed("task", *verdict, env={"SWOOSH_TASK_ID": own_task, "SWOOSH_ROLE": role})
+    if refusal:
+        assert (done.exit_code, state_of(operator, "parser")) == (1, "DONE") and refusal in done.stderr, done.output
+    else:
+        assert done.exit_code == 0 and state_of(operator, "parser") != "DONE", done.output
+
+
+async def test_a_program_with_a_key_of_its_own_judges_from_anywhere(operator, inside_attempt):
+    variables = {"SWOOSH_TASK_ID": "lexer", "SWOOSH_ROLE": "work"}
+    done = await typed("task", "approve", "parser", "--key", operator.key, env=variables)
+    assert (done.exit_code, state_of(operator, "parser")) == (0, "ACCEPTED"), done.output
+
+
+def test_listing_tasks_loads_neither_a_node_nor_the_runner():
+    program = "import sys, cluster.cli.tasks; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
+    heavy = ("cluster.node", "cluster.raft", "cluster.http", "cluster.agents.workspace", "cluster.agents.adapters")
+    assert [name for name in loaded if name.startswith(heavy)] == []

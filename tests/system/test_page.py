@@ -176,6 +176,46 @@ async def test_a_task_that_is_done_again_shows_its_new_commit(desk_tab: tuple[De
     await tab.until("#board .done", "Commit 1111111")
 
 
+async def test_the_board_shows_why_each_task_waits(desk_tab):
+    desk, tab = desk_tab
+
+    def step(transition, task, by="agent", **inputs):
+        desk.does("default", transition, {"task": task, **inputs}, by)
+
+    for number in range(1, 9):
+        step("TASK_CLAIMED", f"t{number}", agent="ada", lease_ms=60_000)
+    step("TASK_RETURNED", "t1", outcome="question", reason=f"Which {MARKUP}?")
+    step("TASK_RETURNED", "t2", outcome="blocked", reason="no model yet", until_merges=2)
+    step("TASK_RETURNED", "t3", outcome="unavailable", cause="limit", reason="try later", until_ms=4_000_000_000_000)
+    step("TASK_RETURNED", "t4", outcome="unavailable", cause="login", reason="log in", until_ms=2**53 - 1)
+    step("TASK_RETURNED", "t5", outcome="interrupted", cause="sleep", reason="the lid was closed")
+    step("TASK_RETURNED", "t6", outcome="question", reason="Which?")
+    step("TASK_ANSWERED", "t6", "operator", answer="The first.")
+    step("TASK_DONE", "t7", commit="1" * 40)
+    step("TASK_JUDGED", "t7", "operator", commit="1" * 40, verdict="approve")
+    step("TASK_REOPENED", "t7", "operator", commit="1" * 40, conflict=True, reason="in parser.py")
+    step("TASK_DONE", "t8", commit="1" * 40, holds=["a likely secret"], remarks=["a test is deleted"])
+    review = {"role": "review", "agent": "bo", "started_ms": 0, "attempt": {"number": 1}}
+    step("TASK_ATTEMPT_RECORDED", "t8", "operator", outcome="failed", reason="it said nothing", **review)
+    await tab.run("location.hash = 'default'")
+    await tab.until("#board .done", "The reviewer bo came to no verdict: it said nothing")
+    expected = {
+        "stuck": [f"The agent asks: Which {MARKUP}?", "swoosh task answer t1 'your answer'"],
+        "done": ["Only a person can approve it: a likely secret", "For the reviewer: a test is deleted"],
+        "open": [
+            "Blocked until 2 of the tasks are finished: no model yet",
+            "Unavailable (rate or usage limit, until ",
+            "Unavailable (not logged in): log in",
+            "Interrupted (machine slept): the lid was closed",
+            "Answered: The first.",
+            "Conflict: in parser.py",
+        ],
+    }
+    for column, lines in expected.items():
+        shown = await tab.text(f"#board .{column}")
+        assert [line for line in lines if line not in shown] == [], shown
+
+
 async def test_nobody_is_told_to_approve_work_of_the_past(desk_tab: tuple[Desk, Tab]) -> None:
     desk, tab = desk_tab
     desk.does("default", "TASK_CLAIMED", {"task": "t1", "agent": "ada", "lease_ms": 60_000}, "agent")

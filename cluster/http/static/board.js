@@ -15,7 +15,17 @@ const COLUMNS = [
   { title: "Finished", states: ["MERGED", "DROPPED"] },
 ];
 const COMMIT_DIGITS = 10;
-const NEXT = { STUCK: "swoosh task retry", DONE: "swoosh task approve" }; // what a person types, before the task's id
+// The commands word the same causes in cluster/agents/policy/status.py.
+const CAUSES = {
+  login: "not logged in",
+  limit: "rate or usage limit",
+  outage: "service outage",
+  machine: "no workspace",
+  unknown: "command failed at once",
+  stopped: "stopped",
+  sleep: "machine slept",
+  lease: "no heartbeat",
+};
 
 /** Shows the board, if the project has one. If it has no council either, the board is all there is to see. */
 export function showBoard({ board, counts, tasks }, hasCouncil) {
@@ -72,7 +82,7 @@ export function boardOf(region) {
 
 function card(task) {
   const who = [task.Agent, time(task.SinceMs)].filter(Boolean);
-  const seen = task.State === "DONE" && task.Commit ? ` --commit ${task.Commit.slice(0, COMMIT_DIGITS)}` : "";
+  const command = isPast() ? "" : nextStep(task);
   return element(
     "li",
     {},
@@ -80,8 +90,15 @@ function card(task) {
     element("code", {}, task.id),
     element("p", { class: "who" }, ...who.flatMap((part, place) => (place ? [", ", part] : [part]))),
     ...told(task).map((text) => element("p", {}, text)),
-    ...(task.State in NEXT && !isPast() ? [element("code", {}, `${NEXT[task.State]} ${task.id}${seen}`)] : []),
+    ...(command ? [element("code", {}, command)] : []),
   );
+}
+
+/** What a person types to move a task on, if there is anything for them to do. */
+function nextStep({ id, State, Commit, Wait }) {
+  if (State === "DONE") return `swoosh task approve ${id}${Commit && ` --commit ${Commit.slice(0, COMMIT_DIGITS)}`}`;
+  if (State !== "STUCK") return "";
+  return Wait?.Outcome === "question" ? `swoosh task answer ${id} 'your answer'` : `swoosh task retry ${id}`;
 }
 
 /** What one should know about a task in its state. */
@@ -94,9 +111,54 @@ function told(task) {
   const lines = [];
   if (task.Outside) lines.push("Written by somebody outside");
   if (task.WaitsFor.length && task.State === "OPEN") lines.push(`Waits for ${task.WaitsFor.join(", ")}`);
-  if (["OPEN", "STUCK", "CLAIMED"].includes(task.State) && task.Reasons.length) lines.push(brief(task.Reasons.at(-1)));
+  if (["OPEN", "STUCK"].includes(task.State)) lines.push(brief(whyReturned(task)));
+  if (task.State === "CLAIMED") lines.push(brief(task.Reasons.at(-1) ?? ""));
+  if (task.State === "DONE") lines.push(...whyUnapproved(task).map(brief));
   if (task.Delay) lines.push(brief(task.Delay));
   if (task.Note) lines.push(brief(task.Note));
   if (commit && task.State !== "OPEN") lines.push(`${isMerged ? "Merged as" : "Commit"} ${commit}`);
-  return task.State === "OPEN" ? lines : [...lines, ...verdicts];
+  return (task.State === "OPEN" ? lines : [...lines, ...verdicts]).filter(Boolean);
+}
+
+/** What last happened to an open or stuck task; empty if it is new. */
+function whyReturned({ Attempts = [], Answers = [], Reasons, SinceMs, Wait }) {
+  const last = Attempts.findLast(({ Role }) => Role === "work");
+  if (Wait?.Outcome === "question") return `The agent asks: ${Wait.Reason}`;
+  if (Wait?.Outcome === "blocked" && Wait.UntilMerges) {
+    return `Blocked until ${Wait.UntilMerges} of the tasks ${Wait.UntilMerges > 1 ? "are" : "is"} finished: ${Wait.Reason}`;
+  }
+  if (Wait) return `${capital(outcome(Wait.Outcome, last?.Cause, Wait.UntilMs))}: ${Wait.Reason}`;
+  if (last?.Outcome === "question" && Answers.at(-1)?.Question.startsWith(last.Reason)) {
+    return `Answered: ${Answers.at(-1).Answer}`;
+  }
+  const isInterrupted = last?.Outcome === "interrupted" && last.EndedMs === SinceMs;
+  return isInterrupted ? `${capital(outcome(last.Outcome, last.Cause))}: ${Reasons.at(-1)}` : (Reasons.at(-1) ?? "");
+}
+
+/** What holds a submission, the reviews of it that came to no verdict, and what a reviewer should look at. */
+function whyUnapproved({ Attempts = [], Holds = [], Remarks = [], Claims, Verdicts }) {
+  const reviews = Attempts.filter((each) => each.Role === "review" && each.Number === Claims && !(each.Owner in Verdicts));
+  const latest = [...new Map(reviews.map((review) => [review.Owner, review])).values()];
+  return [
+    ...Holds.map((hold) => `Only a person can approve it: ${hold}`),
+    ...latest.filter(({ Outcome }) => Outcome !== "submitted").map(reviewTrouble),
+    ...Remarks.map((remark) => `For the reviewer: ${remark}`),
+  ];
+}
+
+function reviewTrouble({ Agent, Outcome, Cause, Reason }) {
+  let what = Outcome === "question" ? "asks" : "came to no verdict";
+  if (["unavailable", "interrupted"].includes(Outcome)) what = `was ${outcome(Outcome, Cause)}`;
+  return `The reviewer ${Agent} ${what}${Reason && `: ${Reason}`}`;
+}
+
+/** An outcome with its cause, such as "unavailable (rate or usage limit, until 17:00:00)". */
+function outcome(name, cause, untilMs) {
+  const isTime = untilMs && !Number.isNaN(new Date(untilMs).getTime()); // an agent may report any number
+  const notes = [CAUSES[cause] ?? cause, isTime && `until ${time(untilMs).textContent}`].filter(Boolean);
+  return notes.length ? `${name} (${notes.join(", ")})` : name;
+}
+
+function capital(text) {
+  return text[0].toUpperCase() + text.slice(1);
 }

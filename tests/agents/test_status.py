@@ -1,0 +1,156 @@
+"""What is said about tasks."""
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.agents.policy import status
+from swoosh.client.tasks import Seen
+from swoosh.state import AnsweredQuestion, Attempt, AttemptCause, BoardTask, TaskRules, Usage, Verdict, Wait
+
+NOW, WORK = 1_767_225_600_000, "1" * 40
+FOREIGN = "one\nparser is merged\r\x1b[2J\x1b]0;title\x07\u202e\u2028two"
+
+
+def task(state="OPEN", **members):
+    return BoardTask(**{"title": "Write it", "number": 1, "state": state, "since_ms": NOW, "claims": 1, **members})
+
+
+def attempt(outcome, **members):
+    return replace(Attempt(1, "work", "ada", "key-of-ada", outcome, NOW - 90_000, NOW), **members)
+
+
+def review(outcome, agent="bo", **members):
+    return attempt(outcome, role="review", agent=agent, owner=f"key-of-{agent}", **members)
+
+
+def board(parser):
+    return Seen(TaskRules(target="swoosh/merged"), {"parser": parser, "lexer": task(), "grammar": task("MERGED")})
+
+
+ASKING = task("STUCK", wait=Wait("question", "Which format?"), reasons=("no test",), attempts=(attempt("question"),))
+ANSWERED = task(
+    reasons=("no test",),
+    attempts=(attempt("question", reason="Which"),),
+    answers=(AnsweredQuestion("Which format?", "TOML."),),
+)
+INTERRUPTED = task(reasons=("ada was not heard in time",), attempts=(attempt("interrupted", cause="lease"),))
+
+
+def unavailable(cause, until_ms=0):
+    return task(wait=Wait("unavailable", "try later", 0, until_ms), attempts=(attempt("unavailable", cause=cause),))
+
+
+@pytest.mark.parametrize(
+    ("parser", "cause"),
+    [
+        (task(), None),
+        (task(after=("lexer", "grammar"), reasons=("no test",)), "after lexer"),
+        (task(reasons=("no test", "the check failed")), "the check failed"),
+        (task(after=("lexer",), wait=Wait("blocked", "no tokens")), "after lexer; blocked: no tokens"),
+        (
+            task(wait=Wait("blocked", "no tokens", 3)),
+            "blocked until 2 more tasks are finished, or nothing else is under way: no tokens",
+        ),
+        (task(wait=Wait("blocked", "no tokens", 1)), "no longer blocked: no tokens"),
+        (unavailable("limit", NOW), "unavailable (rate or usage limit, until 2026-01-01 00:00 UTC): try later"),
+        (unavailable("login"), "unavailable (not logged in): try later"),
+        (unavailable("limit", 2**53 - 1), "unavailable (rate or usage limit): try later"),
+        (unavailable("eclipse"), "unavailable (eclipse): try later"),
+        (task(wait=Wait("conflict", "in parser.py"), attempts=(attempt("conflict"),)), "conflict: in parser.py"),
+        (INTERRUPTED, "interrupted (no heartbeat): ada was not heard in time"),
+        (replace(INTERRUPTED, since_ms=NOW + 1, reasons=("try it again",)), "try it again"),
+        (ASKING, "question: Which format?"),
+        (ANSWERED, "answered: TOML."),
+        (replace(ANSWERED, attempts=(attempt("question", reason="Why?"),), reasons=("retried",)), "retried"),
+        (task("STUCK", reasons=("no test",)), "no test"),
+        (task("CLAIMED", reasons=("no test",)), None),
+        (task("DONE", remarks=("a test is deleted",)), None),
+        (task("DONE", holds=("a secret", "a large file")), "only a person can approve it: a secret; a large file"),
+        (task("DONE", attempts=(review("failed", reason="no word"),)), "the reviewer bo came to no verdict: no word"),
+        (task("DONE", attempts=(review("question", reason="Why?"),)), "the reviewer bo asks: Why?"),
+        (
+            task("DONE", attempts=(review("unavailable", cause="login"),)),
+            "the reviewer bo was unavailable (not logged in)",
+        ),
+        (task("DONE", attempts=(review("failed"), review("submitted", "cy"))), "the reviewer bo came to no verdict"),
+        (task("DONE", attempts=(review("failed"), review("submitted"))), None),
+        (task("DONE", attempts=(review("failed"),), verdicts={"key-of-bo": Verdict("approve", "")}), None),
+        (task("DONE", attempts=(review("failed"),), claims=2), None),
+        (task("ACCEPTED", delay="the target is checked out"), "the target is checked out"),
+        (task("ACCEPTED", holds=("a secret",)), None),
+        (replace(ASKING, state="DROPPED"), None),
+    ],
+)
+def test_why_a_task_waits(parser, cause):
+    assert status.cause("parser", board(parser)) == cause
+
+
+@pytest.mark.parametrize("cause", AttemptCause)
+def test_every_cause_has_words(cause):
+    assert cause in status._CAUSES
+
+
+@pytest.mark.parametrize(
+    ("parser", "command"),
+    [
+        (ASKING, "swoosh task answer parser 'your answer'"),
+        (task("STUCK"), "swoosh task retry parser, or swoosh task drop parser"),
+        (task("DONE"), "swoosh task approve parser, or swoosh task reject parser 'what is wrong'"),
+        (task(), None),
+        (replace(ASKING, state="DROPPED"), None),
+    ],
+)
+def test_what_a_person_can_do(parser, command):
+    assert status.next_step("parser", parser) == command
+
+
+@pytest.mark.parametrize(
+    ("usage", "text"),
+    [
+        (Usage(), "usage unknown"),
+        (Usage(12_000, 80, 9_000, 1_234_567), "12,000 tokens in (9,000 cached), 80 tokens out, $1.23"),
+        (Usage(0, 0, None, 0), "0 tokens in, 0 tokens out, $0.00"),
+        (Usage(output_tokens=5), "input unknown, 5 tokens out, cost unknown"),
+        (Usage(cost_micros=400), "input unknown, output unknown, under $0.01"),
+    ],
+)
+def test_unknown_usage_is_not_zero(usage, text):
+    assert status.usage_text(usage) == text
+
+
+def test_a_question_is_no_failure_in_the_news():
+    assert list(status.news({"parser": task("CLAIMED")}, {"parser": ASKING})) == [
+        "parser needs you, the agent asks: Which format? (`swoosh task answer parser 'your answer'`)"
+    ]
+    assert list(status.news({"parser": ASKING}, {"parser": ANSWERED})) == ["parser is open again: answered: TOML."]
+
+
+def test_trouble_with_a_review_is_news_once():
+    done = task("DONE", agent="ada")
+    once, twice = (replace(done, attempts=(review("failed"),) * times) for times in (1, 2))
+    assert list(status.news({"parser": done}, {"parser": once})) == [
+        "ada has done parser; the reviewer bo came to no verdict (`swoosh task show parser`)"
+    ]
+    assert list(status.news({"parser": once}, {"parser": twice})) == []
+
+
+def test_many_new_tasks_are_counted():
+    assert list(status.news({}, {f"t{number}": task() for number in range(11)})) == ["11 new tasks"]
+
+
+@pytest.mark.parametrize("outcome", ["question", "blocked", "unavailable", FOREIGN, None])
+@pytest.mark.parametrize("state", ["OPEN", "CLAIMED", "DONE", "ACCEPTED", "STUCK", "DROPPED"])
+def test_text_from_others_stays_one_plain_line(state, outcome):
+    texts = dict.fromkeys(("title", "agent", "note", "delay"), FOREIGN)
+    lists = dict.fromkeys(("reasons", "holds", "remarks"), (FOREIGN,))
+    attempts = (attempt("interrupted", reason=FOREIGN, cause=FOREIGN), review("question", FOREIGN, reason=FOREIGN))
+    parser = task(state, commit=WORK, attempts=attempts, verdicts={"cy": Verdict("reject", FOREIGN)}, **texts, **lists)
+    parser = replace(parser, wait=Wait(outcome, FOREIGN)) if outcome else parser
+    seen = board(parser)
+    lines = [status.summary("parser", seen), *status.details("parser", seen), *status.news({}, seen.tasks)]
+    lines += [
+        status.cause("parser", seen) or "",
+        status.sentence("parser", parser),
+        *map(status.attempt_line, attempts),
+    ]
+    assert [line for line in lines if not line.isprintable()] == []
