@@ -1,7 +1,7 @@
-"""Tells coding agents about `swoosh mcp`, in the files that they read in a repository.
+"""Tells coding agents about `swoosh mcp`, in the files that they read in a repository. The adapters name those files.
 
-A file that exists keeps every character: what is new is put in between. One that cannot be read, such as JSON with
-comments, is left to its owner.
+An existing file keeps every character; new text is only inserted. A file that cannot be parsed, such as JSON with
+comments, is left for the user to edit.
 """
 
 from __future__ import annotations
@@ -13,9 +13,10 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from cluster.agents.adapters.registry import MCP_CLIENTS
+
+AGENTS = {client.name: client for client in MCP_CLIENTS}
 SERVER = "swoosh"
-START_SECONDS = 30
-"""Some agents wait only a few seconds for a server, and a busy machine may take longer to start it."""
 HEADING = "## Tasks (SWOOSH)"
 INSTRUCTIONS = f"""\
 {HEADING}
@@ -28,28 +29,8 @@ _SPACE = re.compile(r"\s*")
 _decoder = json.JSONDecoder()
 
 
-class Agent(NamedTuple):
-    """What a coding agent reads in a repository: its configuration, the member of it that lists MCP servers, and
-    instructions. It is here if one of the ``programs`` is."""
-
-    programs: tuple[str, ...]
-    file: str
-    servers: str = "mcpServers"
-    instructions: str = "AGENTS.md"
-
-
-AGENTS = {
-    "claude": Agent(("claude",), ".mcp.json", instructions="CLAUDE.md"),
-    "codex": Agent(("codex",), ".codex/config.toml", "mcp_servers"),
-    "gemini": Agent(("gemini",), ".gemini/settings.json", instructions="GEMINI.md"),
-    "opencode": Agent(("opencode",), "opencode.json", "mcp"),
-    "cursor": Agent(("cursor", "cursor-agent"), ".cursor/mcp.json"),
-    "vscode": Agent(("code",), ".vscode/mcp.json", "servers"),
-}
-
-
 class Change(NamedTuple):
-    """A file, what is added to it, and its new text; None if only its owner can add that."""
+    """A file, what is added to it, and its new text. That is None if the user has to add it by hand."""
 
     path: Path
     added: str
@@ -63,7 +44,7 @@ def changes(top: Path, name: str, program: str) -> Iterator[Change]:
         OSError, ValueError: a file cannot be read, or is no text.
     """
     agent = AGENTS[name]
-    path, server = top / agent.file, _server(name, program)
+    path, server = top / agent.file, agent.entry(program, ["mcp", "--name", name])
     held, is_toml = _read(path), path.suffix == ".toml"
     added = _toml(agent.servers, server) if is_toml else _inserted("{}\n", agent.servers, server)
     try:
@@ -80,33 +61,17 @@ def changes(top: Path, name: str, program: str) -> Iterator[Change]:
 
 
 def _read(path: Path) -> str:
-    return path.read_bytes().decode() if path.exists() else ""  # as text, it would lose its line ends
+    return path.read_bytes().decode() if path.exists() else ""  # read_text would convert its line ends
 
 
 def _end(text: str) -> str:
-    """How the lines of a file end."""
+    """The line end that a file uses."""
     return "\r\n" if "\r\n" in text else "\n"
 
 
 def _below(text: str, added: str) -> str:
-    """A text with a part below it."""
+    """The text with ``added`` appended after a blank line, in the text's own line ends."""
     return text + (f"\n{added}" if text else added).replace("\n", _end(text))
-
-
-def _server(name: str, program: str) -> dict[str, Any]:
-    """The entry for the server, in the words of this agent."""
-    words = ["mcp", "--name", name]
-    match name:
-        case "opencode":
-            return {"type": "local", "command": [program, *words], "timeout": START_SECONDS * 1000}
-        case "codex":
-            # It starts servers without its own variables. These keep an agent that has a task from taking another one.
-            passed = ["SWOOSH_TASK_ID", "SWOOSH_FOLDER"]
-            return {"command": program, "args": words, "env_vars": passed, "startup_timeout_sec": START_SECONDS}
-        case "vscode":
-            return {"type": "stdio", "command": program, "args": words}
-        case _:
-            return {"command": program, "args": words}
 
 
 def _toml(servers: str, server: Mapping[str, Any]) -> str:
@@ -137,7 +102,7 @@ def _members(text: str, brace: int) -> Iterator[tuple[str, int, int]]:
 
 
 def _after(text: str, here: int) -> int:
-    """The next place without white space."""
+    """The first offset from ``here`` on that is not white space."""
     found = _SPACE.match(text, here)
     return found.end() if found else here
 

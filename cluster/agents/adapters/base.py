@@ -1,0 +1,103 @@
+"""What the launcher needs from an adapter, and what `swoosh mcp install` needs to know about a program."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Protocol
+
+from cluster.agents.adapters.events import Event
+from cluster.agents.interfaces import Job, Shell
+from cluster.agents.policy.runs import Exit, Run
+from swoosh.state import AttemptRole, Usage
+
+MCP_START_SECONDS = 30
+"""Some agents wait only a few seconds for an MCP server, and a busy machine may take longer to start it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Invocation:
+    """How to start an agent for one job.
+
+    Attributes:
+        variables: environment variables to add.
+        writable: where the agent keeps its login and its sessions. A strict sandbox lets it write there.
+        note: a sentence to add to the prompt.
+        reads_stdin: the prompt is its standard input.
+    """
+
+    words: tuple[str, ...]
+    variables: Mapping[str, str] = field(default_factory=dict)
+    writable: tuple[Path, ...] = ()
+    note: str | None = None
+    reads_stdin: bool = True
+
+
+class Reader(Protocol):
+    """Follows the output of one run. Times are milliseconds since 1970."""
+
+    def read(self, line: str, now_ms: int) -> Sequence[Event]:
+        """The events in the next line. It never raises, whatever the line holds."""
+        ...
+
+    @property
+    def usage(self) -> Usage:
+        """What the run has used so far."""
+        ...
+
+    def is_hopeless(self, now_ms: int) -> bool:
+        """Whether the agent keeps trying although it cannot succeed soon, so that it is better stopped."""
+        ...
+
+    def conclude(self, ended: Exit, tail: str, now_ms: int) -> Run:
+        """What is known about the finished run. ``tail`` is the end of its output."""
+        ...
+
+
+class Adapter(Protocol):
+    """What SWOOSH knows about one kind of agent, together with the flags that its user has added."""
+
+    @property
+    def name(self) -> str:
+        """What its agents are called, such as ``claude``."""
+        ...
+
+    def shell(self, role: AttemptRole, check: str) -> Shell:
+        """Which programs the agent can run in this role."""
+        ...
+
+    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+        """How to start it. It may put files into ``scratch``. ``argument`` is the prompt, cut to fit a command line."""
+        ...
+
+    def reader(self) -> Reader:
+        """A reader for a new run."""
+        ...
+
+
+def _usual_entry(program: str, words: list[str]) -> dict[str, object]:
+    return {"command": program, "args": words}
+
+
+@dataclass(frozen=True, slots=True)
+class McpClient:
+    """What an interactive agent or an editor reads in a repository to find an MCP server.
+
+    Attributes:
+        programs: it is on this machine if one of these is.
+        file: its configuration, in JSON or TOML.
+        servers: the member of that file that lists MCP servers.
+        instructions: the file that tells it how to work in the repository.
+        entry: makes the entry of a server from the server's program and arguments.
+        edits_outside_its_folder: it can work in a folder that is not below the one where it was started, if need be
+            after asking its user.
+    """
+
+    name: str
+    programs: tuple[str, ...]
+    file: str
+    servers: str = "mcpServers"
+    instructions: str = "AGENTS.md"
+    entry: Callable[[str, list[str]], dict[str, object]] = _usual_entry
+    edits_outside_its_folder: bool = False

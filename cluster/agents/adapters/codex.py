@@ -1,0 +1,96 @@
+"""Codex: `codex exec --json`.
+
+It runs any command, inside a sandbox of its own that lets it write only its workspace and temporary files. A reviewer
+gets the same sandbox, because most checks write files. Codex reports tokens only when it ends, and no cost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import ClassVar
+
+from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
+from cluster.agents.adapters.errors import KnownMessages, service_error
+from cluster.agents.adapters.events import Event, Message, Progress, ToolCall, Used
+from cluster.agents.adapters.structured import CodingAgent, state_folder, total
+from cluster.agents.interfaces import Job, Shell
+from swoosh.state import AttemptCause, AttemptRole, Usage
+
+_SANDBOX_FLAGS = (
+    *("--sandbox", "-s", "--approve-for-me", "--full-auto"),
+    *("--dangerously-bypass-approvals-and-sandbox", "--yolo"),
+)
+
+
+def _mcp_entry(program: str, words: list[str]) -> dict[str, object]:
+    # Codex starts servers without its own variables. These keep an agent that has a task from taking another one.
+    passed = ["SWOOSH_TASK_ID", "SWOOSH_FOLDER"]
+    return {"command": program, "args": words, "env_vars": passed, "startup_timeout_sec": MCP_START_SECONDS}
+
+
+class Codex(CodingAgent):
+    """The adapter for Codex."""
+
+    name, title, package = "codex", "Codex", "@openai/codex@0.177.3"
+    login = "Run `codex login`, or set CODEX_API_KEY to a valid key."
+    reserved = ("--cd", "-C", "--worktree", "--cloud")
+    messages: ClassVar[KnownMessages] = {
+        AttemptCause.LOGIN: r"unexpected status 401 Unauthorized|Incorrect API key provided"
+        r"|Your access token could not be refreshed|Missing environment variable: `\w+_KEY`",
+        AttemptCause.LIMIT: r"You['’]ve hit your usage limit|exceeded retry limit, last status: 429"
+        r"|Quota exceeded\. Check your plan|Rate limit reached for ",
+        AttemptCause.OUTAGE: r"stream disconnected before completion|unexpected status 5\d\d "
+        r"|We['’]re currently experiencing high demand|Selected model is at capacity",
+    }
+    mcp = McpClient(name, (name,), ".codex/config.toml", servers="mcp_servers", entry=_mcp_entry)
+
+    @staticmethod
+    def state() -> tuple[Path, ...]:
+        """Where it keeps its login and its sessions."""
+        return (state_folder("CODEX_HOME", ".codex"),)
+
+    def shell(self, role: AttemptRole, check: str) -> Shell:
+        """Any program, within its sandbox."""
+        return Shell.ANY
+
+    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+        """How to start it."""
+        settings = self.values("--config", "-c")
+        has_sandbox = self.has(*_SANDBOX_FLAGS) or any(each.startswith("sandbox_mode") for each in settings)
+        words = (
+            *(self.program, "exec", *self.flags),
+            *(() if has_sandbox else ("--sandbox", "workspace-write")),
+            *(() if self.has("--json") else ("--json",)),
+            "-",
+        )
+        return Invocation(words, writable=self.state())
+
+    def events(self, record: object, now_ms: int) -> Iterator[Event]:
+        """What one line of JSON means. An item of the type ``error`` is only a warning."""
+        match record:
+            case {"type": "thread.started"} | {"item": {"type": "reasoning"}}:
+                yield Progress()
+            case {"type": "item.completed", "item": {"type": "agent_message", "text": str(said)}}:
+                yield Message(said)
+            case {"type": "item.started", "item": {"type": "command_execution", "command": str(command)}}:
+                yield ToolCall("shell", command)
+            case {"type": "item.completed", "item": {"type": "file_change", "changes": [{"path": str(path)}, *_]}}:
+                yield ToolCall("edit", path)
+            case {"type": "item.started", "item": {"type": "mcp_tool_call", "tool": str(tool)}}:
+                yield ToolCall(tool)
+            case {"type": "item.completed", "item": {"type": "web_search", "query": str(query)}}:
+                yield ToolCall("search", query)
+            case {"type": "error", "message": str(said)} | {"type": "turn.failed", "error": {"message": str(said)}}:
+                yield service_error(said, now_ms, retrying=said.startswith("Reconnecting"))
+            case {"type": "turn.completed", "usage": dict(usage)}:
+                yield Progress()
+                yield Used(
+                    Usage(
+                        input_tokens=total(usage.get("input_tokens")),
+                        output_tokens=total(usage.get("output_tokens")),
+                        cached_tokens=total(usage.get("cached_input_tokens")),
+                    )
+                )
+            case _:
+                pass

@@ -1,0 +1,242 @@
+"""What the adapters of coding agents have in common. These agents print their events as lines of JSON."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import ClassVar
+
+import msgspec
+
+from cluster.agents.adapters.base import Invocation, McpClient
+from cluster.agents.adapters.errors import KnownMessages, known_error
+from cluster.agents.adapters.events import Error, Event, Message, Printed, ToolCall, Used
+from cluster.agents.interfaces import Job, Shell
+from cluster.agents.policy import text
+from cluster.agents.policy.runs import Exit, Run, Unavailability
+from swoosh.state import AttemptCause, AttemptRole, Usage
+
+LOGIN_RETRIES = 3
+"""After so many refusals in a row the login is bad. One or two may come while the agent renews its token."""
+WAIT_MS_MAX = 120_000
+"""An agent that would wait longer for a limit is stopped, so that its task is free for others."""
+REPLY_CHARS_MAX = 256 << 10
+_ERROR_CHARS = 400
+_NUMBER_MAX = 1 << 40
+_SIMPLE = re.compile(
+    r"(?!(?:cd|if|for|while|until|case|export|source|exec|eval|set|\.)(?: |$))[\w./-]+( [\w./:@+=-]+)*"
+)
+"""A program and its arguments, with nothing that a shell would interpret."""
+
+
+class CodingAgent(ABC):
+    """The adapter of one coding agent. ``flags`` are those that the user has added; they win over the adapter's own.
+
+    Raises:
+        ValueError: a flag would keep SWOOSH from reading the agent's events.
+    """
+
+    name: ClassVar[str]
+    title: ClassVar[str]
+    package: ClassVar[str]
+    """Its package on npm, with the version that this adapter was tested with."""
+    login: ClassVar[str]
+    """What the user can do about a login error."""
+    reserved: ClassVar[tuple[str, ...]]
+    """Flags that the user cannot add."""
+    messages: ClassVar[KnownMessages]
+    """What it prints about logins, limits and outages when it prints no events."""
+    mcp: ClassVar[McpClient]
+
+    def __init__(self, program: str, flags: Sequence[str] = ()) -> None:
+        self.program, self.flags = program, tuple(flags)
+        for flag in self.reserved:
+            if self.has(flag):
+                raise ValueError(
+                    f"{flag} cannot be added to --agent {self.name}, because SWOOSH reads the agent's events and "
+                    "chooses its folder; leave it out, or give a whole command after --"
+                )
+
+    @staticmethod
+    @abstractmethod
+    def state() -> tuple[Path, ...]:
+        """Where it keeps its login and its sessions. A strict sandbox lets it write there."""
+
+    @abstractmethod
+    def shell(self, role: AttemptRole, check: str) -> Shell:
+        """Which programs the agent can run in this role."""
+
+    @abstractmethod
+    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+        """How to start it."""
+
+    @abstractmethod
+    def events(self, record: object, now_ms: int) -> Iterator[Event]:
+        """What one line of JSON means. An unknown record means nothing."""
+
+    def logged_error(self, line: str, now_ms: int) -> Error | None:
+        """The error in a line that is not JSON. Some agents tell only there that they wait to try again."""
+        return None
+
+    def reader(self) -> EventReader:
+        """A reader for a new run."""
+        return EventReader(self)
+
+    def has(self, *names: str) -> bool:
+        """Whether the user has given one of these flags."""
+        return any(_inline(word, name) is not None for word in self.flags for name in names)
+
+    def values(self, *names: str) -> list[str]:
+        """The values that the user has given to these flags: the words up to the next flag."""
+        found, is_wanted = list[str](), False
+        for word in self.flags:
+            if word.startswith("-"):
+                given = [value for name in names if (value := _inline(word, name)) is not None]
+                found, is_wanted = [*found, *filter(None, given)], bool(given)
+            elif is_wanted:
+                found.append(word)
+        return found
+
+
+def _inline(word: str, name: str) -> str | None:
+    """The value in a word such as ``--model=x`` or ``-mx``; empty for the bare flag, and None for another word."""
+    is_short = not name.startswith("--")
+    if word == name or word.startswith(name if is_short else f"{name}="):
+        return word.removeprefix(name).removeprefix("=")
+    return None
+
+
+class EventReader:
+    """Gathers from an agent's events its final message, its usage, and the error from which it has not recovered."""
+
+    def __init__(self, agent: CodingAgent) -> None:
+        self._agent, self._has_events, self._reply = agent, False, ""
+        self._error: Error | None = None
+        self._repeats = 0
+        """How often in a row an error of the same cause has come."""
+        self._earlier, self._latest = Usage(), Used(Usage())
+
+    def read(self, line: str, now_ms: int) -> list[Event]:
+        """The events in the next line."""
+        try:
+            record = json.loads(line) if line.startswith("{") else None
+        except (ValueError, RecursionError):
+            record = None
+        if record is None:
+            events: list[Event] = [self._agent.logged_error(line, now_ms) or Printed(line)]
+        else:
+            events = list(self._agent.events(record, now_ms))
+        for event in events:
+            if not isinstance(event, Printed):
+                self._take(event, now_ms)
+        return events
+
+    def _take(self, event: Event, now_ms: int) -> None:
+        before, self._error, self._has_events = self._error, None, True
+        match event:
+            case Message(text=said, fragment=fragment):
+                self._reply = (self._reply + said if fragment else said)[-REPLY_CHARS_MAX:]
+            case ToolCall():
+                self._reply = ""
+            case Used(request=None):
+                self._earlier, self._latest, self._error = Usage(), event, before
+            case Used(request=request):
+                self._earlier, self._latest = self._earlier if request == self._latest.request else self.usage, event
+            case Error() if before and before.cause is event.cause:
+                still = before.until_ms if before.until_ms and before.until_ms > now_ms else None
+                self._error, self._repeats = replace(event, until_ms=event.until_ms or still), self._repeats + 1
+            case Error():
+                self._error, self._repeats = event, 1
+            case _:
+                pass
+
+    @property
+    def usage(self) -> Usage:
+        """What the run has used so far."""
+        earlier, latest = msgspec.structs.asdict(self._earlier), msgspec.structs.asdict(self._latest.usage)
+        return Usage(**{name: total(earlier[name], latest[name]) for name in earlier})
+
+    def is_hopeless(self, now_ms: int) -> bool:
+        """Whether the agent keeps trying a bad login, or waits for a reset that is far away."""
+        if self._error is None or not self._error.retrying:
+            return False
+        if self._error.cause is AttemptCause.LOGIN:
+            return self._repeats >= LOGIN_RETRIES
+        return (self._error.until_ms or 0) > now_ms + WAIT_MS_MAX
+
+    def conclude(self, ended: Exit, tail: str, now_ms: int) -> Run:
+        """What is known about the finished run."""
+        agent, error = self._agent, self._error
+        if error and error.retrying and ended.succeeded:
+            error = None
+        if error is None and not (self._has_events and ended.succeeded):
+            error = known_error(tail, [agent.messages], now_ms)  # it could not even begin, such as without a login
+        if error is None and not self._has_events:
+            last = text.tail(tail, 3, _ERROR_CHARS)
+            error = Error(
+                f"{agent.title} {ended} without an event that SWOOSH can read. Check the flags of --agent and its "
+                f"version; SWOOSH knows {agent.package}. " + (f"It printed: {last}" if last else "It printed nothing.")
+            )
+        said = text.head(error.message[:REPLY_CHARS_MAX]) or "an error without a message" if error else None
+        return Run(ended, self._reply, True, said, self._unavailable(error), structured=self._has_events)
+
+    def _unavailable(self, error: Error | None) -> Unavailability | None:
+        if error is None or error.cause is None:
+            return None
+        what = {
+            AttemptCause.LOGIN: f"cannot log in. {self._agent.login}",
+            AttemptCause.LIMIT: "has reached a rate or usage limit.",
+        }.get(error.cause, "gets no answer from its service.")
+        said = text.one_line(text.head(error.message[:REPLY_CHARS_MAX], _ERROR_CHARS))
+        return Unavailability(error.cause, f"{self._agent.title} {what} It said: {said}", error.until_ms)
+
+
+def total(*numbers: object) -> int | None:
+    """The sum of those values from an event that are counts; None if there is none."""
+    known = [each for each in numbers if type(each) is int and 0 <= each < _NUMBER_MAX]
+    return sum(known) if known else None
+
+
+def micros(dollars: object) -> int | None:
+    """A price from an event, in millionths of a dollar."""
+    if isinstance(dollars, int | float) and 0 <= dollars < _NUMBER_MAX:
+        return total(round(dollars * 1_000_000))
+    return None
+
+
+def tool_call(tool: str, arguments: object) -> ToolCall:
+    """A tool call, with the argument that says most about it."""
+    given = arguments if isinstance(arguments, dict) else {}
+    names = ("command", "file_path", "filePath", "pattern", "path", "dir_path", "url", "query", "description")
+    return ToolCall(tool, next((given[name] for name in names if isinstance(given.get(name), str)), ""))
+
+
+def state_folder(variable: str, default: str, below: str = "") -> Path:
+    """A folder in which an agent keeps its state: the one that ``variable`` names, or else ``default`` in the home
+    folder. It is made here, because the agent could not do that in a strict sandbox."""
+    folder = Path(os.environ.get(variable) or Path.home() / default).absolute() / below
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    return folder
+
+
+def check_commands(check: str, scratch: Path) -> tuple[list[str], str | None]:
+    """The commands that an agent must be allowed to run for the check, and what to add to its prompt.
+
+    Agents grant permission for one simple command at a time, and refuse what they cannot take apart. So a check with
+    variables, quotes or redirections is put into a script, and the prompt names that.
+    """
+    if not check:
+        return [], None
+    parts = [part.strip() for part in re.split(r"&&|\|\||[;|]", check)]
+    if all(_SIMPLE.fullmatch(part) for part in parts):
+        return list(dict.fromkeys(parts)), None
+    script = scratch / "check.sh"
+    script.write_text(f"{check}\n", encoding="utf-8")
+    command = shlex.join(["sh", str(script)])
+    return [command], f"To run the check, use this command, which you have permission for: `{command}`"
