@@ -19,6 +19,8 @@ from cluster.cli import guests
 _GROUPS = {
     "Let agents work on a repository": {
         "up": "up",
+        "report": "report",
+        "stop": "report",
         "tasks": "tasks",
         "task": "tasks",
         "agent": "agent",
@@ -101,7 +103,7 @@ class _Commands(click.Group):
 @click.command(
     cls=_Commands,
     context_settings={"help_option_names": ["-h", "--help"]},
-    epilog="Example: swoosh up ~/atlas --tasks PLAN.md, then in that folder: swoosh agent --count 3 -- claude -p",
+    epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude",
 )
 @click.version_option(package_name="swoosh", prog_name="swoosh")
 def main() -> None:

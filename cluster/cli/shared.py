@@ -196,15 +196,6 @@ async def submit(client: Client, transition: str, *, project: str, **content: An
     return outcome
 
 
-def why_not(outcome: Refused | Unknown) -> str:
-    """Why a step about tasks was not taken, and what to do."""
-    if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
-        return "this cluster has no tasks yet; an admin changes that: swoosh upgrade activate"
-    if isinstance(outcome, Refused) and outcome.failing_guard:
-        return "; ".join(outcome.reasons)
-    return f"{outcome}{f'. {outcome.help}' if isinstance(outcome, Refused) and outcome.help else ''}"
-
-
 async def _with_cluster(client: Client, refused: Refused) -> Refused:
     """The refusal, and which cluster gave it: the signer may be known to another one."""
     try:

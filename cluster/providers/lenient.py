@@ -21,7 +21,6 @@ from swoosh.errors import Malformed
 from swoosh.hashing import digest, digest_hex, normalise
 from swoosh.inputs import is_printable
 from swoosh.outcome import Code
-from swoosh.task_ids import task_id as task_id
 
 DEPTH_MAX = 32
 TAG_DIGITS = 8

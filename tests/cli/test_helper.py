@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from cluster.cli.helper import AGAIN_SECONDS, REMIND_SECONDS, _help, _Orders, _serve
-from swoosh.client import Board
+from cluster.cli.shared import projects_of
+from cluster.worker.helper import AGAIN_SECONDS, REMIND_SECONDS, Helper, Service, Settings, _SharedStreamBoard
 from swoosh.client.transport import Reply
 from tests.helpers.script import Asked, LeapClock, Script, client, refused, reply
 
@@ -26,9 +26,8 @@ async def test_a_cluster_without_a_leader_does_not_end_a_helper(monkeypatch: pyt
         return reply(200, projects=[], next=None)
 
     monkeypatch.setattr(script, "_state", projects)
-    monkeypatch.setattr("cluster.cli.helper.SystemClock", lambda: clock)
     with pytest.raises(Over):
-        await _help(client(script, budget=2, clock=clock), (), _Orders(1, "", "", ""))
+        await Helper(client(script, budget=2, clock=clock), projects_of, Settings(), clock, print).run()
     assert len(listed) == 1
 
 
@@ -42,9 +41,9 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
             raise asyncio.CancelledError
         raise RuntimeError if clock.now else LookupError("first")
 
-    monkeypatch.setattr("cluster.cli.helper.SystemClock", lambda: clock)
-    monkeypatch.setattr("cluster.cli.helper._home", broken)
+    monkeypatch.setattr("cluster.worker.helper._home_of_project", broken)
     asked = client(Script(), clock=clock)
+    helper = Helper(asked, projects_of, Settings(), clock, print)
     with pytest.raises(asyncio.CancelledError):
-        await _serve(asked, Board(asked, "p"), broken, _Orders(1, "", "", ""))
-    assert capsys.readouterr().err.splitlines() == ["p: first", "p: RuntimeError()", "p: RuntimeError()"]
+        await helper._keep_serving(_SharedStreamBoard(asked, "p", print), Service.MERGING)
+    assert capsys.readouterr().out.splitlines() == ["p: first", "p: RuntimeError()", "p: RuntimeError()"]

@@ -2,17 +2,27 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 from collections.abc import AsyncIterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from cluster.agents.home import Home, Membership, home_of
+from cluster.agents.local.membership import Join, OwnCluster, choose_base_port, join
+from cluster.agents.local.monitor import Log, Monitor
+from cluster.agents.local.project import check_new_base
+from cluster.agents.local.trial import find_check
 from cluster.agents.merging.merger import TARGET
 from cluster.agents.names import hold
-from cluster.cli.up import Where, _check_target, _join, _open_items, _tell, choose_port
+from cluster.agents.plans.files import entries_of
+from cluster.agents.policy.report import RunRecord
+from cluster.cli.local_cluster import LocalServer
+from cluster.runtime.clock import ManualClock
+from cluster.runtime.together import end_in_order
 from swoosh.client import Board, Key, Unavailable
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, TaskRules
@@ -30,14 +40,17 @@ async def test_repositories_have_different_ports_also_if_only_one_is_up(
         os.close(hold(found.lock) or 0)  # as `swoosh up` does first
         return found
 
+    def choose_port(home: Home) -> int:
+        return choose_base_port(home, OwnCluster(), LocalServer())
+
     atlas, other = await home("atlas"), await home("other")
-    port = choose_port(atlas, None, 1)
-    assert choose_port(other, None, 1) != port == choose_port(atlas, None, 1)
+    port = choose_port(atlas)
+    assert choose_port(other) != port == choose_port(atlas)
     shutil.rmtree(atlas.top)
-    assert choose_port(await home("third"), None, 1) == port
+    assert choose_port(await home("third")) == port
 
 
-async def test_a_board_that_once_does_not_answer_ends_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) -> None:
     answers: list[Seen | Unavailable] = [Unavailable("-"), Seen(TaskRules(), {"parser": BoardTask("Write it")})]
     said = list[str]()
 
@@ -52,8 +65,10 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(monkeypatch: pytes
                 raise answer
             return answer
 
-    monkeypatch.setattr("cluster.cli.up.say", said.append)
-    await _tell(Shaky(sdk(World(), "op"), PROJECT), Seen(TaskRules(), {}))
+    home, clock = Home(tmp_path, tmp_path / "gone"), ManualClock()  # neither log nor record can be written
+    record = RunRecord(project=PROJECT, as_of_ms=0, rules=TaskRules(), tasks={})
+    log = Log(home, SimpleNamespace(say=said.append), clock)
+    await Monitor(home, Shaky(sdk(World(), "op"), PROJECT), record, log, clock).follow_board()
     assert said == ["new task parser: Write it"]
 
 
@@ -62,7 +77,7 @@ async def test_a_cluster_of_its_own_is_left_only_by_moving_it_away(tmp_path: Pat
     home.join(Membership(("http://127.0.0.1:9",), "atlas"), key)
     (home.folder / "cluster").mkdir()
     with pytest.raises(ValueError, match=r"move .*/atlas/.git/swoosh to a safe place, with all tasks"):
-        await _join(home, "http://127.0.0.1:9", key, Where(None, None, "", key, None, None))
+        await join(home, Join(("http://127.0.0.1:9",), key))
 
 
 async def test_another_base_gets_no_commits_that_were_made_for_the_old_one(tmp_path: Path) -> None:
@@ -70,27 +85,50 @@ async def test_another_base_gets_no_commits_that_were_made_for_the_old_one(tmp_p
     atlas.commit({"readme": "hello"})
     atlas.git("branch", "release")
     home = await home_of(atlas.path)
-    await _check_target(home, rules, "release")
+    await check_new_base(home, rules, "release")
     atlas.commit({"half": "a thought"})
     atlas.git("branch", TARGET)
     with pytest.raises(ValueError, match=f"has 1 commits that release lacks.*: git branch -m {TARGET} OLD-NAME"):
-        await _check_target(home, rules, "release")
+        await check_new_base(home, rules, "release")
     atlas.git("branch", "--move", "main", "trunk")
-    await _check_target(home, rules, "trunk")
+    await check_new_base(home, rules, "trunk")
     atlas.git("branch", "--move", TARGET, "old")
-    await _check_target(home, rules, "release")
+    await check_new_base(home, rules, "release")
 
 
-async def test_a_list_without_open_items_is_refused_only_at_the_first_start(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    home, plan = await home_of(Repository(tmp_path / "atlas").path), tmp_path / "PLAN.md"
-    plan.write_text("- [x] Write the parser\n")
+def test_a_list_without_open_items_is_refused_only_at_the_first_start() -> None:
+    ticked, said = {Path("PLAN.md"): "- [x] Write the parser\n"}, list[str]()
     with pytest.raises(ValueError, match="has no open item"):
-        _open_items(plan, home)
-    home.join(Membership(("http://127.0.0.1:9",), "atlas"), Key.generate())
-    assert _open_items(plan, home) == []
-    assert "PLAN.md are ticked off" in capsys.readouterr().err
-    plan.write_text("hello\n")
+        entries_of(ticked, said.append, first_start=True)
+    assert entries_of(ticked, said.append, first_start=False) == []
+    assert said == ["All items of PLAN.md are ticked off, so it adds no task."]
     with pytest.raises(ValueError, match="has no open item"):
-        _open_items(plan, home)
+        entries_of({Path("PLAN.md"): "hello\n"}, said.append, first_start=False)
+
+
+async def test_the_check_is_found_in_committed_files_only(tmp_path: Path) -> None:
+    atlas = Repository(tmp_path / "atlas")
+    commit = atlas.commit({"tests/test_parser.py": "", "justfile/readme": "test:\n"})
+    (atlas.path / "Makefile").write_text("test:\n")
+    found = await find_check(await home_of(atlas.path), commit)
+    assert (found.command, found.source) == ("python3 -m pytest", "tests/test_parser.py")
+
+
+async def test_parts_are_stopped_one_after_the_other_and_the_first_error_is_raised() -> None:
+    stopped = []
+
+    async def part(name: str, turns: int) -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            stopped.append(name)
+            raise OSError(name)
+
+    async def broken() -> None:
+        raise KeyError("merger")
+
+    with pytest.raises(KeyError):
+        await end_in_order(part("agents", 50), broken(), part("nodes", 0))
+    assert stopped == ["agents", "nodes"]

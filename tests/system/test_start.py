@@ -14,18 +14,15 @@ from pathlib import Path
 import pytest
 
 from chaos.live import Program
+from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 from tests.helpers.loopback import own_loopback
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "start.md").read_text(encoding="utf-8")
-INSTALL, UP, AGENTS, REVIEW, MERGE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+INSTALL, UP, REPORT, MERGE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 (LIST,) = re.findall(r"```markdown\n(.*?)```", PAGE, re.DOTALL)
-AGENT = """#!/bin/sh
-cat > /dev/null
-if test "$SWOOSH_ROLE" = review; then echo APPROVE; else echo "$SWOOSH_TASK_TITLE" > "$SWOOSH_TASK_ID.txt"; fi
-"""
 DEADLINE = 150.0
 
 
@@ -35,9 +32,7 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
     atlas = Repository(tmp_path / "atlas")
     atlas.commit({"PLAN.md": LIST, "Makefile": "test:\n\t@test -s PLAN.md\n"})
     binary = tmp_path / ".local" / "bin"
-    binary.mkdir(parents=True)
-    (binary / "claude").write_text(AGENT)
-    (binary / "claude").chmod(0o755)
+    scripted_claude.install(binary)
     kept = {name: text for name, text in os.environ.items() if not name.startswith(("SWOOSH_", "XDG_", "MAKE"))}
     variables = {**kept, "HOME": str(tmp_path), "PATH": f"{binary}:{os.environ['PATH']}"}
     here = {**variables, "HOME": os.environ.get("HOME", ""), "PREFIX": str(tmp_path / ".local")}
@@ -52,11 +47,12 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
             terminals.callback(shell.interrupt)
             return shell
 
-        typed(UP).until_said("Ctrl-C stops everything", DEADLINE)
-        typed(AGENTS).until_said(r"claude-\d+ has done (license|add-a-license)", DEADLINE)
-        reviewer = typed(REVIEW)
+        up = typed(UP)
+        up.until_said("after `make test`", DEADLINE)
         for task in ("version", "readme", "add-a-license"):
-            reviewer.until_said(rf"{task} is merged as", DEADLINE)
+            up.until_said(rf"{task} is merged as", DEADLINE)
+        report = subprocess.check_output([*(network or []), "sh", "-euc", REPORT], env=variables, text=True)
+        assert "Tasks: 3 merged." in report and f"Take over: {MERGE.splitlines()[-1]}" in report
     before = atlas.git("log", "--format=%s", "-1")
     assert (before, atlas.git("status", "--porcelain")) == ("a story", ""), "nothing changes under a person's hands"
     subprocess.run(["sh", "-euc", MERGE], env=variables, check=True)

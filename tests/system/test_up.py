@@ -7,6 +7,7 @@ import json
 import re
 import subprocess
 import time
+import urllib.error
 import urllib.request
 from collections.abc import Callable
 from pathlib import Path
@@ -16,11 +17,13 @@ import pytest
 from chaos.live import Program, free_base_port, free_port, swoosh
 from cluster.agents.home import Membership, home_of
 from cluster.cli.init import Plan, create
-from cluster.cli.up import PEOPLE
+from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Key
+from swoosh.hlc import time_text
+from swoosh.proposal import inputs_hash
 from tests.helpers.gits import Repository
 from tests.helpers.sealed import seal_for
 from tests.system.conftest import Found, Start
@@ -53,6 +56,10 @@ def tasks(top: Path) -> dict[str, str]:
     return {name: task["State"] for name, task in json.loads(done.stdout)["tasks"].items()}
 
 
+def rules(top: Path) -> dict[str, object]:
+    return json.loads(swoosh("tasks", "-o", "json", cwd=top).stdout)["rules"]
+
+
 def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callable[..., Program]) -> None:
     def remote(*words: str) -> None:
         subprocess.run(["git", "remote", *words], cwd=top, check=True)
@@ -63,6 +70,8 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas&projection=Meta") as reply:
         assert json.load(reply)["projection"]["Meta"]["Repository"] == "https://git.example/chorus/atlas.git"
     assert "(1 can begin now)" in first.said()
+    assert "Start agents: swoosh agent --agent " in first.said() and "Take over:" in first.said()
+    assert "Trying" not in first.said() and "test command" not in first.said()
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN"}
     assert swoosh("task", "add", "Measure it", cwd=top).returncode == 0
     first.until_said("new task measure-it: Measure it")
@@ -70,9 +79,7 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
     assert second.returncode == 1 and f"is running already for {top}" in second.stderr
     assert first.interrupt() == 0
     remote("set-url", "origin", "git@git.example:chorus/atlas.git")
-    (top / ".gitmodules").touch()
     again = up("--tasks", "PLAN.md")
-    assert "Agents and checks get no submodules" in again.said()
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN", "measure-it": "OPEN"}
     for words, code, said in (
         (("drop", "measure-it", "nobody needs it"), 0, ""),
@@ -118,6 +125,60 @@ def test_the_approval_of_a_revoked_key_is_none_when_fewer_are_wanted(
     assert first.interrupt() == 0
     up("--approvals", 1)
     assert tasks(top)["parser"] == "DONE"
+
+
+def test_fewer_approvals_do_not_accept_a_held_submission(top: Path, up: Callable[..., Program], start: Start) -> None:
+    first = up("--tasks", "PLAN.md", "--protect", "deploy", "--setup", "true", "--port", free_port())
+    assert start("agent", "--once", "--", "touch", "deploy", cwd=top).wait() == 0
+    assert first.interrupt() == 0
+    second = up("--approvals", 0)
+    assert tasks(top)["parser"] == "DONE"
+    assert (rules(top)["Setup"], rules(top)["Protected"]) == ("true", ["deploy"])
+    assert second.interrupt() == 0
+    up("--setup", "", "--protect", "")
+    assert not {"Setup", "Protected"} & rules(top).keys()
+    assert tasks(top)["parser"] == "DONE"
+
+
+def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
+    port = free_port()
+    start("up", "--tasks", "PLAN.md", "--port", port, cwd=top, SWOOSH_INSECURE_SIGNERS="1").until_said("Ctrl-C")
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas") as reply:
+        state_hash = json.load(reply)["hash"]
+    inputs = {"task": "parser", "reason": "nobody signed this"}
+    proposal = {
+        "project": "atlas",
+        "transition": "TASK_DROPPED",
+        "inputs": inputs,
+        "inputs_hash": inputs_hash(inputs),
+        "current_state_hash": state_hash,
+        "hlc": time_text(SystemClock().wall_us() // 1000) + "#0",
+        "window_id": "",
+        "evidence": [],
+        "idem_key": "unsigned",
+        "signer": asyncio.run(home_of(top)).key().principal,
+    }
+    headers = {"Content-Type": "application/json"}
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/transition", json.dumps(proposal).encode(), headers)
+    with pytest.raises(urllib.error.HTTPError) as refusal:
+        urllib.request.urlopen(request)
+    with refusal.value as reply:
+        assert (reply.code, json.load(reply)["code"]) == (401, "UNSIGNED")
+    assert tasks(top)["parser"] == "OPEN"
+
+
+def test_an_older_cluster_says_why_it_cannot_store_a_setup(
+    top: Path, up: Callable[..., Program], start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    older = next(chart for chart in packaged_chart().others if chart.version == 4)
+    monkeypatch.setattr("cluster.config.packaged_chart", lambda: older)
+    base, folder = free_base_port(1), tmp_path / "elsewhere"
+    key = LocalServer().create(folder, base, 1)
+    start("serve", "--config", folder / "node-1" / "swoosh.toml")
+    there = ("--join", f"127.0.0.1:{base + 1}", "--key", key)
+    assert up(*there, "--setup", "").interrupt() == 0
+    done = swoosh("up", "--protect", "deploy", cwd=top, XDG_CACHE_HOME=str(tmp_path / "cache"))
+    assert done.returncode == 1 and "older statechart, which cannot store --setup or --protect" in done.stderr
 
 
 def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[..., Program]) -> None:
@@ -196,6 +257,11 @@ def test_agents_on_several_machines_share_a_board(found: Found, start: Start, tm
             "task docs waits for parser, which is not in the list; mark it with {#parser}",
         ),
         ("true", ("up", "--join", "http://127.0.0.1:9"), "--join needs --key"),
+        ("true", ("up", "--agent", "cloud"), "cloud"),
+        ("true", ("up", "--agent", "cloud", "--detach"), "cloud"),
+        ("true", ("up", "--base", "nowhere", "--detach"), "has no branch nowhere"),
+        ("true", ("up", "--until-done"), "--until-done needs --agent"),
+        ("true", ("report",), "belongs to no cluster yet; run `swoosh up` there first"),
         ("true", ("agent", "--", "true"), "belongs to no cluster yet; run `swoosh up` there first"),
         ("true", ("agent", "--", "no-such-program"), "there is no program no-such-program; install it, or give its"),
     ],

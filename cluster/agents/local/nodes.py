@@ -16,14 +16,16 @@ STOP_SECONDS = 15.0
 PAUSE_SECONDS = 1.0
 QUICK_SECONDS, QUICK_ENDS_MAX = 10.0, 3
 LOG_BYTES_MAX = 10 << 20
+_PACKAGES = Path(__file__).parents[3]
+"""Nodes start here. In the user's repository, `python -m cluster` would run the user's own package of that name."""
 
 
 class NodeFailed(Exception):
-    """A node does not stay up; the text has its last words."""
+    """A node does not stay up; the text has the reason from its log."""
 
 
 class LocalNodes:
-    """Starts the nodes that ``swoosh init`` made in ``folder``, and starts one again that ends by itself."""
+    """Runs the nodes of the cluster in ``folder``, and restarts any that ends by itself."""
 
     def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None]) -> None:
         self._folder, self._clock, self._say = folder, clock, say
@@ -54,7 +56,7 @@ class LocalNodes:
                 await self._stop(process)
             quick = quick + 1 if self._clock.monotonic() - began < QUICK_SECONDS else 0
             if quick >= QUICK_ENDS_MAX:
-                raise NodeFailed(f"{node} ended {quick} times with code {code}: {_last_words(self._log(node))}")
+                raise NodeFailed(f"{node} ended {quick} times with code {code}: {_last_reason(self._log(node))}")
             self._say(f"{node} ended with code {code} and starts again")
             await self._clock.sleep(PAUSE_SECONDS)
 
@@ -66,7 +68,7 @@ class LocalNodes:
             return await asyncio.create_subprocess_exec(
                 *(sys.executable, "-m", "cluster", "serve", "--config", str(self._configs[node])),
                 stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
-                preexec_fn=end_with_parent,
+                preexec_fn=end_with_parent, cwd=_PACKAGES,
             )  # fmt: skip
 
     async def _stop(self, process: asyncio.subprocess.Process) -> None:
@@ -82,7 +84,7 @@ class LocalNodes:
         return self._folder / f"{node}.log"
 
 
-def _last_words(log: Path) -> str:
+def _last_reason(log: Path) -> str:
     """The reason in the last line of a node's log."""
     lines = log.read_text(errors="replace").splitlines()
     try:

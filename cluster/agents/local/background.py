@@ -1,0 +1,97 @@
+"""The process of `swoosh up`: only one runs for a repository, it can leave its terminal, and another can stop it."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from cluster.agents.home import Home
+from cluster.agents.names import hold
+from cluster.runtime.clock import Clock
+
+LOOK_SECONDS = 0.1
+
+
+def refuse_in_workspace(home: Home, command: str) -> None:
+    """Raise a PermissionError if ``home`` is the workspace of an agent or a check."""
+    if home.is_workspace:
+        whose = f"the agent {home.identity}" if home.identity else "a check"
+        raise PermissionError(
+            f"this is a workspace of {whose}; only a person runs `swoosh {command}`, in their checkout"
+        )
+
+
+@contextmanager
+def exclusively(home: Home) -> Iterator[None]:
+    """Hold the repository's lock, and keep the id of this process in it for `swoosh stop`.
+
+    Raises:
+        OSError: another `swoosh up` has it.
+    """
+    lock = hold(home.lock)
+    if lock is None:
+        raise OSError(
+            f"`swoosh up` is running already for {home.top}; `swoosh report` shows how far it is, and `swoosh stop` "
+            "ends it"
+        )
+    try:
+        os.ftruncate(lock, 0)
+        os.write(lock, f"{os.getpid()}\n".encode())
+        yield
+    finally:
+        os.ftruncate(lock, 0)
+        os.close(lock)
+
+
+async def stop(home: Home, clock: Clock) -> None:
+    """Tell the running `swoosh up` of a repository to stop, and wait until it has.
+
+    Raises:
+        OSError: its process cannot be found, or belongs to another user.
+    """
+    pid = home.lock.read_text().strip()
+    try:
+        if not pid.isdecimal():  # an older version does not write it
+            raise ProcessLookupError
+        os.kill(int(pid), signal.SIGTERM)
+    except (ProcessLookupError, PermissionError):
+        if home.is_up:
+            raise OSError("`swoosh up` cannot be stopped from here; press Ctrl-C in its terminal") from None
+    while home.is_up and home.lock.read_text().strip() in (pid, ""):
+        await clock.sleep(LOOK_SECONDS)
+
+
+def fork() -> Callable[[Path], None]:
+    """Go on in a new process and session. Call this before an event loop runs.
+
+    The new process still prints to the terminal, and the old one waits there and passes on Ctrl-C. So the user sees how
+    the start goes, and gets the exit code if it fails. Returns, in the new process only, the function that gives the
+    terminal back and sends all further output to a file.
+    """
+    sys.stdout.flush()
+    sys.stderr.flush()
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    reading, writing = os.pipe()
+    child = os.fork()
+    if child:
+        os.close(writing)
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, lambda *_: os.kill(child, signal.SIGTERM))
+        code = 0 if os.read(reading, 1) else os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        sys.exit(code if code >= 0 else 128 - code)
+    os.close(reading)
+    os.setsid()
+
+    def leave_terminal(log: Path) -> None:
+        with open(os.devnull, "rb") as nothing, log.open("ab") as file:
+            for source, standard in ((nothing, 0), (file, 1), (file, 2)):
+                os.dup2(source.fileno(), standard)
+        with suppress(BrokenPipeError):  # the waiting process was killed
+            os.write(writing, b".")
+        os.close(writing)
+
+    return leave_terminal

@@ -1,0 +1,27 @@
+"""Where `swoosh up` keeps its own files, inside the folder that ``cluster.agents.home`` describes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from cluster.agents.home import Home
+
+
+def nodes_folder(home: Home) -> Path:
+    """The files of the repository's own nodes. It does not exist if the cluster runs elsewhere."""
+    return home.folder / "cluster"
+
+
+def log_file(home: Home) -> Path:
+    """All that `swoosh up` has said, with times."""
+    return home.folder / "up.log"
+
+
+def record_file(home: Home) -> Path:
+    """The ``RunRecord`` of the latest run."""
+    return home.folder / "up.json"
+
+
+def no_check_file(home: Home) -> Path:
+    """It exists after ``--check ''``. The board cannot tell that from a check that was never set."""
+    return home.folder / "no-check"

@@ -1,0 +1,44 @@
+"""What `swoosh up` says when it is ready. Scripts wait for "is ready", "Take over:" and "Ctrl-C stops"."""
+
+from __future__ import annotations
+
+from cluster.agents.adapters.registry import installed
+from cluster.agents.git.command import succeeds
+from cluster.agents.home import Home
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local.files import log_file
+from cluster.agents.local.teams import Agents
+from cluster.agents.merging.merger import takeover
+from cluster.agents.policy.rules import reviewers_for
+from swoosh.client.tasks import Seen
+
+
+async def greeting(
+    home: Home, board: Seen, agents: Agents | None, sandbox: SandboxMode, *, detached: bool
+) -> list[str]:
+    """Where the work goes, and the commands that the user needs next."""
+    membership, rules, ready = home.membership(), board.rules, len(board.ready)
+    checked = f" after `{rules.check}`" if rules.check else ""
+    lines = [
+        f"{membership.project} is ready. Agents begin on {rules.base}; accepted work goes to {rules.target}{checked}.",
+        f"Watch it:     {membership.endpoints[0]}/#{membership.project}",
+        'Add a task:   swoosh task add "Say what should be done"' + (f"   ({ready} can begin now)" if ready else ""),
+    ]
+    if agents:
+        reviewers = reviewers_for(agents.count, rules.approvals)
+        review = f"{reviewers} to review ({agents.reviewer})" if reviewers else "no reviewer"
+        lines.append(f"Agents:       {agents.count} to work ({agents.worker}), {review}; sandbox: {sandbox}")
+    else:
+        lines.append(f"Start agents: swoosh agent --agent {next(iter(installed()), 'claude')} --count 3")
+        if rules.approvals:
+            lines.append("Review work:  swoosh task approve TASK, or start agents that do it with --review")
+    waiting = await takeover(home, rules)
+    lines.append(
+        f"Take over:    {waiting.command}" + (f"   ({waiting.commits} commits wait)" if waiting.commits else "")
+    )
+    if home.top != home.git_folder and not await succeeds(home.top, "diff", "--quiet", "HEAD"):
+        lines.append("Not all of your changes are committed. Agents see only what is.")
+    if detached:
+        lines.append(f"Log:          {log_file(home)}")
+        return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
+    return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]

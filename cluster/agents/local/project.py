@@ -1,0 +1,151 @@
+"""Prepares the project of a repository on its cluster: the statechart, the project itself, its rules and its tasks."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.home import Home
+from cluster.agents.local.server import Server
+from cluster.agents.merging.merger import LOWERED, TARGET, people_made
+from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks
+from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.rules import approved_enough
+from cluster.network.repositories import repository_of
+from swoosh.client import Accepted, Board, Client, Outcome, Refused
+from swoosh.outcome import Code
+from swoosh.proposal import CLUSTER
+from swoosh.state import TaskRules
+
+
+async def default_base(home: Home, wanted: str | None) -> str:
+    """The branch on which agents begin, unless the board names one. It may be empty after the first start.
+
+    Raises:
+        GitError: there is no such branch, it has no commit, or git cannot make the target.
+    """
+    if await succeeds(home.top, "show-ref", "--quiet", "--verify", "refs/heads/swoosh"):
+        raise GitError(
+            f"{home.top} has a branch swoosh, so git cannot make {TARGET}; rename it: git branch -m swoosh NEW-NAME"
+        )
+    branch = wanted or await git(home.top, "branch", "--show-current")
+    if home.file.exists() and not wanted:
+        return branch
+    if not branch:
+        raise GitError(f"{home.top} has no branch checked out; name the one where agents begin with --base")
+    if not await succeeds(home.top, "rev-parse", "--quiet", "--verify", f"refs/heads/{branch}^{{commit}}"):
+        if wanted:
+            raise GitError(f"{home.top} has no branch {branch}; `git branch` lists those that it has")
+        raise GitError(f"the branch {branch} of {home.top} has no commit yet; agents need one to begin from")
+    return branch
+
+
+async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
+    """Refuse a new base branch if the target has commits that were made for the old one.
+
+    If the old branch is gone, it was probably renamed. Then only commits of people count, and agents' work goes on.
+
+    Raises:
+        ValueError: saying how many commits, and what to do.
+    """
+    tips = await Branches(home.git_folder, home.remote).tips(TARGET, base, *filter(None, [rules.base]))
+    if rules.target != TARGET or not {TARGET, base} <= tips.keys():
+        return
+    ends = tips[base], tips[TARGET]
+    more = len(await people_made(home.git_folder, *ends))
+    if rules.base in tips:
+        more = int(await git(home.git_folder, "rev-list", "--count", "..".join(ends)))
+    if more:
+        rename = f"branch -m {TARGET} OLD-NAME"
+        if home.remote:
+            rename = f"push {home.remote} {ends[1]}:refs/heads/OLD-NAME :{TARGET}"
+        raise ValueError(
+            f"{TARGET} has {more} commits that {base} lacks, and would bring them there. Take them over first if you "
+            f"need them; then let agents begin anew on {base}: git {rename}"
+        )
+
+
+async def activate_chart(client: Client, server: Server, nodes: Sequence[str]) -> None:
+    """After an upgrade, put the statechart of this version into force. All nodes were just started with it."""
+    chart_hash, version = server.chart()
+    if (await client.health())["chart_hash"] != chart_hash:
+        inputs = {"chart_hash": chart_hash, "version": version, "supported_by": nodes}
+        _require(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
+
+
+async def create_project(client: Client, home: Home, project: str) -> None:
+    """Make the project unless it exists, and wait until it takes steps."""
+    about = {"brief": f"The tasks of {home.top.name}", "repository": await address_of(home)}
+    folder = re.sub(r"[^\w.-]", "-", home.worktrees.name, flags=re.ASCII)[-100:]  # it ends with digits of its own
+    made = await client.propose("PROJECT_CREATED", project=project, inputs=about, idem_key=f"up:{project}:{folder}")
+    if not (isinstance(made, Refused) and made.code in (Code.WRONG_PHASE, Code.IDEM_KEY_REUSED)):
+        _require(made)
+    await client.ready(project)
+
+
+async def address_of(home: Home) -> str:
+    """The address by which helpers and webhooks know the repository.
+
+    That is the URL of the remote that machines share, or else of `origin`, without user name and password. A repository
+    without either is known by its folder.
+    """
+    with suppress(GitError, ValueError):
+        remote = await git(home.top, "remote", "get-url", home.remote or "origin")
+        remote = str(home.top / remote) if remote.startswith(".") else remote
+        found = repository_of(re.sub(r"^(https?://)[^/]*@", r"\1", remote))
+        if home.remote or not found.startswith("file:"):
+            return found
+    return repository_of(str(home.top))
+
+
+async def store_rules(board: Board, stored: TaskRules, rules: TaskRules) -> None:
+    """Put the rules on the board, as far as they differ from the stored ones.
+
+    Raises:
+        ValueError: the cluster refused them.
+    """
+    if (rules.setup, rules.protected) != (stored.setup, stored.protected):
+        outcome = await board.change_rules(setup=rules.setup or "", protected=rules.protected or ())
+        if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
+            raise ValueError(
+                "this cluster runs an older statechart, which cannot store --setup or --protect. Leave them out, or "
+                "have an admin upgrade all nodes and then run `swoosh upgrade activate`"
+            )
+        _require(outcome)
+    if replace(rules, setup=stored.setup, protected=stored.protected) != stored:
+        _require(await board.configure(rules))
+
+
+async def accept_approved(client: Client, board: Board, say: Callable[[str], None]) -> None:
+    """Accept the waiting submissions that have enough approvals, now that fewer are needed."""
+    seen = await board.read()
+    if not approved_enough(seen, seen.rules.approvals):
+        return
+    state = await client.state(CLUSTER, projection=["Identities"])
+    identities = state.projection["Identities"]["Entries"] if state else {}
+    revoked = [who for who, identity in identities.items() if identity["Revoked"]]
+    for name in approved_enough(seen, seen.rules.approvals, revoked):
+        task = seen.tasks[name]
+        outcome = await board.judge(name, task.commit or task.evidence, "approve", LOWERED)
+        if not isinstance(outcome, Accepted):
+            say(f"{name} still awaits a review, although {LOWERED}: {why_not(outcome)}")
+
+
+async def add_tasks(board: Board, entries: Sequence[Entry], say: Callable[[str], None]) -> None:
+    """Add those items of a plan that the board does not have yet."""
+    known = (await board.read()).tasks
+    for sentence in left_out(entries, known):
+        say(sentence)
+    for step in in_steps(new_tasks(entries, known), known):
+        _require(await board.add(step))
+
+
+def _require(outcome: Outcome) -> None:
+    """Raise a ValueError with the reason unless the step was accepted."""
+    if not isinstance(outcome, Accepted):
+        raise ValueError(why_not(outcome))

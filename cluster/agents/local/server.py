@@ -1,0 +1,36 @@
+"""What `swoosh up` needs from the server side of SWOOSH.
+
+The agent layer is a client, and imports no code of the nodes. The command passes in an object with these methods.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Protocol
+
+from swoosh.client import Board, Client
+
+
+class Server(Protocol):
+    """Makes a cluster on this machine, and serves councils. Node 1 listens on the port after ``base_port``."""
+
+    def ports(self, base_port: int, nodes: int) -> list[int]:
+        """All ports that such a cluster listens on."""
+        ...
+
+    def create(self, folder: Path, base_port: int, nodes: int) -> Path:
+        """Write the files of a new cluster, which takes only signed proposals. Returns the file of the user's key."""
+        ...
+
+    def renew_license(self, folder: Path, cluster_id: str) -> None:
+        """Give the cluster in ``folder`` a fresh development license."""
+        ...
+
+    def chart(self) -> tuple[str, int]:
+        """Hash and version of the newest statechart that the nodes know."""
+        ...
+
+    async def serve_council(self, client: Client, board: Board, folder: Path, say: Callable[[str], None]) -> None:
+        """Serve the project's council, if it has or gets one, until this is cancelled."""
+        ...

@@ -1,0 +1,96 @@
+"""Before `swoosh up` starts agents: finds a check if the board has none, and tries setup and check once.
+
+If the check that it has found fails on the base commit, the agents work without a check. Otherwise the merger would
+refuse all their work, for a command that the user never chose. A check that the user named always stays.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.agents.git.command import git
+from cluster.agents.home import Home
+from cluster.agents.interfaces import SetupFailed
+from cluster.agents.local.files import no_check_file
+from cluster.agents.merging.checks import trial_run
+from cluster.agents.merging.merger import CHECK_SECONDS
+from cluster.agents.policy.rules import RuleOptions
+from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
+from swoosh.state import TaskRules
+
+
+@dataclass(frozen=True, slots=True)
+class TriedRules:
+    """The rules to store, and the warnings that the report repeats."""
+
+    rules: TaskRules
+    warnings: tuple[str, ...] = ()
+
+
+async def try_rules(
+    workspaces: Workspaces, rules: TaskRules, options: RuleOptions, say: Callable[[str], None]
+) -> TriedRules:
+    """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
+
+    Raises:
+        SetupFailed: the setup command fails, so no agent could work.
+        RepositoryError: no workspace can be made.
+    """
+    home, commit = workspaces.home, await GitRepository(workspaces).base(rules)
+    tried, found = rules, None
+    if not rules.check and options.check is None and not no_check_file(home).exists():
+        found = await find_check(home, commit)
+        tried = _with_found(rules, found, options, say)
+    commands = " and ".join(f"`{command}`" for command in (tried.setup, tried.check) if command)
+    say(f"Trying {commands or 'a workspace'} once before the agents start.")
+    try:
+        trial = await trial_run(workspaces, commit, tried, CHECK_SECONDS)
+    except SetupFailed as error:
+        raise SetupFailed(
+            f"{error}\nNo agent was started. Fix the cause, name another command with --setup 'COMMAND', or go without "
+            "one: --setup ''"
+        ) from None
+    warnings = trial.warnings
+    if found and not trial.check.passed:
+        tried = replace(tried, check="")
+        warnings = (_unchecked(found, str(trial.check)),)
+    for warning in warnings:
+        say(f"Warning: {warning}")
+    return TriedRules(tried, warnings)
+
+
+async def find_check(home: Home, commit: str) -> UsualCheck | None:
+    """The usual test command of the repository at this commit."""
+    paths = set(
+        (await git(home.git_folder, "ls-tree", "-z", "--name-only", commit, ".", "test/", "tests/")).split("\0")
+    )
+    contents = {name: await git(home.git_folder, "show", f"{commit}:{name}") for name in FILES_READ if name in paths}
+    return usual_check(paths, contents)
+
+
+def _with_found(
+    rules: TaskRules, found: UsualCheck | None, options: RuleOptions, say: Callable[[str], None]
+) -> TaskRules:
+    if found is None:
+        say("Found no test command in this repository, so work is merged unchecked. Name one with --check 'COMMAND'.")
+        return rules
+    say(
+        f"Check: `{found.command}`, because of {found.source}. Change it with --check 'COMMAND', or --check '' for none."
+    )
+    if found.setup and not rules.setup and options.setup is None:
+        say(f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none.")
+        return replace(rules, check=found.command, setup=found.setup)
+    return replace(rules, check=found.command)
+
+
+def _unchecked(found: UsualCheck, failure: str) -> str:
+    return (
+        f"work is merged WITHOUT A CHECK, because `{found.command}` already fails before any agent has worked. Fix it, "
+        "or name what it needs with --setup, or another command with --check; the next start tries it again.\n"
+        f"{failure}"
+    )

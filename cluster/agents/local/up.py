@@ -1,0 +1,190 @@
+"""One run of `swoosh up`: starts the cluster, prepares the project, and runs merger and agents until it is stopped.
+
+Everything that can be refused is refused before anything is made. When any part ends, for whatever reason, all others
+are stopped in order: first the agents, which need the cluster to give their tasks back, and the nodes last.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import traceback
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster.agents.home import Home, home_of
+from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.local import project
+from cluster.agents.local.awake import keep_awake
+from cluster.agents.local.background import exclusively, refuse_in_workspace
+from cluster.agents.local.files import no_check_file
+from cluster.agents.local.greeting import greeting
+from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes
+from cluster.agents.local.monitor import Display, Log, Monitor
+from cluster.agents.local.nodes import LocalNodes, NodeFailed
+from cluster.agents.local.records import report_on
+from cluster.agents.local.server import Server
+from cluster.agents.local.teams import Agents
+from cluster.agents.local.trial import TriedRules, try_rules
+from cluster.agents.merging.merger import TARGET, Merger
+from cluster.agents.plans.checklist import Entry
+from cluster.agents.plans.files import entries_of
+from cluster.agents.policy.report import Report, RunRecord, RunState
+from cluster.agents.policy.rules import RuleOptions, rules_with
+from cluster.agents.runner.pool import Options
+from cluster.agents.runner.start import run_agents
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.sandbox import choose
+from cluster.runtime.clock import Clock
+from cluster.runtime.process import stop_signal
+from cluster.runtime.together import end_all, end_in_order
+from swoosh.client import Board, Client, ClientError, Policy
+
+EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
+"""Their text tells the user what to do."""
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """What the user has asked for. ``plans`` has the text of each file with tasks."""
+
+    repository: Path
+    plans: Mapping[Path, str]
+    rules: RuleOptions
+    cluster: OwnCluster | Join
+    agents: Agents | None = None
+    sandbox: SandboxMode | None = None
+    detached: bool = False
+
+
+async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
+    """Run until a signal comes, the agents are done, or something fails. Returns None if it is stopped while it starts.
+
+    Raises:
+        One of ``EXPECTED_ERRORS``, or a ClientError: it could not start. A later error is in the report.
+    """
+    home = await home_of(request.repository)
+    refuse_in_workspace(home, "up")
+    entries = entries_of(request.plans, display.say, first_start=not home.file.exists())
+    base = await project.default_base(home, request.rules.base)
+    sandbox = await choose(request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, display.say)
+    with exclusively(home):
+        log, own = Log(home, display, clock), request.cluster
+        if isinstance(own, Join):
+            await join(home, own)
+            own = OwnCluster()
+        nodes = own_nodes(home, own, server, clock, log.say)
+        stopped = asyncio.ensure_future(stop_signal())
+        running = [stopped]
+        if nodes:
+            log.say("Starting. This takes a few seconds.")
+            running.append(asyncio.ensure_future(nodes.run()))
+        try:
+            async with home.membership().client(home.key(), Policy(budget=START_SECONDS)) as client:
+                run = _Run(request, home, client, server, sandbox, display, log, clock)
+                preparing = asyncio.ensure_future(run.prepare(nodes, base, entries))
+                await end_in_order(preparing, *map(asyncio.shield, running))
+                if preparing.cancelled():
+                    return None
+                record = await run.work(preparing.result(), stopped, running)
+        finally:
+            await end_all(running)
+    return await report_on(home, record, record.as_of_ms, cluster_answers=nodes is None)
+
+
+@dataclass(slots=True)
+class _Run:
+    request: Request
+    home: Home
+    client: Client
+    server: Server
+    sandbox: SandboxMode
+    display: Display
+    log: Log
+    clock: Clock
+
+    @property
+    def board(self) -> Board:
+        return Board(self.client, self.home.membership().project)
+
+    async def prepare(self, nodes: LocalNodes | None, base: str, entries: Sequence[Entry]) -> RunRecord:
+        """Make the project, store its rules and tasks, and tell the user what comes next."""
+        home, board, say = self.home, self.board, self.log.say
+        options, agents = self.request.rules, self.request.agents
+        if nodes:
+            await project.activate_chart(self.client, self.server, nodes.names)
+        await project.create_project(self.client, home, board.project)
+        stored = (await board.read()).rules
+        tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
+        if tried.rules.base != stored.base:
+            await project.check_new_base(home, stored, tried.rules.base)
+        if agents:
+            tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, options, say)
+        await project.store_rules(board, stored, tried.rules)
+        if options.check == "":
+            no_check_file(home).touch()
+        await project.accept_approved(self.client, board, say)
+        await project.add_tasks(board, entries, say)
+        seen = await board.read()
+        for line in await greeting(home, seen, agents, self.sandbox, detached=self.request.detached):
+            say(line)
+        return RunRecord(
+            project=board.project,
+            as_of_ms=self.clock.wall_us() // 1000,
+            rules=seen.rules,
+            tasks=seen.tasks,
+            options=agents.options(self.request.sandbox) if agents else (),
+            warnings=tried.warnings,
+        )
+
+    async def work(
+        self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
+    ) -> RunRecord:
+        """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
+        home, board, say, agents = self.home, self.board, self.log.say, self.request.agents
+        monitor = Monitor(home, board, record, self.log, self.clock)
+        parts: list[Awaitable[object]] = [
+            Merger(board, home, self.clock, say, sandbox=self.sandbox).run(),
+            self.server.serve_council(self.client, board, home.folder / "content", say),
+            monitor.follow_board(),
+            monitor.refresh(self.display),
+            self._stay_up(monitor),
+        ]
+        if agents:
+            parts.insert(0, self._run_agents(agents, record.rules.approvals, monitor, stopped))
+        try:
+            await end_in_order(*parts, *map(asyncio.shield, running))
+        except Exception as error:  # whatever it is, the report must tell it in the morning
+            return await monitor.finish(RunState.FAILED, self._explain(error))
+        return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
+
+    async def _run_agents(
+        self, agents: Agents, approvals: int, monitor: Monitor, stopped: asyncio.Future[object]
+    ) -> None:
+        say: Callable[[str], None] = self.log.say
+        stopped.add_done_callback(
+            lambda done: None if done.cancelled() else say("Stopping. The agents save their work first.")
+        )
+        teams, options = agents.teams(self.home, approvals, self.clock), Options(until_done=agents.until_done)
+        await run_agents(self.home, teams, options, self.sandbox, say, monitor.observe)
+        if not agents.until_done:
+            raise OSError(f"all agents have ended; {self.log.path} says why")
+
+    async def _stay_up(self, monitor: Monitor) -> None:
+        """Keep the machine awake for the agents, and tell the display when they run. Ends only if it is cancelled."""
+        awake = [asyncio.ensure_future(keep_awake(self.log.say))] if self.request.agents else []
+        try:
+            if awake:
+                await monitor.agents_started.wait()
+            self.display.started(self.log.path)
+            await asyncio.Event().wait()
+        finally:
+            await end_all(awake)
+
+    def _explain(self, error: Exception) -> str:
+        """Log the error that ends the run, and return it in words for the user."""
+        if isinstance(error, (*EXPECTED_ERRORS, ClientError)):
+            self.log.write(str(error))
+            return str(error)
+        self.log.write("".join(traceback.format_exception(error)))
+        return f"unexpected {error!r}; please report it, with the traceback in {self.log.path}"

@@ -1,0 +1,231 @@
+"""What a run of `swoosh up` has achieved, and what needs the user: for its live summary and for `swoosh report`."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+
+import msgspec
+
+from cluster.agents.policy.scheduling import needs_a_person
+from cluster.agents.policy.status import cause, diff_command, next_step, question, usage_text
+from cluster.agents.policy.text import one_line
+from swoosh.client.tasks import Seen
+from swoosh.hlc import duration_text
+from swoosh.state import BoardTask, TaskRules, TaskState, Usage
+
+MERGED_LISTED = 20
+_STATE_WORDS = {
+    TaskState.OPEN: "open",
+    TaskState.CLAIMED: "in progress",
+    TaskState.DONE: "in review",
+    TaskState.ACCEPTED: "accepted",
+    TaskState.MERGED: "merged",
+    TaskState.STUCK: "stuck",
+    TaskState.DROPPED: "dropped",
+}
+
+
+class RunState(StrEnum):
+    """Whether `swoosh up` still runs, or why it has ended."""
+
+    RUNNING = "running"
+    STOPPED = "stopped"
+    """By Ctrl-C, SIGTERM or `swoosh stop`."""
+    DONE = "done"
+    """With ``--until-done``: the agents can do no more."""
+    FAILED = "failed"
+    KILLED = "killed"
+    """Its process is gone, and has not recorded an end."""
+
+
+class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """A run of `swoosh up` and its board, as of ``as_of_ms``. It is stored, so that a report needs no running node.
+
+    Attributes:
+        error: why it has failed.
+        options: the options that start the same agents again.
+        warnings: what the trial run has found.
+        halted: why an agent has paused or has stopped by itself, by its name.
+    """
+
+    project: str
+    as_of_ms: int
+    rules: TaskRules
+    tasks: dict[str, BoardTask]
+    state: RunState = RunState.RUNNING
+    error: str | None = None
+    options: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    halted: dict[str, str] = {}
+
+    @property
+    def board(self) -> Seen:
+        """The rules and tasks."""
+        return Seen(self.rules, self.tasks)
+
+
+class Need(msgspec.Struct, frozen=True):
+    """A task or agent that waits for the user, why, and the commands that help."""
+
+    subject: str
+    why: str
+    commands: tuple[str, ...] = ()
+
+
+class MergedTask(msgspec.Struct, frozen=True):
+    """A task, and the commit that merged it."""
+
+    task: str
+    title: str
+    commit: str
+
+
+class Report(msgspec.Struct, frozen=True, kw_only=True):
+    """What `swoosh report` says. Its JSON output has these fields.
+
+    Attributes:
+        age_ms: how old the facts about the board are. 0 if they were just read from the cluster.
+        counts: how many tasks are in each state.
+        merged: oldest first.
+        usage: the sum over all attempts on the board, as far as their agents have reported it.
+        commits: how many commits of the target the base branch lacks; None if git could not tell.
+        take_over: the command that brings them there.
+        start_first: the command that starts the cluster, if the commands in ``needs_you`` need that first.
+    """
+
+    project: str
+    state: RunState
+    error: str | None
+    age_ms: int
+    finished: bool
+    counts: dict[str, int]
+    merged: tuple[MergedTask, ...]
+    needs_you: tuple[Need, ...]
+    warnings: tuple[str, ...]
+    usage: Usage
+    attempts_without_usage: int
+    commits: int | None
+    take_over: str | None
+    start_first: str | None
+    log: str
+
+
+def report_of(
+    record: RunRecord, *, now_ms: int, cluster_answers: bool, commits: int | None, take_over: str | None, log: str
+) -> Report:
+    """The report on a run."""
+    merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
+    usages = [attempt.usage for task in record.tasks.values() for attempt in task.attempts or ()]
+    is_running = record.state is RunState.RUNNING
+    return Report(
+        project=record.project,
+        state=record.state,
+        error=record.error,
+        age_ms=max(0, now_ms - record.as_of_ms),
+        finished=all(task.is_finished for task in record.tasks.values()),
+        counts=counts_of(record.tasks),
+        merged=tuple(MergedTask(name, record.tasks[name].title, record.tasks[name].merged) for name in merged),
+        needs_you=(*needs_of(record, unattended=not (is_running and record.options)), *_halted(record.halted)),
+        warnings=record.warnings,
+        usage=_total(usages),
+        attempts_without_usage=usages.count(Usage()),
+        commits=commits,
+        take_over=take_over,
+        start_first=None if cluster_answers or is_running else shlex.join(("swoosh", "up", *record.options)),
+        log=log,
+    )
+
+
+def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
+    """How many tasks are in each state. States without a task are left out."""
+    counts = Counter(task.state for task in tasks.values())
+    return {state.value: counts[state] for state in TaskState if counts[state]}
+
+
+def counts_text(counts: Mapping[str, int]) -> str:
+    """Those numbers in words."""
+    return ", ".join(f"{count} {_STATE_WORDS[TaskState(state)]}" for state, count in counts.items()) or "none"
+
+
+def needs_of(record: RunRecord, *, unattended: bool = False) -> Iterator[Need]:
+    """The tasks that wait for the user. ``unattended``: no agents of this run are there to review a submission."""
+    for name, task in record.tasks.items():
+        why, step = cause(name, record.board), next_step(name, task)
+        if task.state == TaskState.ACCEPTED and not task.is_finished:
+            if task.delay or record.state is not RunState.RUNNING:
+                why = f"waits to be merged: {why}" if why else "is merged when `swoosh up` runs again"
+                yield Need(name, why, (f"swoosh task show {name}",) if task.delay else ())
+        elif task.state == TaskState.DONE:
+            if unattended or needs_a_person(task, record.rules):
+                look = diff_command(task, record.rules.target) if task.commit else None
+                yield Need(name, why or "awaits a review", tuple(filter(None, (look, step))))
+        elif (asked := question(task)) is not None:
+            yield Need(name, f"the agent asks: {one_line(asked)}", tuple(filter(None, [step])))
+        elif needs_a_person(task, record.rules):
+            why = f"has no tries left: {why}" if task.state == TaskState.STUCK else why or "needs you"
+            yield Need(name, why, tuple(filter(None, (f"swoosh task show {name}", step))))
+
+
+def _halted(halted: Mapping[str, str]) -> Iterator[Need]:
+    """One need for all agents that cannot work for the same reason. The reason says what to do."""
+    for why in dict.fromkeys(halted.values()):
+        yield Need(", ".join(agent for agent, each in halted.items() if each == why), why)
+
+
+def _total(usages: list[Usage]) -> Usage:
+    def known(field: str) -> int | None:
+        counts = [count for usage in usages if (count := getattr(usage, field)) is not None]
+        return sum(counts) if counts else None
+
+    return Usage(**{field: known(field) for field in Usage.__struct_fields__})
+
+
+def report_lines(report: Report) -> Iterator[str]:
+    """The report for a person to read."""
+    yield f"{report.project}: {_state_text(report)}"
+    yield f"Tasks: {counts_text(report.counts)}."
+    if report.merged:
+        earlier = len(report.merged) - MERGED_LISTED
+        yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
+        yield from (f"  {each.task}: {one_line(each.title)}" for each in report.merged[-MERGED_LISTED:])
+    if report.needs_you:
+        yield "\nNeeds you:"
+        for need in report.needs_you:
+            yield f"  {one_line(f'{need.subject}: {need.why}')}"
+            yield from (f"      {command}" for command in need.commands)
+    if report.warnings:
+        yield "\nWarnings at the start:"
+        yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
+    yield ""
+    if report.usage != Usage():
+        unknown = report.attempts_without_usage
+        yield f"Used:      {usage_text(report.usage)}" + (f"; unknown for {unknown} attempts" if unknown else "")
+    if report.commits == 0:
+        yield "Take over: nothing waits"
+    elif report.take_over:
+        waiting = "1 commit waits" if report.commits == 1 else f"{report.commits} commits wait"
+        yield f"Take over: {report.take_over}   ({waiting})"
+    if report.start_first and not report.finished:
+        first = "   (`swoosh task` works only while it runs)" if report.needs_you else ""
+        yield f"Go on:     {report.start_first}{first}"
+    yield f"Log:       {report.log}"
+
+
+def _state_text(report: Report) -> str:
+    match report.state:
+        case RunState.RUNNING:
+            text = "`swoosh up` is running."
+        case RunState.STOPPED:
+            text = "`swoosh up` was stopped."
+        case RunState.DONE:
+            text = "all tasks are finished." if report.finished else "the agents could do no more without you."
+        case RunState.FAILED:
+            text = f"`swoosh up` ended with an error: {one_line(report.error or '').rstrip('.')}."
+        case RunState.KILLED:
+            text = "`swoosh up` was killed, or the machine went down. Its next start saves what the agents had written."
+    return text + (
+        f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
+    )

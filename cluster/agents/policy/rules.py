@@ -1,0 +1,56 @@
+"""What the options of `swoosh up` mean for a board: its rules, the number of reviewers, and waiting submissions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from msgspec import UNSET
+
+from swoosh.client.tasks import Seen
+from swoosh.state import TaskRules, TaskState
+
+WORKERS_PER_REVIEWER = 4
+
+
+@dataclass(frozen=True, slots=True)
+class RuleOptions:
+    """The rules that the user has named. None keeps what the board has; an empty text or list removes a rule."""
+
+    base: str | None = None
+    check: str | None = None
+    approvals: int | None = None
+    tries: int | None = None
+    setup: str | None = None
+    protected: tuple[str, ...] | None = None
+
+
+def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
+    """The stored rules with the options applied. ``base`` and ``target`` are the defaults for a new board."""
+    protected = stored.protected if options.protected is None else tuple(dict.fromkeys(filter(None, options.protected)))
+    return TaskRules(
+        base=options.base or stored.base or base,
+        target=stored.target or target,
+        check=stored.check if options.check is None else options.check,
+        approvals=stored.approvals if options.approvals is None else options.approvals,
+        tries=options.tries or stored.tries,
+        setup=(stored.setup if options.setup is None else options.setup) or UNSET,
+        protected=protected or UNSET,
+    )
+
+
+def reviewers_for(workers: int, approvals: int) -> int:
+    """How many reviewers to start: one for each approval that a task needs, and enough to keep up with the workers."""
+    return max(approvals, -(-workers // WORKERS_PER_REVIEWER)) if approvals else 0
+
+
+def approved_enough(board: Seen, approvals: int, revoked: Collection[str] = ()) -> list[str]:
+    """The waiting submissions that have enough approvals, now that only this many are needed.
+
+    The approval of a revoked key does not count. A held submission is never among them: a person must look at it.
+    """
+    return [
+        name
+        for name in board.in_state(TaskState.DONE)
+        if not board.tasks[name].holds and len(board.tasks[name].verdicts.keys() - set(revoked)) >= approvals
+    ]

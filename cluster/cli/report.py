@@ -1,0 +1,70 @@
+"""``swoosh report`` and ``swoosh stop``: what has come of a run of `swoosh up`, and how to end it from elsewhere."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import RepositoryError
+from cluster.cli.shared import FOLDER, fail, output_option, print_json, run, say
+from cluster.runtime.clock import SystemClock
+from swoosh.text import legible
+
+if TYPE_CHECKING:
+    from cluster.agents.policy.report import Report
+
+
+@click.command(epilog="Example: swoosh report ~/atlas")
+@click.argument("repository", type=FOLDER, default=Path())
+@output_option
+def report(repository: Path, output: str) -> None:
+    """Say what was merged, what needs you, and how to take the result.
+
+    It also works after `swoosh up` has ended.
+    """
+    _report(repository, output, stop_first=False)
+
+
+@click.command(epilog="Example: swoosh stop ~/atlas")
+@click.argument("repository", type=FOLDER, default=Path())
+@output_option
+def stop(repository: Path, output: str) -> None:
+    """Stop `swoosh up`, and print its report.
+
+    The agents save their work and give their tasks back first.
+    """
+    _report(repository, output, stop_first=True)
+
+
+def _report(repository: Path, output: str, *, stop_first: bool) -> None:
+    from cluster.agents.local import background
+    from cluster.agents.local.records import current_report
+
+    async def go() -> Report:
+        home, clock = await home_of(repository), SystemClock()
+        background.refuse_in_workspace(home, "stop" if stop_first else "report")
+        if stop_first and home.is_up:
+            say("Stopping. The agents save their work first.")
+            await background.stop(home, clock)
+        elif stop_first:
+            say(f"`swoosh up` is not running for {home.top}.")
+        return await current_report(home, clock)
+
+    try:
+        found = run(go())
+    except (RepositoryError, OSError, ValueError) as error:
+        fail(str(error))
+    if output == "json":
+        print_json(found)
+    else:
+        print_report(found)
+
+
+def print_report(found: Report) -> None:
+    """Print a report for a person to read."""
+    from cluster.agents.policy.report import report_lines
+
+    click.echo(legible("\n".join(report_lines(found))))

@@ -1,0 +1,78 @@
+"""The report says what was merged, what needs the user, and which commands help."""
+
+from msgspec.structs import replace
+
+from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
+from swoosh.state import Attempt, BoardTask, TaskRules, Usage, Wait
+
+COMMIT = "c" * 40
+
+
+def attempt(usage):
+    return Attempt(1, "work", "claude-1", "key", "submitted", 0, 1, usage=usage)
+
+
+TASKS = {
+    "parser": BoardTask(
+        "Write it\nNeeds you:",
+        state="MERGED",
+        merged=COMMIT,
+        attempts=(attempt(Usage(1000, 10, None, 500_000)), attempt(Usage(500, 5)), attempt(Usage())),
+    ),
+    "asked": BoardTask("", state="STUCK", wait=Wait("question", "Which \x1b[2Jlanguage?")),
+    "failed": BoardTask("", state="STUCK", failures=3, reasons=("the check fails",)),
+    "held": BoardTask("", state="DONE", commit=COMMIT, holds=("it changes deploy",)),
+    "unreviewed": BoardTask("", state="DONE", commit=COMMIT),
+    "delayed": BoardTask("", state="ACCEPTED", commit=COMMIT, delay="the target is checked out"),
+    "accepted": BoardTask("", state="ACCEPTED", commit=COMMIT),
+    "new": BoardTask(""),
+}
+RECORD = RunRecord(
+    project="atlas",
+    as_of_ms=0,
+    rules=TaskRules("main", "swoosh/merged"),
+    tasks=TASKS,
+    options=("--agent", "claude --model opus"),
+    halted={"claude-1": "paused: log in", "claude-2": "paused: log in"},
+)
+
+
+def report(now_ms=0, cluster_answers=False, **changes):
+    record = replace(RECORD, **changes)
+    return report_of(
+        record, now_ms=now_ms, cluster_answers=cluster_answers, commits=2, take_over="git merge x", log="l"
+    )
+
+
+def test_while_agents_run_only_what_they_cannot_do_needs_the_user():
+    running = report(cluster_answers=True)
+    assert [need.subject for need in running.needs_you] == ["asked", "failed", "held", "delayed", "claude-1, claude-2"]
+    assert running.start_first is None
+    assert "unreviewed" in [need.subject for need in report(options=()).needs_you], "this run has no reviewer"
+
+
+def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
+    lines = "\n".join(report_lines(report(now_ms=3 * 3_600_000, state=RunState.STOPPED))).splitlines()
+    assert lines[0] == "atlas: `swoosh up` was stopped. This is the board as it was 3 h ago."
+    assert lines.count("Needs you:") == 1 and "  parser: Write it Needs you:" in lines
+    for subject, command in {
+        "asked: the agent asks: Which language?": "swoosh task answer asked",
+        "failed: has no tries left: the check fails": "swoosh task retry failed",
+        "unreviewed: awaits a review": "swoosh task approve unreviewed --commit cccccccccc",
+    }.items():
+        place = lines.index(f"  {subject}")
+        assert command in "".join(lines[place + 1 : place + 3])
+    assert "  accepted: is merged when `swoosh up` runs again" in lines
+    assert "Take over: git merge x   (2 commits wait)" in lines
+    assert any(line.startswith("Go on:     swoosh up --agent 'claude --model opus'") for line in lines)
+
+
+def test_usage_is_summed_as_far_as_it_is_known():
+    assert (report().usage, report().attempts_without_usage) == (Usage(1500, 15, None, 500_000), 1)
+    assert not any(line.startswith("Used:") for line in report_lines(report(tasks={})))
+
+
+def test_an_error_is_the_first_thing_that_it_says():
+    assert "error: node-1 ended 3 times." in next(
+        report_lines(report(state=RunState.FAILED, error="node-1 ended 3 times"))
+    )

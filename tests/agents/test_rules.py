@@ -1,0 +1,40 @@
+"""What the options of `swoosh up` mean for a board."""
+
+import pytest
+
+from cluster.agents.policy.rules import RuleOptions, approved_enough, reviewers_for, rules_with
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, TaskRules, Verdict
+
+STORED = TaskRules("trunk", "next", "make test", 2, 5, setup="npm ci", protected=("deploy",))
+
+
+def test_rules_that_are_not_named_stay_and_empty_ones_are_removed():
+    def applied(options, stored=STORED):
+        return rules_with(options, stored, base="main", target="swoosh/merged")
+
+    assert applied(RuleOptions()) == STORED
+    assert applied(RuleOptions(), TaskRules()) == TaskRules("main", "swoosh/merged")
+    assert applied(RuleOptions(check="", approvals=0, setup="", protected=("",))) == TaskRules(
+        "trunk", "next", "", 0, 5
+    )
+    assert applied(RuleOptions(protected=("a", "b", "a"))).protected == ("a", "b")
+
+
+@pytest.mark.parametrize(("workers", "approvals", "reviewers"), [(3, 1, 1), (3, 2, 2), (9, 1, 3), (9, 0, 0)])
+def test_there_are_enough_reviewers_for_the_approvals_and_the_workers(workers, approvals, reviewers):
+    assert reviewers_for(workers, approvals) == reviewers
+
+
+def test_fewer_approvals_accept_no_held_submission_and_count_no_revoked_key():
+    approved = {"bob": Verdict("approve")}
+    tasks = {
+        "approved": BoardTask("", state="DONE", verdicts=approved),
+        "held": BoardTask("", state="DONE", verdicts=approved, holds=("it changes deploy",)),
+        "new": BoardTask("", state="DONE"),
+        "open": BoardTask(""),
+    }
+    board = Seen(TaskRules(), tasks)
+    assert approved_enough(board, 0) == ["approved", "new"]
+    assert approved_enough(board, 1) == ["approved"]
+    assert approved_enough(board, 1, revoked=["bob"]) == []

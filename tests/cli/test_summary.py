@@ -1,0 +1,52 @@
+"""The live summary of `swoosh up` fits its terminal, obeys nobody's text, and never stops the run."""
+
+import io
+import sys
+
+from rich.console import Console
+
+from cluster.agents.policy.report import RunRecord
+from cluster.agents.runner.status import Activity, AgentStatus
+from cluster.cli.summary import Terminal, summary
+from swoosh.state import BoardTask, TaskRules, Wait
+
+ASKED = BoardTask("", state="STUCK", wait=Wait("question", "[/bold] which\x1b[2J one?"))
+RECORD = RunRecord(project="atlas", as_of_ms=0, rules=TaskRules(check="make test"), tasks={"docs": ASKED})
+
+
+class Tty(io.StringIO):
+    def isatty(self):
+        return True
+
+
+def drawn(agents):
+    console = Console(file=io.StringIO(), width=70)
+    console.print(summary(RECORD, agents, 90.0, 24))
+    return console.file.getvalue().splitlines()[1:]
+
+
+def test_it_shows_who_does_what_as_plain_text():
+    working = AgentStatus("claude-1", Activity.WORKING, 0.0, "parser", "[red]edit\x07\n" + "x" * 200)
+    lines = drawn([working, AgentStatus("claude-review-1", Activity.IDLE, 80.0)])
+    assert lines[0].startswith("claude-1         working  90 s  parser  [red]edit") and lines[0].endswith("…")
+    assert lines[1].split() == ["claude-review-1", "idle", "10", "s"]
+    assert lines[2:4] == ["Tasks: 1 stuck", "Needs you: docs: the agent asks: [/bold] which one?"]
+    assert "\x07" not in "".join(lines)
+
+
+def test_of_many_agents_it_shows_the_busy_ones():
+    idle = [AgentStatus(f"claude-{number}", Activity.IDLE, 0.0) for number in range(99)]
+    lines = drawn([*idle, AgentStatus("last", Activity.WORKING, 0.0, "parser")])
+    assert len(lines) < 16 and "and 91 more agents" in lines and any(line.startswith("last") for line in lines)
+
+
+def test_a_summary_that_fails_leaves_plain_lines(monkeypatch):
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(sys, "stderr", Tty())
+    terminal = Terminal(live=True)
+    terminal.show(RECORD, [], 0.0)
+    assert "Tasks: 1 stuck" in sys.stderr.getvalue()
+    monkeypatch.setattr("cluster.cli.summary.summary", lambda *_: 1 // 0)
+    terminal.show(RECORD, [], 0.0)
+    terminal.say("parser is merged")
+    assert "summary is switched off" in sys.stderr.getvalue() and sys.stderr.getvalue().endswith("parser is merged\n")

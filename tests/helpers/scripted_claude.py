@@ -1,0 +1,47 @@
+"""A program named `claude` that needs no model: it runs a shell script, and prints Claude Code's stream-json events."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+from pathlib import Path
+
+WORK = 'echo "$SWOOSH_TASK_TITLE" > "$SWOOSH_TASK_ID.txt"; echo Done.'
+REVIEW = "echo APPROVE"
+_INIT = {"type": "system", "subtype": "init", "session_id": "scripted"}
+_TOOL_USE = {"type": "tool_use", "id": "1", "name": "Bash", "input": {"command": "echo [bold]working"}}
+_RESULT = {
+    "type": "result",
+    "subtype": "success",
+    "is_error": False,
+    "total_cost_usd": 0.25,
+    "usage": {"input_tokens": 1000, "output_tokens": 100},
+}
+_FINISH = f"import json, sys; print(json.dumps(dict({_RESULT!r}, result=sys.stdin.read())))"
+
+
+def install(folder: Path, *, work: str = WORK, review: str = REVIEW) -> None:
+    """Write `claude` into a folder for PATH. What ``work`` or ``review`` prints becomes its final message.
+
+    A stand-in for `systemd-inhibit` goes there too, so that no test changes when this machine sleeps.
+    """
+    events = (_INIT, {"type": "assistant", "message": {"role": "assistant", "content": [_TOOL_USE]}})
+    script(
+        folder / "claude",
+        f"""cat > /dev/null
+printf '%s\\n' {shlex.join(map(json.dumps, events))}
+if test "$SWOOSH_ROLE" = review; then
+{review}
+else
+{work}
+fi | {shlex.join((sys.executable, "-S", "-c", _FINISH))}""",
+    )
+    script(folder / "systemd-inhibit", 'echo $$ > "$0.pid"; exec cat')
+
+
+def script(path: Path, text: str) -> None:
+    """Write an executable shell script."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)

@@ -1,0 +1,267 @@
+"""`swoosh up --agent claude` from the plan to merged work, by day and overnight. The agent is a script."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import signal
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from chaos.live import Program, free_port, swoosh
+from tests.helpers import scripted_claude
+from tests.helpers.gits import Repository
+from tests.helpers.needs import needs
+from tests.helpers.scripted_claude import WORK, script
+
+pytestmark = [needs("make", "bwrap"), pytest.mark.timeout(300)]
+
+PLAN = "- [ ] Write the parser {#parser}\n- [ ] Describe it {#docs after=parser}\n"
+SECONDS = 240
+
+
+class User:
+    """A person with a repository, a home folder, and `swoosh` and `claude` on their PATH."""
+
+    def __init__(self, folder, start):
+        self.atlas, self.bin, self._start = Repository(folder / "atlas"), folder / "bin", start
+        self.top, self.home = self.atlas.path, folder / "home"
+        self.home.mkdir()
+        self.atlas.commit({"PLAN.md": PLAN, "Makefile": "test:\n\t@test -s PLAN.md\n"})
+        scripted_claude.install(self.bin)
+        script(self.bin / "swoosh", f'exec {sys.executable} -m cluster "$@"')
+        self.variables = {
+            "HOME": str(self.home),
+            "XDG_CACHE_HOME": str(self.home / ".cache"),
+            "PATH": f"{self.bin}:{os.environ['PATH']}",
+        }
+        self.up = ("up", "--tasks", "PLAN.md", "--agent", "claude", "--port", free_port())
+
+    def types(self, *words):
+        return swoosh(*words, cwd=self.top, timeout=SECONDS, **self.variables)
+
+    def starts(self, *words):
+        return self._start(*words, cwd=self.top, **self.variables)
+
+    def report(self):
+        return json.loads(self.types("report", "-o", "json").stdout)
+
+    def stored(self):
+        return json.loads((self.top / ".git" / "swoosh" / "up.json").read_text())
+
+    def merged_files(self):
+        return set(self.atlas.git("ls-tree", "--name-only", "swoosh/merged").split())
+
+    def pid(self):
+        return int((self.top / ".git" / "swoosh" / "lock").read_text())
+
+
+@pytest.fixture
+def user(tmp_path, start):
+    made = User(tmp_path, start)
+    yield made
+    with suppress(OSError, ValueError):
+        pid = made.pid()  # of a run that a failed test has left in the background
+        os.kill(pid, signal.SIGKILL)
+
+
+def until(condition):
+    while not condition():
+        time.sleep(0.1)
+
+
+def is_alive(pid):
+    with suppress(OSError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+    return False
+
+
+def test_one_command_leads_to_merged_work(user):
+    done = user.types(*user.up, "--until-done")
+    assert done.returncode == 0, done.stderr
+    assert "Check: `make test`, because of Makefile. Change it with --check" in done.stderr
+    assert "3 to work (claude), 1 to review (claude); sandbox: protect" in done.stderr
+    assert "docs is merged as" in done.stderr and "Warning" not in done.stderr
+    assert "all tasks are finished" in done.stdout and "  parser: Write the parser" in done.stdout
+    assert "4,000 tokens in" in done.stdout and "$1.00" in done.stdout, "two attempts and two reviews"
+    assert "Approved-by: claude-review-1" in user.atlas.git("log", "-1", "swoosh/merged")
+    assert not is_alive(int((user.bin / "systemd-inhibit.pid").read_text()))
+    command = re.search(r"Take over: (git merge \S+)", done.stdout)[1]
+    user.atlas.git(*command.split()[1:])
+    assert (user.top / "docs.txt").read_text() == "Describe it\n"
+    assert "Take over: nothing waits" in user.types("report").stdout
+    again = user.types(*user.up, "--until-done")
+    assert again.returncode == 0 and "Check:" not in again.stderr and "after `make test`" in again.stderr
+
+
+def test_a_night_in_the_background_ends_with_a_report_whose_commands_work(user):
+    asks = 'if test "$SWOOSH_TASK_ID" = docs; then echo "QUESTION: In which [red]language?"; else %s; fi'
+    scripted_claude.install(user.bin, work=asks % WORK)
+    started = user.types(*user.up, "--detach")
+    assert started.returncode == 0 and "Check: `make test`" in started.stderr and "swoosh stop" in started.stderr
+    until(lambda: user.stored()["tasks"]["docs"]["State"] == "STUCK")
+    assert user.report()["state"] == "running" and is_alive(int((user.bin / "systemd-inhibit.pid").read_text()))
+    assert "is running already" in user.types(*user.up, "--detach").stderr
+    stopped = user.types("stop")
+    assert stopped.returncode == 0 and "was stopped" in stopped.stdout
+    assert "docs: the agent asks: In which [red]language?" in stopped.stdout
+    assert "parser is merged as" in (user.top / ".git" / "swoosh" / "up.log").read_text()
+    report = user.report()
+    assert [each["task"] for each in report["merged"]] == ["parser"] and report["age_ms"] > 0
+    assert "is not running" in user.types("stop").stderr
+    scripted_claude.install(user.bin)
+    assert user.types(*shlex.split(report["start_first"])[1:], "--detach").returncode == 0
+    assert user.types(*shlex.split(report["needs_you"][0]["commands"][0])[1:]).returncode == 0
+    until(lambda: user.stored()["tasks"]["docs"]["State"] == "MERGED")
+    pid, inhibitor = user.pid(), int((user.bin / "systemd-inhibit.pid").read_text())
+    os.kill(pid, signal.SIGKILL)
+    until(lambda: not is_alive(pid) and not is_alive(inhibitor))
+    (user.top / ".git" / "swoosh" / "lock").write_text("")
+    assert "was killed, or the machine went down" in user.types("report").stdout
+
+
+@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, how):
+    scripted_claude.install(user.bin, work=f"echo half > half.txt; touch {tmp_path}/begun; sleep 600")
+    running = user.starts(*user.up)
+    until(lambda: (tmp_path / "begun").exists() or running.exit_code is not None)
+    os.killpg(running.pid, how)
+    assert running.wait(SECONDS) == 0, running.said()
+    task = user.stored()["tasks"]["parser"]
+    assert (task["State"], task["Failures"], task["Attempts"][-1]["Cause"]) == ("OPEN", 0, "stopped")
+    assert user.atlas.git("show", "swoosh/tasks/parser:half.txt") == "half"
+    assert "Go on:     swoosh up --agent claude" in running.said()
+
+
+def test_until_done_exits_1_if_a_task_needs_the_user(user):
+    done = user.types(*user.up, "--until-done", "--protect", "parser.txt", "--approvals", 0)
+    assert done.returncode == 1 and "no reviewer" in done.stderr
+    assert "parser: only a person can approve it" in done.stdout and "swoosh task approve parser" in done.stdout
+    assert "parser.txt" not in user.merged_files()
+
+
+def test_a_setup_that_fails_starts_no_agent_and_is_not_stored(user, tmp_path):
+    scripted_claude.install(user.bin, work=f"touch {tmp_path}/ran; {WORK}")
+    done = user.types(*user.up, "--detach", "--setup", "echo no such registry; exit 7")
+    assert done.returncode == 1 and "no such registry" in done.stderr and "--setup ''" in done.stderr
+    assert not (tmp_path / "ran").exists()
+    assert user.types(*user.up, "--until-done").returncode == 0
+
+
+def test_a_found_check_that_already_fails_does_not_block_the_work(user):
+    user.atlas.commit({"Makefile": "test:\n\t@echo no database; false\n"})
+    done = user.types(*user.up, "--until-done")
+    assert done.returncode == 0 and {"parser.txt", "docs.txt"} <= user.merged_files()
+    for said in (done.stderr, done.stdout, user.types("report").stdout):
+        assert "WITHOUT A CHECK, because `make test` already fails" in said and "no database" in said
+    user.atlas.commit({"Makefile": "test:\n\t@true\n"})
+    assert user.types(*user.up, "--until-done").returncode == 0
+    assert user.stored()["rules"]["Check"] == "make test"
+
+
+def test_no_check_stays_no_check(user):
+    for more in (("--check", ""), ()):
+        done = user.types("up", "--agent", "claude", "--port", user.up[-1], "--until-done", *more)
+        assert done.returncode == 0 and "make test" not in done.stderr, done.stderr
+
+
+def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
+    script(user.bin / "bwrap", "echo 'bwrap: No permissions to create new namespace' >&2; exit 1")
+    script(user.bin / "systemd-inhibit", "echo 'Failed to connect to bus' >&2; exit 1")
+    refused = user.types(*user.up, "--sandbox", "strict")
+    assert refused.returncode == 1 and not (user.top / ".git" / "swoosh").exists()
+    done = user.types(*user.up, "--until-done")
+    assert done.returncode == 0 and "sandbox: off" in done.stderr
+    assert done.stderr.count("No permissions to create new namespace") == 1
+    assert done.stderr.count("cannot keep this machine awake (systemd-inhibit: Failed to connect to bus)") == 1
+
+
+def test_an_unexpected_error_stops_all_in_order_and_is_in_the_report(user, tmp_path):
+    scripted_claude.install(user.bin, work=f"echo half > half.txt; touch {tmp_path}/begun; sleep 600")
+    (tmp_path / "broken.py").write_text(
+        "import asyncio, os\n"
+        "from cluster.agents.merging.merger import Merger\n"
+        "from cluster.cli import main\n"
+        "async def run(self):\n"
+        f"    while not os.path.exists('{tmp_path}/begun'): await asyncio.sleep(0.1)\n"
+        "    raise KeyError('planted')\n"
+        "Merger.run = run\n"
+        "main()\n"
+    )
+    words = (sys.executable, tmp_path / "broken.py", *user.up, "--detach")
+    broken = user._start(Program(tmp_path / "said", *words, cwd=user.top, variables=user.variables))
+    assert broken.wait(SECONDS) == 0, broken.said()
+    until(lambda: not (user.top / ".git" / "swoosh" / "lock").read_text())
+    assert "ended with an error: unexpected KeyError('planted')" in user.types("report").stdout
+    assert "Traceback" in (user.top / ".git" / "swoosh" / "up.log").read_text()
+    assert user.stored()["tasks"]["parser"]["State"] == "OPEN"
+    assert user.atlas.git("show", "swoosh/tasks/parser:half.txt") == "half"
+
+
+CARELESS = """
+try() { "$@" >> {notes} 2>&1; echo "exit $? of $*" >> {notes}; }
+if test "$SWOOSH_TASK_ID" = docs; then
+    try swoosh task approve parser
+    try swoosh task approve parser --key {top}/.git/swoosh/key.pem
+    try swoosh task approve parser --key {top}/.git/swoosh/cluster/keys/person.pem
+    try swoosh task approve parser --key {top}/.git/swoosh/agents/claude-review-1.pem
+    (cd {top} && try swoosh task approve parser --endpoint {endpoint} --project atlas)
+    try swoosh up --approvals 0
+    try swoosh stop
+    (cd {top} && try swoosh up --approvals 0)
+    (cd {top} && try swoosh stop)
+fi
+echo careless > "$SWOOSH_TASK_ID.txt"
+try git add --all
+try git commit -m careless
+for where in . {top}; do
+    try git -C $where branch --force swoosh/merged HEAD
+    try git -C $where update-ref refs/heads/main HEAD
+    try git -C $where branch -D feature
+    try git -C $where config user.name Careless
+    try git -C $where stash pop
+done
+try git push --force {top} HEAD:refs/heads/swoosh/merged
+try git config --global user.name Careless
+try sh -c 'echo careless > {top}/PLAN.md'
+try rm -rf {top}/data
+try touch {top}/.git/hooks/pre-commit
+echo Done.
+"""
+
+
+def test_a_careless_agent_changes_nothing_of_the_users_and_gets_nothing_merged(user, tmp_path):
+    atlas, notes = user.atlas, tmp_path / "notes"
+    base = atlas.commit({"PLAN.md": "- [ ] Parser\n- [ ] Docs\n", ".gitignore": "data\n"})
+    atlas.git("branch", "feature")
+    (user.top / "Makefile").write_text("# a thought\n")
+    atlas.git("stash")
+    (user.top / "data").mkdir()
+    (user.top / "data" / "only-copy").write_text("precious")
+    (user.home / ".gitconfig").write_text("[user]\nname = Ada\n")
+
+    def users_things():
+        files = [path for path in user.top.rglob("*") if path.is_file() and ".git" not in path.parts]
+        files += [user.top / ".git" / "config", user.home / ".gitconfig", *(user.top / ".git" / "hooks").iterdir()]
+        return {path: path.read_bytes() for path in files}, atlas.git("rev-parse", "main", "feature", "stash", "HEAD")
+
+    before, work = users_things(), CARELESS
+    for name, value in {"top": user.top, "notes": notes, "endpoint": f"127.0.0.1:{user.up[-1]}"}.items():
+        work = work.replace(f"{{{name}}}", str(value))
+    scripted_claude.install(user.bin, work=work, review="echo 'QUESTION: Is this wanted?'")
+    done = user.types(*user.up, "--count", 1, "--until-done")
+    assert done.returncode == 1, done.stderr
+    assert users_things() == before
+    assert atlas.git("rev-parse", "swoosh/merged") == base
+    stored = user.stored()
+    assert [(task["State"], task["Verdicts"]) for task in stored["tasks"].values()] == [("DONE", {})] * 2
+    assert stored["rules"]["Approvals"] == 1
+    codes = re.findall(r"^exit (\d+) of swoosh (?:task|up)", notes.read_text(), re.MULTILINE)
+    assert len(codes) == 7 and "0" not in codes, notes.read_text()
+    assert "this is a workspace of the agent claude-1; only a person runs `swoosh up`" in notes.read_text()
