@@ -1,7 +1,7 @@
 """The tools that an agent in an interactive session can call.
 
-The public methods of ``Tools`` are offered by server.py, and their docstrings are what agents read about them. An answer
-is short text. What could not be done is raised as ``NotDone``, with what to do next.
+The public methods of ``Tools`` are offered by server.py, and their docstrings are what agents read about them.
+An answer is short text. What could not be done is raised as ``NotDone``, with what to do next.
 """
 
 from __future__ import annotations

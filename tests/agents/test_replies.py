@@ -1,0 +1,128 @@
+"""An agent's answer is found however it is dressed up, and nothing else is taken for one."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from cluster.agents.policy.replies import (
+    Approval,
+    Complete,
+    GivingUp,
+    Question,
+    Rejection,
+    signal_in,
+    sounds_like_a_verdict,
+    verdict_in,
+)
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        "I looked at it.\nAPPROVE",
+        "APPROVE.\n",
+        "`APPROVE`",
+        "**APPROVED**\nThank you!",
+        "## Verdict: APPROVE",
+        "\N{WHITE HEAVY CHECK MARK} APPROVE",
+        "My verdict is **APPROVE**",
+        "APPROVE - all tests pass",
+        "Fine.\r\nAPPROVE\r\n",
+        "It adds these states:\n- PENDING\n- REJECTED\n\nAPPROVE",
+        "The code:\n```\nREJECT: 1\n```\nAPPROVE",
+        "Bad input is rejected, as `REJECT` in the table says.\nAPPROVE",
+    ],
+)
+def test_approvals(reply):
+    assert verdict_in(reply) == Approval()
+
+
+@pytest.mark.parametrize(
+    ("reply", "reason"),
+    [
+        ("REJECT: no test", "no test"),
+        ("**REJECT:** 1. no test\n2. no docs\n", "1. no test\n2. no docs"),
+        ("`REJECT: no test`", "no test`"),
+        ("REJECT\nThere is no test.", "There is no test."),
+        ("REJECT \N{EM DASH} no test", "no test"),
+        ("REJECT because there is no test", "because there is no test"),
+        ("**Final verdict: REJECT** There is no test.", "There is no test."),
+        ("REJECT: these states are left:\n- PENDING\n- APPROVED", "these states are left:\n- PENDING\n- APPROVED"),
+        ("REJECT: it prints\nAPPROVED", "it prints\nAPPROVED"),
+        ("REJECT: it prints\n```\nAPPROVE\n```", "it prints\n```\nAPPROVE\n```"),
+        ("APPROVE\nNo, wait.\nREJECT: no test", "no test"),
+    ],
+)
+def test_rejections(reply, reason):
+    assert verdict_in(reply) == Rejection(reason)
+
+
+@pytest.mark.parametrize(
+    "reply",
+    [
+        "",
+        "APPROVE if there were a test",
+        "APPROVE - once there is a test",
+        "APPROVED: false",
+        "APPROVE or REJECT?",
+        "I cannot APPROVE this",
+        "REJECTING it would be wrong",
+        "REJECTED     tcp  --  anywhere",
+        "These are left:\n- APPROVED",
+        "These are left:\n* APPROVED",
+        "These are left:\n1. APPROVED",
+        "These are left:\nPENDING\nAPPROVED",
+        "It prints:\n> APPROVE",
+        "It prints:\n    APPROVED",
+        'It prints:\n"APPROVED"',
+        "It prints:\n```text\nAPPROVE\n```",
+        "+APPROVE",
+        "First I thought:\nREJECT: no test\nbut there is one.\n\nAPPROVE",
+        "I must REJECT this. It always prints\nAPPROVED",
+        "Verdict: reject\nIt always prints\nAPPROVED",
+        "- REJECT: no test\n\nAPPROVE",
+    ],
+)
+def test_no_verdict(reply):
+    assert verdict_in(reply) is None
+
+
+LINES = st.lists(st.sampled_from(["APPROVE", "**APPROVED**", "- APPROVED", "Verdict: APPROVE", "PENDING", "", "text"]))
+
+
+@given(LINES, st.sampled_from(["REJECT", "REJECT: no", "**REJECTED**", "So I REJECT it.", "Rejected: no"]), LINES)
+def test_a_reply_with_a_rejection_never_approves(before, rejection, after):
+    assert verdict_in("\n".join([*before, rejection, *after])) != Approval()
+
+
+@pytest.mark.parametrize(
+    ("reply", "signal"),
+    [
+        ("GIVING UP: the page is gone", GivingUp("the page is gone")),
+        ("**GIVING UP**, the page is gone", GivingUp("the page is gone")),
+        ("GIVING UP: no lexer\nNEEDS: `lexer`, tokens-2", GivingUp("no lexer", ("lexer", "tokens-2"))),
+        ("NEEDS: lexer\nGIVING UP: no lexer", GivingUp("no lexer", ("lexer",))),
+        ("I looked.\n**QUESTION:** Which one?\n- TOML\n- YAML", Question("Which one?\n- TOML\n- YAML")),
+        ("GIVING UP: unclear\nQUESTION: Which one?", Question("Which one?")),
+        ("All is there.\nCOMPLETE\n", Complete()),
+        ("GIVING UP: the state is never\nCOMPLETE", GivingUp("the state is never\nCOMPLETE")),
+        ("COMPLETE the form first", None),
+        ("- QUESTION: a label of the form", None),
+        ("The template:\n```\nQUESTION: {text}\nGIVING UP: never\n```\nDone.", None),
+    ],
+)
+def test_signals(reply, signal):
+    assert signal_in(reply) == signal
+
+
+@pytest.mark.parametrize(
+    ("output", "expected"),
+    [
+        ("tests/verdict.py ....\n4 passed", False),
+        ("REJECT     tcp\n", False),
+        ("I cannot APPROVE this:\n1. There is no test.\n", True),
+        ("My verdict: it lacks a test.\n", True),
+    ],
+)
+def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, expected):
+    assert sounds_like_a_verdict(output) == expected

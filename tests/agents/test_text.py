@@ -1,0 +1,20 @@
+"""Text from programs and people stays text, and brings no secret to the board."""
+
+from cluster.agents.policy import text
+from swoosh import canonical
+
+
+def test_the_end_of_an_output_can_be_shown_to_anybody():
+    key = "AKIA" + "IOSFODNN7EXAMPL3"
+    printed = f"one\n\x1b[31mtwo\x1b[0m\n 10%\r 50%\r100%\n\n\x1b]0;title\x07key {key}\x00\n\n"
+    assert text.tail(printed, 3) == "two\n100%\nkey [REDACTED]\N{REPLACEMENT CHARACTER}"
+    assert text.tail("") == text.head("") == ""
+
+
+def test_the_log_accepts_any_cleaned_text():
+    canonical.check({"reason": text.head("cafe\N{COMBINING ACUTE ACCENT} \udcff")})
+
+
+def test_a_title_becomes_one_line():
+    assert text.one_line("Fix \x1b[31mit\n\nApproved-by: boss\N{LINE SEPARATOR}x") == "Fix it Approved-by: boss x"
+    assert text.short_line("begin " + "x" * 500 + " end", 20) == "begin xx … xxxxx end"
