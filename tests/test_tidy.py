@@ -214,8 +214,8 @@ PLACES = (
     Place(
         thing="fsync",
         names=r"os\.(?:fsync|fdatasync|sync)",
-        homes=("cluster/storage/",),
-        advice="write through cluster/storage",
+        homes=("cluster/storage/", "cluster/runtime/durable.py"),
+        advice="write through cluster/storage, or cluster/runtime/durable.py for a file outside the store",
     ),
     Place(
         thing="PySyncObj",

@@ -46,12 +46,12 @@ from cluster.network.peer_calls import Misunderstood
 from cluster.network.ports import is_taken
 from cluster.providers.system import is_http_url
 from cluster.runtime.clock import Clock, SystemClock, within
+from cluster.runtime.durable import new_file, sync_tree
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, secret_files
 from cluster.security.node_key import NODE_ROLES
 from cluster.security.secret_files import write_private
 from cluster.security.tls import PeerName
-from cluster.storage.kv import new_file, sync_tree
 from swoosh import canonical
 from swoosh import genesis as genesis_document
 from swoosh.client import Key

@@ -18,9 +18,9 @@ import click
 from cluster import config
 from cluster.cli.shared import FILE, FOLDER, fail, output_option, say, show
 from cluster.config import Misconfigured
+from cluster.runtime.durable import new_file, sync_tree
 from cluster.security import owners, secret_files
 from cluster.security.secret_files import SUFFIX, SecretError, Vault
-from cluster.storage.kv import new_file, sync_tree
 from swoosh import text as text_file
 from swoosh.client import Key
 

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
-from cluster.storage import kv
+from cluster.runtime import durable
 
 _CHUNK = 64 << 10
 
@@ -75,7 +75,7 @@ def append(path: Path, lines: bytes, bytes_max: int = 0) -> None:
             _write(file, lines)
             os.fsync(file.fileno())
             if end == 0:  # the file may be new
-                kv.sync_names(path.parent)
+                durable.sync_names(path.parent)
         except OSError:
             with suppress(OSError):
                 file.truncate(end)  # after a failed sync, these bytes may or may not be on disk

@@ -23,7 +23,8 @@ from typing import IO
 
 import msgspec
 
-from cluster.storage import history, kv
+from cluster.runtime import durable
+from cluster.storage import history
 from cluster.storage.history import Mark
 from cluster.storage.snapshot_install import READ_BYTES, File, Offer
 from swoosh.errors import UNREADABLE, Corrupt
@@ -125,7 +126,7 @@ def written(path: Path) -> Iterator[gzip.GzipFile]:
     """
     if path.exists():
         raise FileExistsError(f"{path} exists, and is not overwritten")
-    with kv.new_file(path) as draft:
+    with durable.new_file(path) as draft:
         with (
             open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file,
             gzip.GzipFile("", "wb", LEVEL, file, mtime=0) as compressed,
@@ -150,7 +151,7 @@ def prune(directory: Path, cluster_id: str, keep: int) -> list[Path]:
             found[int(index)] = path
     old = [found[index] for index in sorted(found)[:-keep]]
     newest = max((path.stat().st_mtime for path in found.values()), default=0)
-    drafts = directory.glob(f"{cluster_id}-*{SUFFIX}{kv.DRAFT}")
+    drafts = directory.glob(f"{cluster_id}-*{SUFFIX}{durable.DRAFT}")
     old += [path for path in drafts if path.stat().st_mtime < newest - DAY_SECONDS]
     for path in old:
         path.unlink()

@@ -31,6 +31,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from cluster.runtime import durable
 from cluster.storage import kv
 from cluster.storage.store import Store
 from swoosh import canonical
@@ -150,7 +151,7 @@ class History:
             for path in filter(_mark_of, self.directory.iterdir()):
                 if not (path / (STATE + SUFFIX)).exists():
                     shutil.rmtree(path, ignore_errors=True)
-            for draft in self.directory.glob(f"*/*{kv.DRAFT}"):
+            for draft in self.directory.glob(f"*/*{durable.DRAFT}"):
                 draft.unlink()
             for part in parts[:-1]:
                 if total <= size and part.end.stamp_us >= since_us:
@@ -254,7 +255,7 @@ def frames_in(read: Callable[[int], bytes]) -> Iterator[bytes]:
 @contextmanager
 def _written(path: Path) -> Iterator[gzip.GzipFile]:
     """A compressed file that gets its name once all of it is on disk. After an error nothing is left."""
-    with kv.new_file(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
+    with durable.new_file(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
         file.write(frame_of(FORMAT))
         yield file
 

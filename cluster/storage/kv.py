@@ -18,11 +18,9 @@ use RocksDB because its checkpoints, which are our snapshots, are hard links and
 from __future__ import annotations
 
 import bisect
-import errno
 import fcntl
 import os
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from enum import StrEnum
 from pathlib import Path
 from typing import NoReturn
@@ -41,13 +39,12 @@ from rocksdict import (
 )
 
 from cluster.runtime import exits
+from cluster.runtime.durable import new_file, sync_path
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.process import lower_threads
 from cluster.security import owners
 from cluster.storage import endless_records
 
-DRAFT = ".draft"
-"""Ends the name of a file that is being written."""
 _MIB = 1 << 20
 
 
@@ -465,20 +462,6 @@ def is_open(path: Path) -> bool:
     return False
 
 
-@contextmanager
-def new_file(path: Path) -> Iterator[Path]:
-    """A draft to write to. After the block it durably takes the place of what is at `path`; after an error nothing is
-    left of it, and after a crash the old or the new file is there, never a partial one. Raises OSError."""
-    draft = path.with_name(path.name + DRAFT)
-    try:
-        yield draft
-        _sync(draft, os.fsync)
-        draft.rename(path)
-        sync_names(path.parent)
-    finally:
-        draft.unlink(missing_ok=True)
-
-
 def replace_file(path: Path, data: bytes) -> None:
     """Replace a plain file of the node durably, as `new_file` does. An error of the disk ends the process."""
     try:
@@ -496,27 +479,12 @@ def free_bytes(path: Path) -> int:
 
 def sync_file(path: Path) -> None:
     """Make the content of a plain file durable."""
-    _sync(path, sync_descriptor)
+    sync_path(path, sync_descriptor)
 
 
 def sync_directory(path: Path) -> None:
     """Make the names in a directory durable. Only then does a new file survive a crash."""
-    _sync(path, sync_descriptor)
-
-
-def sync_names(path: Path) -> None:
-    """As `sync_directory`, for a directory outside the store: raises OSError instead of ending the process."""
-    try:
-        _sync(path, os.fsync)
-    except OSError as error:
-        if error.errno != errno.EINVAL:  # some network file systems sync no directories
-            raise
-
-
-def sync_tree(path: Path) -> None:
-    """Make a file or directory outside the store durable: its name and all that is in it. Raises OSError."""
-    for each in (path.parent, path, *path.rglob("*")):
-        sync_names(each) if each.is_dir() else _sync(each, os.fsync)
+    sync_path(path, sync_descriptor)
 
 
 def sync_descriptor(descriptor: int) -> None:
@@ -525,11 +493,3 @@ def sync_descriptor(descriptor: int) -> None:
         os.fsync(descriptor)
     except OSError as error:
         exits.fatal(ExitCode.DISK, "sync failed", error=str(error))
-
-
-def _sync(path: Path, sync: Callable[[int], None]) -> None:
-    descriptor = os.open(path, os.O_RDONLY)
-    try:
-        sync(descriptor)
-    finally:
-        os.close(descriptor)

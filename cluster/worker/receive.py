@@ -19,10 +19,10 @@ from aiohttp import web
 
 from cluster.http.connections import listening
 from cluster.runtime import exits
+from cluster.runtime.durable import sync_names
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.process import stop_signal
 from cluster.storage import append_file
-from cluster.storage.kv import sync_names
 from cluster.worker.receiver import Answer, Receiver
 from swoosh.hashing import digest
 
