@@ -7,8 +7,10 @@ It lies in the repository's own git folder, so every worktree finds it, no file 
     .git/swoosh/key.pem         the person's key
     .git/swoosh/agents/*.pem    one key per agent, made when it first comes
     .git/swoosh/cluster/        the nodes, if `swoosh up` runs them
+    .git/swoosh/workspaces/     a record of each workspace; the workspaces themselves are elsewhere
 
-Worktrees are outside, in the user's cache folder: some tools refuse to edit files below ``.git``.
+A workspace is a repository with a ``.git/swoosh`` of its own. There ``key.pem`` is the agent's key, and the file
+``workspace`` has the agent's public name.
 """
 
 from __future__ import annotations
@@ -22,9 +24,10 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.agents.git.command import GitError, git
+from cluster.agents.interfaces import Identity
 from cluster.agents.names import hold, word_of
+from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
-from cluster.storage.kv import new_file
 from swoosh import text
 from swoosh.client import Accepted, Board, Client, Key, Policy, Refused, Unavailable
 from swoosh.hashing import digest_hex
@@ -32,6 +35,7 @@ from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 
 AGENT_ROLES = ("agent", "provider:agent")
+_WORKSPACE, _TOKEN_FILE = "workspace", "token"
 
 
 class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -55,6 +59,12 @@ class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             str(path.parent / Path(each).expanduser()) if each else "" for each in (said.key, said.token_file)
         )
         return cls(said.endpoints, said.project, key, token_file)
+
+    def toml(self) -> bytes:
+        """The content of the file."""
+        return "".join(
+            f"{name} = {json.dumps(value)}\n" for name, value in msgspec.structs.asdict(self).items()
+        ).encode()
 
     def client(self, key: Key, policy: Policy | None = None) -> Client:
         """A client that signs with ``key``, and shows the token if the nodes ask for one. The caller must close it.
@@ -92,8 +102,18 @@ class Home(NamedTuple):
 
     @property
     def worktrees(self) -> Path:
-        """The folder for the worktrees of this repository's agents and merges."""
+        """This repository's folder in the user's cache. Up to version 0.6, the worktrees of agents were there."""
         return _cached(str(self.git_folder), self.top.name)
+
+    @property
+    def is_workspace(self) -> bool:
+        """Whether this is the private repository of an attempt, a review or a check."""
+        return (self.folder / _WORKSPACE).is_file()
+
+    @property
+    def identity(self) -> str | None:
+        """The public name of the agent whose workspace this is. None for a check and for the user's repository."""
+        return ((self.folder / _WORKSPACE).read_text() or None) if self.is_workspace else None
 
     @property
     def is_up(self) -> bool:
@@ -122,25 +142,55 @@ class Home(NamedTuple):
     def join(self, membership: Membership, key: Key) -> None:
         """Record the cluster and the person's key, in place of earlier ones."""
         self.folder.mkdir(mode=0o700, exist_ok=True)
-        said = {**msgspec.structs.asdict(membership), "key": "key.pem"}
-        lines = (f"{name} = {json.dumps(value)}\n" for name, value in said.items())
         _write(self.folder / "key.pem", key.pem())  # the person may have no other copy
-        _write(self.file, "".join(lines).encode())
+        _write(self.file, msgspec.structs.replace(membership, key="key.pem").toml())
+
+    def extend_to(self, workspace: Path, agent: Identity | None) -> None:
+        """Make `swoosh` commands in a new workspace use this repository's cluster, with no key but the agent's.
+
+        Raises:
+            OSError: the key or the token cannot be copied.
+            ValueError: ``cluster.toml`` is damaged.
+        """
+        private = Home(workspace, workspace / ".git" / "swoosh")
+        private.folder.mkdir(mode=0o700)
+        (private.folder / _WORKSPACE).write_text(agent.public_name if agent else "")
+        if not self.file.exists():
+            return
+        known, key, token = self.membership(), "", ""
+        if agent and agent.key_file:
+            key = "key.pem"
+            write_private(private.folder / key, agent.key_file.read_bytes())
+        if known.token_file:
+            token = _TOKEN_FILE
+            write_private(private.folder / token, Path(known.token_file).read_bytes())
+        private.file.write_bytes(Membership(known.endpoints, known.project, key, token).toml())
 
     def key(self) -> Key:
-        """The person's key."""
-        return Key.load(self.membership().key)
+        """The person's key, or in a workspace that of its agent.
+
+        Raises:
+            PermissionError: this is a workspace without a key.
+        """
+        path = self.membership().key
+        if not path and self.is_workspace:
+            raise PermissionError(f"{self.top} is a workspace without a key; run this in your own checkout")
+        return Key.load(path)
+
+    def key_file(self, name: str) -> Path:
+        """Where the key of an agent of this machine is."""
+        return self.folder / "agents" / f"{name}.pem"
 
     async def agent_key(self, name: str, client: Client, project: str) -> tuple[Key, str]:
         """The key of an agent of this machine, and the name under which the cluster knows it. A new agent gets a key,
         and ``client``, which signs as an admin, registers it for the project. If an agent elsewhere has the same name,
-        that of this machine comes behind it.
+        the name of this machine is appended.
 
         Raises:
             PermissionError: the cluster did not register it; the text says why.
             Unavailable: no node answered in time.
         """
-        path = self.folder / "agents" / f"{name}.pem"
+        path = self.key_file(name)
         path.parent.mkdir(mode=0o700, exist_ok=True)
         if not path.exists() or not path.stat().st_size:  # older versions left it empty when they were killed
             _write(path, Key.generate().pem())
@@ -204,8 +254,17 @@ async def clone_of(address: str) -> Home:
     return await home_of(folder)
 
 
+def cache_folder() -> Path:
+    """SWOOSH's folder in the user's cache (XDG Base Directory Specification)."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swoosh"
+
+
+def config_folder() -> Path:
+    """The folder with the files of named clusters, which ``--cluster NAME`` reads."""
+    return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "swoosh"
+
+
 def _cached(path: str, name: str) -> Path:
-    """The folder for what can be made anew about a repository."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    """A repository's folder in the cache. Digits from its path keep repositories of the same name apart."""
     digits = digest_hex("folder", path.encode())[:8]
-    return cache / "swoosh" / f"{name.removesuffix('.git') or 'repository'}-{digits}"
+    return cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"

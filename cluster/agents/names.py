@@ -13,9 +13,13 @@ _OTHER = re.compile(r"[^a-z0-9]+")
 
 
 class Name(NamedTuple):
-    """An agent's name, and its place among those that have the same one with other numbers. While ``lock`` is open,
-    here or in a program that inherited it, nobody else on this machine has the name. The cluster may know the agent
-    under a longer one, ``shown``.
+    """A name that is reserved for an agent.
+
+    Attributes:
+        text: the name, such as ``claude-2``.
+        place: its number minus one, or 0 if it has none.
+        lock: while this file is open, here or in a program that inherited it, nobody else on this machine has the name.
+        shown: the name on the board, if that is longer.
     """
 
     text: str
@@ -47,7 +51,7 @@ def word_of(program: str) -> str:
 
 
 def numbered(folder: Path, word: str, size: int) -> list[Name]:
-    """The first free names among ``word-1``, ``word-2`` and so on."""
+    """Reserve the first ``size`` free names among ``word-1``, ``word-2`` and so on."""
     found: list[Name] = []
     for number in count(1):
         lock = hold_name(folder, f"{word}-{number}")
@@ -59,7 +63,7 @@ def numbered(folder: Path, word: str, size: int) -> list[Name]:
 
 
 def exactly(folder: Path, word: str) -> Name:
-    """This name.
+    """Reserve exactly this name.
 
     Raises:
         OSError: somebody else has it.

@@ -3,12 +3,16 @@
 What stands on the command line comes first, then the named cluster, then the environment. So a variable that was set
 for one cluster never reaches another. Without any of these, commands in a git repository use the cluster that
 `swoosh up` has taken it into, and its project.
+
+An agent's command has SWOOSH_FOLDER set to its workspace. It then uses the workspace's cluster and key wherever it has
+changed directory to, unless that is a repository of another cluster or project. So it does not sign as the user.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 import click
@@ -16,15 +20,10 @@ from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
 from cluster.agents.git.command import GitError
-from cluster.agents.home import Membership, home_of
+from cluster.agents.home import Home, Membership, config_folder, home_of
 from swoosh import text
 
 _META = "swoosh.cluster"
-
-
-def folder() -> Path:
-    """Where the files are (XDG Base Directory Specification)."""
-    return Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "swoosh"
 
 
 def token_variable() -> str | None:
@@ -38,10 +37,13 @@ def of(ctx: click.Context) -> Membership:
     found: Membership = ctx.meta.get(_META, Membership())
     if ctx.get_parameter_source("cluster") is ParameterSource.COMMANDLINE:
         return found
-    is_other = ctx.get_parameter_source("endpoints") is ParameterSource.COMMANDLINE and not (
-        {*map(_numeric, ctx.params.get("endpoints", ()))} & {*map(_numeric, found.endpoints)}
-    )
-    return Membership() if is_other else found
+    are_typed = ctx.get_parameter_source("endpoints") is ParameterSource.COMMANDLINE
+    return Membership() if are_typed and not _overlap(ctx.params.get("endpoints", ()), found.endpoints) else found
+
+
+def _overlap(some: Iterable[str], others: Iterable[str]) -> bool:
+    """Whether two lists of endpoints have a node in common, and so name the same cluster."""
+    return bool({*map(_numeric, some)} & {*map(_numeric, others)})
 
 
 def _numeric(url: str) -> str:
@@ -56,16 +58,45 @@ def is_typed(ctx: click.Context, parameter: click.Parameter) -> bool:
 
 def _load(ctx: click.Context, _: click.Parameter, name: str | None) -> None:
     if name is None:
-        ctx.meta[_META] = Membership() if os.environ.get("SWOOSH_ENDPOINTS") else _of_repository()
+        ctx.meta[_META] = _unnamed()
         return
-    path = folder() / f"{name}.toml"
+    path = config_folder() / f"{name}.toml"
     try:
-        ctx.meta[_META] = Membership.read(path)
+        named = Membership.read(path)
     except FileNotFoundError:
         others = ", ".join(_names()) or "none"
         raise click.BadParameter(f"there is no {path}; known clusters: {others}") from None
     except (OSError, ValueError) as error:
         raise click.BadParameter(f"{path}: {text.why(error)}") from None
+    own = _of_workspace()
+    ctx.meta[_META] = own if own and _is_same(named, own) else named
+
+
+def _unnamed() -> Membership:
+    """The cluster to use if ``--cluster`` is not given. If it is empty, SWOOSH_ENDPOINTS or the default counts."""
+    own, has_variable = _of_workspace(), bool(os.environ.get("SWOOSH_ENDPOINTS"))
+    if own is None:
+        return Membership() if has_variable else _of_repository()
+    here = _of_repository()
+    if not here.endpoints or _is_same(here, own):
+        return own
+    return Membership() if has_variable else here
+
+
+def _is_same(found: Membership, own: Membership) -> bool:
+    """Whether ``found`` means the cluster and project of the workspace. A named cluster may leave out the project."""
+    return _overlap(found.endpoints, own.endpoints) and found.project in ("", own.project)
+
+
+def _of_workspace() -> Membership | None:
+    """The cluster of the workspace that SWOOSH_FOLDER names, if there is one."""
+    if not (named := os.environ.get("SWOOSH_FOLDER")):
+        return None
+    home = Home(Path(named), Path(named) / ".git" / "swoosh")
+    try:
+        return home.membership() if home.is_workspace else None
+    except (OSError, ValueError):
+        return None
 
 
 def _of_repository() -> Membership:
@@ -77,7 +108,7 @@ def _of_repository() -> Membership:
 
 
 def _names() -> list[str]:
-    return sorted(path.stem for path in folder().glob("*.toml"))
+    return sorted(path.stem for path in config_folder().glob("*.toml"))
 
 
 def _complete(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:

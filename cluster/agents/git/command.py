@@ -1,8 +1,7 @@
-"""Runs the ``git`` program in a repository of the user's own.
+"""Runs the ``git`` program, in the user's repository or in a workspace.
 
-Nothing here changes the files or the branch that a person has checked out: agents and merges have worktrees of their
-own. ``cluster.worker.repository`` reads repositories that are not trusted; here the user's own settings, hooks and
-credentials apply.
+``cluster.worker.repository`` reads repositories that are not trusted; here the user's own settings, hooks and
+credentials apply. A command never asks questions, has a time limit, and is stopped when its caller is cancelled.
 """
 
 from __future__ import annotations
@@ -11,8 +10,9 @@ import asyncio
 import os
 import re
 import signal
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO
@@ -24,16 +24,16 @@ QUIET = {"GIT_TERMINAL_PROMPT": "0", "GIT_EDITOR": "true", "LC_ALL": "C.UTF-8", 
 """Git's messages are in English, and hooks can print any character."""
 SECONDS = {"ls-remote": 60.0, "commit": 1_800.0}
 SECONDS_MAX = 3_600.0
-"""How long a command may take, by its name: a remote may be dead, and a hook may hang. Others move or check out files,
-of which there may be many."""
+"""How long a command may take, by its name: a remote may be dead, and a hook may hang. The other commands get an hour,
+because they may transfer or check out many files."""
 _ELSEWHERE = re.compile(
     r"GIT_(?:DIR|COMMON_DIR|(?:IMPLICIT_)?WORK_TREE|INDEX_FILE|PREFIX|INTERNAL_SUPER_PREFIX|NAMESPACE|GRAFT_FILE"
-    r"|SHALLOW_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|QUARANTINE_PATH|REFLOG_ACTION)"
+    r"|SHALLOW_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|QUARANTINE_PATH|REFLOG_ACTION|CONFIG)"
 )
 """Variables with which git tells its hooks and aliases where they run. Passed on, they would name the wrong place."""
 _SETTINGS = {
-    "core.fsmonitor": "false",  # it would leave a daemon for each worktree
-    "core.logAllRefUpdates": "true",  # Worktree.left_behind reads the log
+    "core.fsmonitor": "false",  # it would leave a daemon for each workspace
+    "core.logAllRefUpdates": "true",  # workspace/strays.py reads the reflog
     "core.safecrlf": "false",
     "fetch.recurseSubmodules": "false",
     "gc.worktreePruneExpire": "never",  # the disk with a person's worktree may be away
@@ -49,39 +49,94 @@ _SETTINGS = {
     "status.showUntrackedFiles": "normal",
     "submodule.recurse": "false",
 }
-"""Settings of git that a person may have otherwise, and with which our commands fail or do something else."""
+"""Overrides for settings of the user with which our commands would fail or do something else."""
 _CONFIGURED = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
 _SAID_CHARS = 2_000
 AGENTS_AT = "@swoosh.invalid"
-"""Ends the address of each agent, and of mergers, in their commits."""
+"""The end of the e-mail address of agents and mergers in their commits."""
 _HALF_MADE, _TRIES = "failed to read worktrees/", 20
-"""What git says, and gives up, while another process is just making or deleting a worktree."""
+"""Git fails with this message while another process is making or deleting a worktree. The command is then repeated."""
 
 
 class GitError(RepositoryError):
-    """Git refused, for the reason given."""
+    """A git command failed. The text has git's own message."""
 
 
-async def git(where: Path, *words: str, send: str = "", **more: str) -> str:
-    """Run ``git WORDS`` in ``where`` and return what it prints, without the last line feed.
+@dataclass(frozen=True, slots=True)
+class Git:
+    """Runs git commands in one place: ``await Git(folder)("status")``.
 
-    ``where`` is the top of a worktree or a git folder. If it is none any more, git does not take the repository around
-    it. ``send`` goes to its standard input, ``more`` are environment variables.
+    Attributes:
+        folder: the top of a working tree, or a git folder. If it is neither, git does not look in the folders above.
+        wrapper: the command that starts git, such as a sandbox.
+        variables: environment variables for every command.
+    """
+
+    folder: Path
+    wrapper: tuple[str, ...] = ()
+    variables: Mapping[str, str] = field(default_factory=dict)
+
+    async def __call__(self, *words: str, send: str = "", **variables: str) -> str:
+        """Run ``git WORDS`` with ``send`` as its standard input. Returns its output without the last line feed.
+
+        Bytes that are no UTF-8 are kept as in ``os.fsdecode``, so every file name can be passed back to git.
+
+        Raises:
+            GitError: it failed.
+        """
+        code, printed, said = await _run(self.having(**variables), words, send)
+        if code:
+            why = (said or printed).strip()[-_SAID_CHARS:] or f"ended with {code}"
+            raise GitError(f"git {_name(words)}: {why.encode(errors='replace').decode()}")
+        return printed.rstrip("\n")
+
+    async def succeeds(self, *words: str) -> bool:
+        """Whether ``git WORDS`` ends with 0, for commands that answer a question by their exit code."""
+        return not (await _run(self, words, ""))[0]
+
+    async def entries(self, *words: str, send: str = "") -> list[str]:
+        """The output of a command that ends each entry with a zero byte, as ``-z`` asks for."""
+        return (await self(*words, send=send)).split("\0")[:-1]
+
+    async def resolve(self, revision: str) -> str | None:
+        """The object that a revision names, or None if there is no such revision."""
+        code, printed, _ = await _run(self, ("rev-parse", "--quiet", "--verify", "--end-of-options", revision), "")
+        return None if code else printed.strip()
+
+    def having(self, **variables: str) -> Git:
+        """The same with further environment variables."""
+        return replace(self, variables={**self.variables, **variables})
+
+    def at(self, folder: Path) -> Git:
+        """The same for another repository, such as a submodule."""
+        kept = {name: value for name, value in self.variables.items() if not _ELSEWHERE.fullmatch(name)}
+        return Git(folder, self.wrapper, kept)
+
+
+async def git(where: Path, *words: str, send: str = "", **variables: str) -> str:
+    """Run one command in ``where``, as ``Git`` does.
 
     Raises:
-        GitError: it failed; the text is git's own.
+        GitError: it failed.
     """
-    code, printed, said = await _run(where, words, send, more)
-    if code:
-        raise GitError(f"git {words[0]}: {(said or printed).strip()[-_SAID_CHARS:] or f'ended with {code}'}")
-    return printed.rstrip("\n")
+    return await Git(where)(*words, send=send, **variables)
+
+
+async def succeeds(where: Path, *words: str) -> bool:
+    """Whether ``git WORDS`` ends with 0 in ``where``."""
+    return await Git(where).succeeds(*words)
+
+
+def zero_ended(entries: Iterable[str]) -> str:
+    """The input for a command with ``-z --stdin``."""
+    return "".join(f"{entry}\0" for entry in entries)
 
 
 def signing_as(name: str, **settings: str) -> dict[str, str]:
-    """Variables with which ``name`` is the author of commits. The user's own identity and signature are not needed.
+    """Environment variables that make ``name`` the author and committer, so the user's identity is not needed.
 
-    Commits are on the disk before git ends, and a rebase moves no branch of others. That also holds for the git of a
-    command that gets these variables, but not for agents that take part by tools. ``settings`` are further ones.
+    They also set three things: commits are not signed, they are on the disk before git ends, and a rebase moves no
+    other branches. ``settings`` are further git settings.
     """
     who = {"NAME": name, "EMAIL": f"{name}{AGENTS_AT}"}
     signed = {f"GIT_{role}_{what}": value for role in ("AUTHOR", "COMMITTER") for what, value in who.items()}
@@ -93,54 +148,60 @@ def signing_as(name: str, **settings: str) -> dict[str, str]:
 
 
 def inherited() -> dict[str, str]:
-    """The environment for git and for the commands of agents, whatever started this process."""
+    """The environment of this process, without the variables that would point git to another repository."""
     return {name: value for name, value in os.environ.items() if not _ELSEWHERE.fullmatch(name)}
 
 
-async def succeeds(where: Path, *words: str) -> bool:
-    """Whether ``git WORDS`` ends with 0, for commands that answer a question so."""
-    return not (await _run(where, words, "", {}))[0]
-
-
-async def _run(where: Path, words: tuple[str, ...], send: str, more: Mapping[str, str]) -> tuple[int, str, str]:
+async def _run(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
     """Exit code, output and messages."""
     for _ in range(_TRIES - 1):
-        ended = await _run_once(where, words, send, more)
+        ended = await _run_once(git, words, send)
         if not ended[0] or _HALF_MADE not in ended[2]:
             return ended
-    return await _run_once(where, words, send, more)
+    return await _run_once(git, words, send)
 
 
-async def _run_once(where: Path, words: tuple[str, ...], send: str, more: Mapping[str, str]) -> tuple[int, str, str]:
-    variables = {**inherited(), **QUIET, "GIT_CEILING_DIRECTORIES": str(where.parent), **more}
-    clock, seconds = SystemClock(), SECONDS.get(words[0], SECONDS_MAX)
-    # A program that a hook leaves running would hold pipes open.
+async def _run_once(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
+    try:
+        return await _start_and_wait(git, words, send)
+    except OSError as error:
+        if not git.folder.is_dir():
+            raise GitError(f"{git.folder} is no folder") from None
+        if isinstance(error, FileNotFoundError) and error.filename == "git":
+            raise GitError("git is not installed; install it and try again") from None
+        raise GitError(f"git {_name(words)} could not be started: {error}") from None
+
+
+async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
+    variables = {**inherited(), **QUIET, "GIT_CEILING_DIRECTORIES": str(git.folder.parent), **git.variables}
+    clock, seconds = SystemClock(), SECONDS.get(_name(words), SECONDS_MAX)
+    # Files instead of pipes: a program that a hook leaves running would hold a pipe open.
     with TemporaryFile() as asked, TemporaryFile() as printed, TemporaryFile() as said:
-        asked.write(send.encode())
+        asked.write(send.encode(errors="surrogateescape"))
         asked.seek(0)
-        try:
-            process = await asyncio.create_subprocess_exec(
-                "git", *_CONFIGURED, *words, cwd=where, env=variables, start_new_session=True,
-                stdin=asked, stdout=printed, stderr=said,
-            )  # fmt: skip
-        except FileNotFoundError:
-            raise GitError(
-                "git is not installed; install it and try again" if where.is_dir() else f"{where} is no folder"
-            ) from None
+        process = await asyncio.create_subprocess_exec(
+            *git.wrapper, "git", *_CONFIGURED, *words, cwd=git.folder, env=variables, start_new_session=True,
+            stdin=asked, stdout=printed, stderr=said,
+        )  # fmt: skip
         ended = asyncio.ensure_future(process.wait())
         try:
             if not await done_by(clock, clock.monotonic() + seconds, ended):
                 raise GitError(
-                    f"git {words[0]} was stopped after {seconds:g} s; {_text(said)[-_SAID_CHARS:]}".strip("; \n")
+                    f"git {_name(words)} was stopped after {seconds:g} s; {_text(said)[-_SAID_CHARS:]}".strip("; \n")
                 )
         finally:
             if not ended.done():  # let git and its hooks tidy up, so that nothing changes after this
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGTERM)
                 await ended
-        return ended.result(), _text(printed), _text(said)
+        return ended.result(), _text(printed, "surrogateescape"), _text(said)
 
 
-def _text(file: IO[bytes]) -> str:
+def _name(words: tuple[str, ...]) -> str:
+    """The name of the git command, which may follow options such as ``-c KEY=VALUE``."""
+    return next((word for word in words if not word.startswith("-") and "=" not in word), words[0])
+
+
+def _text(file: IO[bytes], errors: str = "replace") -> str:
     """What a program has written. It may still write, so the position stays where it is."""
-    return os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0).decode(errors="replace")
+    return os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0).decode(errors=errors)

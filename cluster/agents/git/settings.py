@@ -1,0 +1,56 @@
+"""Reads the settings that git applies in a repository, and writes settings as a configuration file.
+
+Writing the file ourselves saves one git process for each setting.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster.agents.git.command import Git
+
+_ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """One line of ``git config --list``.
+
+    Attributes:
+        key: section and name in lower case, with the subsection between them as it was written.
+        value: None for a key without ``=``, which means true.
+        scope: ``system``, ``global``, ``local`` or ``worktree``.
+        file: where it is set.
+    """
+
+    key: str
+    value: str | None
+    scope: str = "local"
+    file: Path | None = None
+
+
+async def read_settings(git: Git) -> list[Setting]:
+    """All settings from files, with their includes, in the order in which git reads them. The last of a key counts."""
+    fields = await git.entries("config", "--list", "-z", "--show-scope", "--show-origin")
+    found = []
+    for scope, origin, line in zip(fields[::3], fields[1::3], fields[2::3], strict=True):
+        key, has_value, value = line.partition("\n")
+        if origin.startswith("file:"):
+            found.append(Setting(key, value if has_value else None, scope, git.folder / origin.removeprefix("file:")))
+    return found
+
+
+def as_file(settings: Iterable[Setting]) -> bytes:
+    """The content of a configuration file with these settings."""
+    lines, last = [], ""
+    for setting in settings:
+        group, _, name = setting.key.rpartition(".")
+        section, has_subsection, subsection = group.partition(".")
+        if group != last:
+            lines.append(f'[{section} "{subsection.translate(_ESCAPES)}"]' if has_subsection else f"[{section}]")
+        lines.append(f"\t{name}" if setting.value is None else f'\t{name} = "{setting.value.translate(_ESCAPES)}"')
+        last = group
+    return os.fsencode("\n".join(lines) + "\n")

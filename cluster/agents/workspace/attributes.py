@@ -1,0 +1,76 @@
+"""Files that only look changed, because they were committed before ``.gitattributes`` had a rule for them.
+
+Git would store such a file differently today: with other line ends, or as a pointer of Git LFS. In the user's checkout
+it still counts as unchanged, since its timestamp matches the index and git does not read it. In a fresh checkout git
+does read it, and then refuses merges, and commits it with any other work.
+"""
+
+from __future__ import annotations
+
+import filecmp
+import os
+import re
+from pathlib import Path
+
+from cluster.agents.git.command import Git, zero_ended
+
+_CONVERSION = re.compile(rb"(?m)^[^#\n]*\s(?:text(?!=auto)|crlf|ident|eol=|filter=|working-tree-encoding=)")
+_NO_CONVERSION = b"\n* -text -crlf -ident !eol !filter !working-tree-encoding\n"
+_AGE_SECONDS = 60
+
+
+async def hide_false_changes(git: Git) -> None:
+    """Right after a checkout, bring such files into the state that they have in the user's checkout.
+
+    Each gets the bytes of its blob and an older timestamp, which the index records while all conversions are switched
+    off. An edit to the file is seen and converted as usual.
+    """
+    if not await _converts(git):
+        return
+    names = list(await _modified(git))
+    attributes = git.folder / ".git" / "info" / "attributes"
+    if not names or attributes.resolve() != attributes:
+        return
+    attributes.parent.mkdir(exist_ok=True)
+    before = attributes.read_bytes() if attributes.exists() else b""
+    attributes.write_bytes(before + _NO_CONVERSION)
+    try:
+        await git("checkout-index", "--force", "-z", "--stdin", send=zero_ended(names))
+        for name in names:
+            earlier = (git.folder / name).stat().st_mtime - _AGE_SECONDS
+            os.utime(git.folder / name, (earlier, earlier))
+        await git("update-index", "-z", "--stdin", send=zero_ended(names))
+    finally:
+        attributes.write_bytes(before)
+    await git.succeeds("update-index", "-q", "--refresh")  # other converted files looked changed meanwhile
+
+
+async def false_changes(git: Git, temporary: Path) -> list[str]:
+    """The files that git takes for modified, although they are as the index has them or as it checks them out.
+
+    This finds those that were touched after the checkout. ``temporary`` is a folder that this may fill.
+    """
+    if not await _converts(git):
+        return []
+    blobs = {name: blob for name, blob in (await _modified(git)).items() if not re.search(r'^"|[\r\n]', name)}
+    if not blobs:
+        return []
+    hashed = await git("hash-object", "--no-filters", "--stdin-paths", send="".join(f"{name}\n" for name in blobs))
+    same = {name for name, blob in zip(blobs, hashed.split(), strict=True) if blob == blobs[name]}
+    others = [name for name in blobs if name not in same]
+    await git("checkout-index", f"--prefix={temporary}/", "-z", "--stdin", send=zero_ended(others))
+    return [name for name in blobs if name in same or filecmp.cmp(git.folder / name, temporary / name, shallow=False)]
+
+
+async def _converts(git: Git) -> bool:
+    """Whether any attribute converts files. Most repositories have none, and are spared reading all their files."""
+    names = [".git/info/attributes", *await git.entries("ls-files", "-z", "--", "*.gitattributes")]
+    paths = (git.folder / name for name in names)
+    return any(path.is_file() and _CONVERSION.search(path.read_bytes()) for path in paths)
+
+
+async def _modified(git: Git) -> dict[str, str]:
+    """{path: blob in the index} of the regular files that may differ from it in content only."""
+    fields = await git.entries("diff-files", "-z", "--raw", "-0", "--no-abbrev", "--ignore-submodules")
+    rows = ((name, *about.removeprefix(":").split()) for about, name in zip(fields[::2], fields[1::2], strict=True))
+    return {name: blob for name, old, new, blob, _, status in rows if status == "M" and old == new and old[:3] == "100"}

@@ -1,0 +1,142 @@
+"""Makes the workspaces of one repository, and finds those that exist.
+
+ROOT/REPOSITORY-DIGITS/agents/NAME/TASK.N           attempt N at a task
+ROOT/REPOSITORY-DIGITS/agents/NAME/review-TASK.N    a review
+ROOT/REPOSITORY-DIGITS/_checks/PURPOSE.N            a check, or the hooks of the gate
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from functools import cached_property
+from itertools import count
+from pathlib import Path
+
+from cluster.agents.home import Home
+from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
+from cluster.agents.names import hold
+from cluster.agents.workspace.location import choose_root
+from cluster.agents.workspace.records import Record, Records
+from cluster.agents.workspace.resume import Earlier
+from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.workspace import GitWorkspace
+from cluster.runtime.clock import Clock
+from swoosh.hashing import is_commit
+from swoosh.state import TaskRules
+
+_CHECKS = "_checks"
+"""No agent can have this name."""
+_AUTHOR = "swoosh"
+"""The author of commits in a workspace without an agent."""
+
+
+class Workspaces:
+    """The workspaces of the repository ``home``. With ``root``, new ones are made in ``root/NAME`` instead."""
+
+    def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode, *, root: Path | None = None) -> None:
+        self.home, self.clock, self.sandbox, self._root = home, clock, sandbox, root
+        self.records = Records(home)
+        self._made: dict[Path, GitWorkspace] = {}
+
+    @cached_property
+    def root(self) -> Path:
+        """The folder below which new workspaces are made.
+
+        Raises:
+            RepositoryError: there is none that can be written.
+        """
+        return self._root.resolve() if self._root else choose_root(self.home)
+
+    async def open_attempt(
+        self, agent: Identity, task: str, number: int, base: str, earlier: Earlier | None, rules: TaskRules
+    ) -> GitWorkspace:
+        """A workspace in which an agent works on a task."""
+        async with self._new(agent, task, number, base) as workspace:
+            await workspace.create(earlier)
+            await workspace.start_attempt(task, earlier, rules)
+        return workspace
+
+    async def open_review(self, agent: Identity, task: str, commit: str, rules: TaskRules) -> GitWorkspace:
+        """A workspace in which an agent reviews a commit. It is never saved."""
+        async with self._new(agent, f"review-{task}", 1, commit) as workspace:
+            await workspace.create()
+            await workspace.prepare(rules)
+        return workspace
+
+    async def open_clean(self, purpose: str, commit: str, rules: TaskRules, *, setup: bool = True) -> GitWorkspace:
+        """A workspace without a key, for a check or the gate. It is never saved.
+
+        Raises:
+            SetupFailed: the setup command failed.
+        """
+        await self.remove_abandoned()
+        async with self._new(None, purpose, 1, commit) as workspace:
+            await workspace.create()
+            if setup:
+                await workspace.run_setup(rules)
+        return workspace
+
+    async def existing(self, record: Record) -> GitWorkspace:
+        """The workspace of a record, which may be that of another process."""
+        made = self._made.get(record.folder)
+        if made and made.record == record:
+            return made
+        return GitWorkspace(self.home, self.clock, await self._source(), record)
+
+    async def remove_abandoned(self) -> list[str]:
+        """Delete the workspaces without an agent whose process has ended. Returns why some could not be deleted."""
+        left = []
+        for record in self.records:
+            if record.agent is None and (lock := hold(self.records.lock_file(record.folder))) is not None:
+                try:
+                    await (await self.existing(record)).remove()
+                except RepositoryError as error:
+                    left.append(str(error))
+                finally:
+                    os.close(lock)
+        return left
+
+    @asynccontextmanager
+    async def _new(self, agent: Identity | None, name: str, first: int, commit: str) -> AsyncIterator[GitWorkspace]:
+        """A workspace that the block has to make. If the block fails or is cancelled, nothing is left of it."""
+        source = await self._source()
+        if not is_commit(commit):
+            commit = await source.git("rev-parse", "--verify", "--end-of-options", f"{commit}^{{commit}}")
+        try:
+            folder, lock = self._free_folder(agent, name, first)
+        except OSError as error:
+            raise RepositoryError(f"no workspace can be made in {self.root}: {error}") from None
+        owner, author = (agent.name, agent.public_name) if agent else (None, _AUTHOR)
+        record = Record(str(folder), commit, self.sandbox, owner, author)
+        workspace = self._made[folder] = GitWorkspace(self.home, self.clock, source, record, agent)
+        workspace.held.callback(self._made.pop, folder, None)
+        if lock is not None:
+            workspace.held.callback(os.close, lock)
+        try:
+            yield workspace
+        except BaseException:
+            with suppress(RepositoryError):
+                await workspace.remove()
+            raise
+
+    def _free_folder(self, agent: Identity | None, name: str, first: int) -> tuple[Path, int | None]:
+        """The first unused ``NAME.N``, and its lock if no agent's name reserves it. Unsaved work may occupy some."""
+        if self._root:
+            self.root.mkdir(parents=True, exist_ok=True)
+            (self.root / ".gitignore").write_text("*\n")
+        parent = self.root / ("" if self._root else "agents") / agent.name if agent else self.root / _CHECKS
+        for number in count(first):
+            folder = parent / f"{name}.{number}"
+            if os.path.lexists(folder) or self.records.has(folder):
+                continue
+            if agent:
+                return folder, None
+            self.home.folder.mkdir(mode=0o700, exist_ok=True)
+            if (lock := hold(self.records.lock_file(folder))) is not None:
+                return folder, lock
+        raise AssertionError
+
+    async def _source(self) -> Source:
+        return await Source.read(self.home.top, self.home.git_folder)

@@ -1,0 +1,78 @@
+"""Copies files into a workspace, and deletes workspaces."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import os
+import shutil
+import stat
+from contextlib import suppress
+from pathlib import Path
+from subprocess import DEVNULL
+
+_FICLONE = 0x40049409
+"""The request with which Linux shares the blocks of a file instead of copying them: ioctl_ficlone(2)."""
+
+
+def copy_into(folder: Path, name: str, origin: Path) -> bool:
+    """Copy a file or a link to ``folder/name``, by reflink if possible. Returns whether it was copied.
+
+    It is not if something is there already, or if a link in the workspace would lead the copy elsewhere.
+    """
+    target = folder / name
+    if os.path.lexists(target) or target.resolve() != target or not (origin.is_symlink() or origin.is_file()):
+        return False
+    try:
+        target.parent.mkdir(parents=True, exist_ok=True)
+    except (FileExistsError, NotADirectoryError):  # the commit has a file in the place of a folder
+        return False
+    if origin.is_symlink():
+        target.symlink_to(origin.readlink())
+        return True
+    try:
+        with origin.open("rb") as source, target.open("wb") as copy:
+            fcntl.ioctl(copy, _FICLONE, source.fileno())
+    except OSError:
+        shutil.copyfile(origin, target)
+    shutil.copystat(origin, target)
+    return True
+
+
+def make_accessible(folder: Path, *, files: bool = False) -> None:
+    """Give the owner full access to all folders below this one, and with ``files`` read access to all files."""
+    _allow(folder, stat.S_IRWXU)
+    for place, folders, names in os.walk(folder):
+        for name in folders:
+            _allow(Path(place, name), stat.S_IRWXU)
+        for name in names if files else ():
+            _allow(Path(place, name), stat.S_IRUSR)
+
+
+def _allow(path: Path, bits: int) -> None:
+    with suppress(OSError):
+        mode = path.lstat().st_mode
+        if not stat.S_ISLNK(mode) and mode & bits != bits:
+            path.chmod(stat.S_IMODE(mode) | bits)
+
+
+async def delete(*folders: Path) -> None:
+    """Delete folders as far as possible, also read-only parts such as the modules of Go.
+
+    Another process does it, because a large folder would keep the event loop from sending heartbeats.
+    """
+    if await _remove(folders):
+        return
+    for folder in folders:
+        make_accessible(folder)
+    await _remove(folders)
+
+
+async def _remove(folders: tuple[Path, ...]) -> bool:
+    process = await asyncio.create_subprocess_exec(
+        "rm", "-rf", "--", *folders, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL, start_new_session=True
+    )
+    try:
+        return await process.wait() == 0
+    finally:
+        await process.wait()  # also when cancelled: the next workspace may get the same folder

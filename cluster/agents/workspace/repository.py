@@ -1,0 +1,206 @@
+"""The user's repository as the drivers see it: ``Repository``, implemented with real git."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cluster.agents.git.branches import Branches, task_branch, task_patterns
+from cluster.agents.git.command import AGENTS_AT, Git, GitError
+from cluster.agents.interfaces import Change, Identity, Refusal, RemoteAway, RepositoryError, Saved, Submission
+from cluster.agents.names import hold_name
+from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.workspace import resources
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.gate import gate
+from cluster.agents.workspace.old_worktrees import OldWorktree, old_worktrees
+from cluster.agents.workspace.records import Record
+from cluster.agents.workspace.resume import choose_earlier
+from cluster.agents.workspace.transfer import saved_ref
+from cluster.agents.workspace.workspace import GitWorkspace
+from swoosh.state import TaskRules
+from swoosh.text import legible
+
+DIFF_BYTES_MAX = 4 << 20
+
+
+class GitRepository:
+    """Implements ``Repository``, where the methods are described."""
+
+    def __init__(self, workspaces: Workspaces) -> None:
+        self._workspaces, self._home = workspaces, workspaces.home
+        self._branches = Branches(self._home.git_folder, self._home.remote)
+        self._git = Git(self._home.top)
+
+    async def base(self, rules: TaskRules) -> str:
+        """The commit on which new work begins: that of the target, else of the base branch, else the user's HEAD."""
+        names = _base_branches(rules)
+        return await self._base_among(await self._branches.tips(*names) if names else {}, rules)
+
+    async def open(self, agent: Identity, task: str, number: int, rules: TaskRules) -> GitWorkspace:
+        """A workspace for an attempt, with the earlier work on the task."""
+        await self._save_other_workspaces(task)
+        tips = await self._branches.tips(*_base_branches(rules), *task_patterns(task))
+        base = await self._base_among(tips, rules)
+        own, kept = task_branch(task), task_patterns(task)[1].removesuffix("*")
+        work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
+        earlier = await choose_earlier(self._branches, task, work, base)
+        return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
+
+    async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
+        """A workspace with the files of ``commit``, or else of the target."""
+        if commit:
+            await self._get(commit, *task_patterns(task))
+        return await self._workspaces.open_review(agent, task, commit or await self.base(rules), rules)
+
+    async def adopt(self, revision: str, rules: TaskRules) -> Saved:
+        """A commit of the user's repository, as if it had been saved from a workspace."""
+        commit = await self._git.resolve(f"{revision}^{{commit}}")
+        if commit is None:
+            raise RepositoryError(f"the repository has no commit {one_line(revision)}; commit your work, and name that")
+        base = await self._branches.fork(await self.base(rules), commit)
+        await self._git("update-ref", f"refs/swoosh/adopted/{commit}", commit)
+        return Saved(base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base)
+
+    async def gate(
+        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+    ) -> Submission | Refusal:
+        """Inspect saved work, and make the submission."""
+        return await gate(self._workspaces, agent, task, saved, title, rules)
+
+    async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+        """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own."""
+        branches, commit = self._branches, submission.commit if submission else saved.snapshot
+        strays = [await branches.keep_separately(task, stray) for stray in saved.strays]
+        if not submission and not saved.changed:
+            return strays[0] if strays else None
+        if owner:
+            branch = await branches.keep(task, commit, snapshot=saved.snapshot)
+        else:
+            branch = await branches.keep_separately(task, commit)
+        await self._git("update-ref", _published_ref(task, saved.snapshot), saved.snapshot)
+        if submission and owner:
+            await self._delete_superseded(task, saved.snapshot, branch)
+        return branch
+
+    async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
+        """What a submission changes."""
+        await self._get(commit, *filter(None, [branch]))
+        since = await self._branches.fork(await self.base(rules), commit)
+        files = await self._git.entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit)
+        addresses = (await self._git("log", "--format=%ae%n%ce", f"{since}..{commit}", "--")).split("\n")
+        authors = sorted({each.removesuffix(AGENTS_AT) for each in addresses if each.endswith(AGENTS_AT)})
+        return Change(since, tuple(map(legible, files)), await self._diff(since, commit), tuple(map(legible, authors)))
+
+    async def recover(self, agents: Sequence[Identity]) -> list[str]:
+        """Save, publish and delete the workspaces that these agents, and any that no longer run, have left behind."""
+        left, own = await self._workspaces.remove_abandoned(), {agent.name for agent in agents}
+        for found in self._agents_workspaces():
+            with self._reserved(found.agent, own) as is_abandoned:
+                try:
+                    if is_abandoned:
+                        await self._recover(found)
+                except (RepositoryError, OSError) as error:
+                    left.append(f"{found.folder} is left: {error}")
+        return left
+
+    def shortage(self) -> str | None:
+        """Why no attempt should start now, if disk space or memory is low."""
+        try:
+            return resources.shortage([self._workspaces.root, self._home.git_folder])
+        except RepositoryError as error:
+            return str(error)
+
+    async def _base_among(self, tips: Mapping[str, str], rules: TaskRules) -> str:
+        commit = tips.get(rules.target) or tips.get(rules.base) or await self._git.resolve("HEAD")
+        if commit is None:
+            raise RepositoryError(f"{self._home.top} has no commit yet; make one with `git commit --allow-empty`")
+        return commit
+
+    async def _get(self, commit: str, *branches: str) -> None:
+        """Make sure that a commit is here. If it is not, these branches of the remote are fetched."""
+        wanted = f"{commit}^{{commit}}"
+        if await self._git.resolve(wanted):
+            return
+        if branches:
+            await self._branches.tips(*branches)
+        if not await self._git.resolve(wanted):
+            advice = (
+                "push it to the remote" if self._home.remote else "machines share work by `git config swoosh.remote`"
+            )
+            raise RepositoryError(f"commit {commit[:SHORT]} is not in this repository; {advice}")
+
+    async def _diff(self, since: str, commit: str) -> str:
+        with TemporaryDirectory() as folder:
+            file = Path(folder, "diff")
+            await self._git("-c", "core.quotePath=false", "diff-tree", "-p", "-M", f"--output={file}", since, commit)
+            with file.open("rb") as diff:
+                text = diff.read(DIFF_BYTES_MAX).decode(errors="replace")
+                return text + ("\n[The rest of the diff is cut off.]\n" if diff.read(1) else "")
+
+    async def _delete_superseded(self, task: str, snapshot: str, spared: str) -> None:
+        """Delete the kept branches that a submitted snapshot contains. Its own ref keeps their commits."""
+        with suppress(GitError):  # the remote may allow nobody to delete branches
+            for branch, commit in (await self._branches.tips(task_patterns(task)[1])).items():
+                if branch != spared and await self._branches.contains(snapshot, commit):
+                    await self._branches.move(branch, "", commit)
+
+    # --- workspaces that their agents cannot save ---------------------------------------------------------------------
+
+    def _agents_workspaces(self) -> list[Record | OldWorktree]:
+        return [*(each for each in self._workspaces.records if each.agent), *old_worktrees(self._home)]
+
+    @contextmanager
+    def _reserved(self, agent: str | None, own: set[str]) -> Iterator[bool]:
+        """Whether no program of this agent can be running. If so, none starts during the block."""
+        lock = None if agent is None or agent in own else hold_name(self._home.folder / "agents", agent)
+        try:
+            yield agent in own or lock is not None
+        finally:
+            if lock is not None:
+                os.close(lock)
+
+    async def _recover(self, found: Record | OldWorktree) -> None:
+        if isinstance(found, Record):  # its agent may have gone on between the listing and the lock
+            folder = found.folder
+            if not (now := [each for each in self._workspaces.records if each.folder == folder]):
+                return
+            found = now[0]
+        await self._rescue(found)
+        await (found if isinstance(found, OldWorktree) else await self._workspaces.existing(found)).remove()
+
+    async def _save_other_workspaces(self, task: str) -> None:
+        """Publish what this machine's workspaces have on a task. One that cannot be read hinders no new attempt."""
+        for found in self._agents_workspaces():
+            if found.task == task:
+                try:
+                    await self._rescue(found)
+                except RemoteAway:
+                    raise
+                except (RepositoryError, OSError):
+                    continue
+
+    async def _rescue(self, found: Record | OldWorktree) -> None:
+        """Put the work in a workspace on kept branches, unless it has been published before."""
+        if isinstance(found, OldWorktree):
+            for commit in await found.work():
+                await self._git("update-ref", saved_ref(found.task, commit), commit)
+                await self._branches.keep_separately(found.task, commit)
+        elif found.task and self._workspaces.records.is_live(found.folder):
+            saved = await (await self._workspaces.existing(found)).save()
+            if await self._git.resolve(_published_ref(found.task, saved.snapshot)):
+                saved = replace(saved, changed=False)
+            await self.publish(found.task, saved, None, owner=False)
+
+
+def _base_branches(rules: TaskRules) -> list[str]:
+    return [name for name in (rules.target, rules.base) if name]
+
+
+def _published_ref(task: str, snapshot: str) -> str:
+    """Marks a snapshot that needs no branch any more: it has had one, or a submission was made from it."""
+    return f"refs/swoosh/published/{task}/{snapshot}"

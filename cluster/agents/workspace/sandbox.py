@@ -1,0 +1,216 @@
+"""Runs commands inside bubblewrap, so that they cannot change the user's things or read other keys.
+
+A sandbox is a list of mounts over the machine's own file system. It shares the network, and is no defence against a
+program that asks a service outside, such as Docker or systemd, to act for it. docs/agents.md has the limits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import Enum, auto
+from pathlib import Path
+from subprocess import DEVNULL, PIPE
+
+from cluster.agents.home import Home, Membership, cache_folder, config_folder
+from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.policy.text import tail
+from cluster.agents.workspace.location import IN_CHECKOUT, roots
+from cluster.agents.workspace.private import hooks_folder
+from cluster.agents.workspace.records import Record, Records
+from cluster.agents.workspace.source import Source
+
+FORGE_VARIABLES = (
+    *("GH_TOKEN", "GITHUB_TOKEN", "GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"),
+    *("GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "GL_TOKEN", "CI_JOB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"),
+    *("SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS"),
+)
+"""What a strict sandbox removes from the environment."""
+_CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
+_CREDENTIALS_IN_CONFIG = ("gh", "glab-cli", "hub", "tea", "git/credentials")
+_CREDENTIAL_VARIABLES = ("GH_CONFIG_DIR", "GLAB_CONFIG_DIR", "XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
+_TEMPORARY = (Path("/tmp"), Path("/var/tmp"))
+_SIGNALS = "TERM,INT"
+_ORDINARY_ID = "1000"
+_UNPROTECTED = "Agents and checks can then change your checkout and your git settings, and read your keys."
+
+
+class Access(Enum):
+    """What a command can do with a path and all below it. If one path has several, the last of this list counts."""
+
+    PRIVATE = auto()
+    """It has an empty one of its own."""
+    WRITE = auto()
+    READ = auto()
+    HIDDEN = auto()
+
+
+async def choose(wanted: SandboxMode | None, default: SandboxMode, say: Callable[[str], None]) -> SandboxMode:
+    """The mode to use: ``wanted``, or else the default. If the default cannot be had, ``say`` is told, and it is OFF.
+
+    Raises:
+        RepositoryError: the wanted mode cannot be had.
+    """
+    mode = wanted or default
+    if mode is SandboxMode.OFF or (why := await _why_unavailable()) is None:
+        return mode
+    if wanted:
+        raise RepositoryError(f"--sandbox {wanted} is not possible: {why}, or use --sandbox off")
+    say(f"There is no sandbox: {why}. {_UNPROTECTED} --sandbox off silences this warning.")
+    return SandboxMode.OFF
+
+
+async def _why_unavailable() -> str | None:
+    if sys.platform != "linux":
+        return "it needs Linux; run SWOOSH in a container or a virtual machine"
+    if shutil.which("bwrap") is None:
+        return "bubblewrap is not installed; install it, for example with `sudo apt install bubblewrap`"
+    words = _wrapper(["--dev-bind", "/", "/", "--proc", "/proc"])
+    process = await asyncio.create_subprocess_exec(*words, "true", stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
+    _, said = await process.communicate()
+    if process.returncode == 0:
+        return None
+    why = tail(said.decode(errors="replace"), 1)
+    return f"bubblewrap does not work here ({why}); allow it to create user namespaces"
+
+
+def _wrapper(options: Sequence[str]) -> tuple[str, ...]:
+    """The words before a command.
+
+    Bubblewrap would die of a SIGTERM to the process group, and take the command with it at once. So it ignores the
+    signal, and the command gets it. Root becomes an ordinary user, or Codex could not start its own bubblewrap.
+    """
+    user = ("--unshare-user", "--uid", _ORDINARY_ID, "--gid", _ORDINARY_ID) if os.geteuid() == 0 else ()
+    isolation = ("--unshare-pid", "--die-with-parent", "--cap-drop", "ALL", *user)
+    before, after = ("env", f"--ignore-signal={_SIGNALS}"), ("env", f"--default-signal={_SIGNALS}", "--")
+    return (*before, "bwrap", *isolation, *options, "--", *after)
+
+
+@dataclass(frozen=True, slots=True)
+class Sandbox:
+    """The sandbox around one workspace of the repository ``source``."""
+
+    mode: SandboxMode
+    home: Home
+    source: Source
+    record: Record
+
+    @property
+    def removed_variables(self) -> tuple[str, ...]:
+        """The environment variables that a command does not get."""
+        return (*FORGE_VARIABLES, "TMPDIR", "TMP", "TEMP") if self.mode is SandboxMode.STRICT else ()
+
+    def wrap(self, words: Sequence[str] = (), writable: Sequence[Path] = ()) -> tuple[str, ...]:
+        """A command as it is started in the sandbox. Without ``words``, what has to stand before a command."""
+        if self.mode is SandboxMode.OFF:
+            return tuple(words)
+        is_strict = self.mode is SandboxMode.STRICT
+        options = ["--ro-bind", "/", "/", "--dev", "/dev"] if is_strict else ["--dev-bind", "/", "/"]
+        options += ["--proc", "/proc"]
+        for path, access in self._mounts(words[:1], writable):
+            options += self._options(path, access)
+        if os.geteuid() == 0:
+            options += ["--ro-bind", str(self._passwd()), "/etc/passwd"]
+        options += [word for name in self.removed_variables for word in ("--unsetenv", name)]
+        if words and "=" in words[0]:  # env would take the program for a variable
+            words = ("sh", "-c", 'exec "$@"', "sh", *words)
+        return (*_wrapper(options), *words)
+
+    def _mounts(self, programs: Sequence[str], writable: Sequence[Path]) -> list[tuple[Path, Access]]:
+        """The paths that exist, outer ones first, since a mount covers all earlier ones below it."""
+        source, is_strict = self.source, self.mode is SandboxMode.STRICT
+        hidden = _existing(*self._keys(), *self._workspaces(), *(_credentials() if is_strict else ()))
+        settings = _existing(source.git_folder, source.lfs_folder, hooks_folder(source), *self._git_settings())
+        named = _existing(
+            *writable, *(source.top / os.path.expanduser(each) for each in source.values("swoosh.writable"))
+        )
+        paths = {
+            Access.PRIVATE: _existing(*_TEMPORARY) if is_strict else [],
+            Access.WRITE: [self.record.folder, self.record.scratch]
+            + [path for path in named if not _is_below(path, [*hidden, *settings])],
+            Access.READ: [*settings, *_existing(*source.checkouts())],
+            Access.HIDDEN: hidden,
+        }
+        found = {path: access for access, each in paths.items() for path in each}
+        for path in _needed_in_temporary(programs) if is_strict else ():
+            if not _is_below(path, [each for each, access in found.items() if access is not Access.PRIVATE]):
+                found.setdefault(path, Access.READ)
+        return sorted(found.items(), key=lambda mount: len(mount[0].parts))
+
+    def _options(self, path: Path, access: Access) -> tuple[str, ...]:
+        if access is Access.WRITE:
+            return "--bind-try", str(path), str(path)
+        if access is Access.READ:
+            return "--ro-bind-try", str(path), str(path)
+        return ("--tmpfs", str(path)) if path.is_dir() else ("--ro-bind", str(self._file("empty", "")), str(path))
+
+    def _keys(self) -> Iterator[Path]:
+        """Every place at which SWOOSH knows of keys. `swoosh up` links each repository's folder in ``ports``."""
+        folders = [self.home.folder, *(cache_folder() / "ports").glob("*")]
+        yield from (*folders, config_folder())
+        for file in (*config_folder().glob("*.toml"), *(folder / self.home.file.name for folder in folders)):
+            with suppress(OSError, ValueError):
+                if (key := Membership.read(file).key) and not _is_below(Path(key), [*folders, config_folder()]):
+                    yield Path(key)
+
+    def _workspaces(self) -> Iterator[Path]:
+        """The folders that have workspaces, or may get some while the command runs."""
+        yield from (*roots(), self.record.folder.parent.parent)
+        yield from (checkout / IN_CHECKOUT for checkout in self.source.checkouts())
+
+    def _git_settings(self) -> Iterator[Path]:
+        """The files that git reads its settings from. Only what exists can be made read-only, so they are created.
+
+        ``~/.gitconfig`` is not created beside ``~/.config/git/config``, because `git config --global` would then stop
+        using the latter.
+        """
+        folder, file = config_folder().with_name("git"), Path.home() / ".gitconfig"
+        named = [Path(each) for each in [os.environ.get("GIT_CONFIG_GLOBAL")] if each]
+        with suppress(OSError):
+            folder.mkdir(parents=True, exist_ok=True)
+        for missing in named or ([] if (folder / "config").exists() else [file]):
+            with suppress(OSError):
+                missing.touch(exist_ok=False)
+        files = (*named, file, folder / "config", *(each.file for each in self.source.settings if each.file))
+        yield from (folder, *(each for each in dict.fromkeys(files) if each.is_file()))
+
+    def _passwd(self) -> Path:
+        """The list of users, in which root has the number that it has inside. SSH and Node.js fail without an entry."""
+        entry = f"root:x:{_ORDINARY_ID}:{_ORDINARY_ID}:root:{Path('~root').expanduser()}:/bin/sh\n"
+        return self._file("passwd", entry + Path("/etc/passwd").read_text())
+
+    def _file(self, name: str, text: str) -> Path:
+        """A file to mount. It is written in place, because a file that is replaced cannot be mounted meanwhile."""
+        path = Records(self.home).folder / name
+        if not path.exists() or path.read_text() != text:
+            path.write_text(text)
+        return path
+
+
+def _credentials() -> Iterator[Path]:
+    """Where SSH, git and the forges' tools keep credentials, and the sockets of the user's key rings."""
+    yield from (Path.home() / name for name in _CREDENTIALS_IN_HOME)
+    yield from (config_folder().parent / name for name in _CREDENTIALS_IN_CONFIG)
+    yield from (Path(os.environ[name]) for name in _CREDENTIAL_VARIABLES if os.environ.get(name))
+
+
+def _needed_in_temporary(programs: Sequence[str]) -> list[Path]:
+    """The home folder and the programs, if they are in a temporary folder that a strict sandbox would cover."""
+    places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix))
+    found = _existing(*(each for each in places if each.is_absolute()))
+    return [path for path in found if _is_below(path.parent, _TEMPORARY)]
+
+
+def _existing(*paths: Path) -> list[Path]:
+    """The real places of those that exist. Devices are left out: /dev/null is a usual value of git settings."""
+    real = (Path(os.path.realpath(path)) for path in paths)
+    return [path for path in real if os.path.exists(path) and not path.is_relative_to("/dev/null")]
+
+
+def _is_below(path: Path, folders: Sequence[Path]) -> bool:
+    return any(path.is_relative_to(folder) for folder in folders)

@@ -1,0 +1,118 @@
+"""Puts everything that an attempt wrote on refs of the user's repository, and says what keeps it from being submitted.
+
+A snapshot has the agent's HEAD and the resumed commit as its parents, so ancestry tells which work on a task is newer.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cluster.agents.git.command import Git
+from cluster.agents.interfaces import Saved
+from cluster.agents.policy.text import SHORT, listed, one_line
+from cluster.agents.workspace import private
+from cluster.agents.workspace.records import Record, Start
+from cluster.agents.workspace.snapshot import commit_snapshot, files_as_tree
+from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.strays import find_strays
+from cluster.agents.workspace.submodules import save_submodules
+from cluster.agents.workspace.transfer import saved_ref, transfer
+
+_UNFINISHED = {"rebase-merge": "rebase", "rebase-apply": "rebase", "sequencer": "cherry-pick", "BISECT_LOG": "bisect"}
+"""What git has in its folder during an operation of several steps. Until that ends, HEAD lacks some of the commits."""
+DELETED = "the workspace was deleted, with all work in it; do the task again, and leave the folder in place"
+DAMAGED = (
+    "the workspace's .git was deleted or damaged, so its files are kept but not its commits; "
+    "check the files, and leave .git alone"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Saver:
+    """Saves the workspace of an attempt. ``git`` runs in its folder and sandbox."""
+
+    git: Git
+    source: Source
+    record: Record
+    start: Start
+
+    async def save(self) -> Saved:
+        """See ``Workspace.save``.
+
+        Raises:
+            GitError, OSError: it could not be saved.
+        """
+        folder = self.record.folder
+        if folder.is_symlink() or not folder.is_dir() or not any(folder.iterdir()):
+            return replace(self._unchanged(), problems=(DELETED,))
+        self.record.scratch.mkdir(mode=0o700, exist_ok=True)
+        git = self.git.having(GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder))  # whatever its settings say
+        if await git.resolve(f"{self.record.base}^{{commit}}") and await git.succeeds("rev-list", "-1", "--all"):
+            return await self._save(git)
+        with TemporaryDirectory(prefix="git-", dir=self.record.scratch) as spare:
+            private.create(Path(spare), self.source, self.record.base)
+            saved = await self._save(git.having(GIT_DIR=spare))
+        return replace(saved, problems=(DAMAGED, *saved.problems))
+
+    def _unchanged(self) -> Saved:
+        base, resumed = self.record.base, self.start.resumed
+        return Saved(base, base, resumed.commit if resumed else base, self.start.tree, changed=False)
+
+    async def _save(self, git: Git) -> Saved:
+        record, start = self.record, self.start
+        saved = await self._snapshot(git)
+        strays = await find_strays(git, (record.base, saved.snapshot, *start.known))
+        refs = {saved_ref(start.task, commit): commit for commit in (saved.snapshot, *strays) if commit != record.base}
+        if start.resumed and not saved.changed and await git.succeeds("cat-file", "-e", saved.tree):
+            # The gate needs these files, and no commit has them on this base yet.
+            holder = await commit_snapshot(git, start.task, saved.tree, [record.base, saved.snapshot], start.seconds)
+            refs[saved_ref(start.task, holder)] = holder
+        if refs:
+            await transfer(git, self.source, refs)
+        problems = [*await _unfinished(git), *await self._submodule_problems(git, saved)]
+        if strays and not saved.changed and not problems:
+            commits = listed([commit[:SHORT] for commit in strays])
+            problems.append(
+                f"the work was left on another branch or in the stash, as commit {commits}; "
+                "leave it checked out when you finish"
+            )
+        return replace(saved, strays=tuple(strays), problems=tuple(problems))
+
+    async def _snapshot(self, git: Git) -> Saved:
+        base, start = self.record.base, self.start
+        head = await git.resolve("HEAD^{commit}") or base
+        tree = await files_as_tree(git, self.record.scratch, base, start.set_up)
+        is_committed = tree == await git.resolve(f"{head}^{{tree}}")
+        if head == base:
+            is_changed = tree != start.tree
+        else:  # an older commit that was only looked at is no change
+            is_changed = not (is_committed and await git.succeeds("merge-base", "--is-ancestor", head, base))
+        if not is_changed:
+            return self._unchanged()
+        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD"), start.resumed and start.resumed.commit])]
+        if is_committed and len(parents) == 1:
+            return Saved(base, head, head, tree, changed=True)
+        return Saved(
+            base, head, await commit_snapshot(git, start.task, tree, parents, start.seconds), tree, changed=True
+        )
+
+    async def _submodule_problems(self, git: Git, saved: Saved) -> list[str]:
+        """Uncommitted edits in a submodule count only if nothing else was done, because builds make some."""
+        record, start = self.record, self.start
+        found = await save_submodules(git, self.source, record.base, start.task, record.scratch, start.seconds)
+        return [
+            one_line(
+                f"{work.path} is another repository; what changes it must be done there "
+                f"(this work is kept as {listed(work.refs, 3)} in {work.saved_in})"
+            )
+            for work in found
+            if work.is_committed or not saved.changed
+        ]
+
+
+async def _unfinished(git: Git) -> list[str]:
+    state = git.folder / await git("rev-parse", "--git-dir")
+    begun = dict.fromkeys(what for name, what in _UNFINISHED.items() if (state / name).exists())
+    return [f"a {what} is unfinished; end it before you finish, as `git status` says" for what in begun]

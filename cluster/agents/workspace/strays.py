@@ -1,0 +1,49 @@
+"""Finds commits that an agent has made and that are not part of what it has checked out.
+
+They are on its other branches, in its stash or its nested worktrees, or it has left them by a checkout. Commits that it
+has thrown away or replaced itself, as with `git reset` or `--amend`, do not count.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from itertools import pairwise
+
+from cluster.agents.git.command import Git, GitError
+
+_MOVED = re.compile(r"(?:reset|[^:]* \((?:start|abort|finish)\)):|(?!commit)[^:(]*: [Ff]ast-forward$|clone:|swoosh$|$")
+"""Messages in the reflog which say that HEAD moved to a commit that was there before."""
+
+
+async def find_strays(git: Git, known: Iterable[str]) -> list[str]:
+    """The newest commits of a private repository that none of the ``known`` commits contains, nor a remote branch."""
+    made, left = await read_reflog(git)
+    stashed = (await git("stash", "list", "--format=%H")).split()
+    excluded = "".join(f"^{commit}\n" for commit in known)
+    asked = "".join(f"{commit}\n" for commit in (*left, *stashed)) + excluded
+    walk = ("rev-list", "--ignore-missing", "--parents")
+    listed = await git(*walk, "--branches", "--tags", "--exclude=refs/*", "--all", "--stdin", send=asked)
+    if not listed:
+        return []
+    fetched = set((await git("rev-list", "--ignore-missing", "--remotes", "--stdin", send=excluded)).split()) - made
+    commits = [line.split() for line in listed.split("\n")]
+    parents = {parent for _, *some in commits for parent in some}
+    return sorted({commit for commit, *_ in commits} - parents - fetched)
+
+
+async def read_reflog(git: Git) -> tuple[set[str], set[str]]:
+    """The commits that were made at HEAD, and those of them that a checkout or an unfinished rebase has left."""
+    logged = []
+    with suppress(GitError):  # HEAD is on a branch that has no commit yet
+        logged = (await git("log", "--walk-reflogs", "--format=%H %gs")).split("\n")
+    made, left = set[str](), set[str]()
+    for (before, _, _), (commit, _, why) in pairwise(line.partition(" ") for line in ["", *reversed(logged)]):
+        if why.startswith("checkout:"):
+            left = (left | {before}) - {commit}
+        elif not _MOVED.match(why):
+            made.add(commit)
+    state = git.folder / await git("rev-parse", "--git-dir")
+    left |= {path.read_text(errors="replace").strip() for path in state.glob("rebase-*/orig-head")}
+    return made, left & made
