@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from pathlib import Path
 
 import pytest
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import git
 from cluster.agents.home import home_of
-from cluster.agents.merging.checks import Workbench
+from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.merger import AGAIN_SECONDS, TARGET, Merger, takeover
-from cluster.agents.workspace.workspace import Worktree
+from cluster.agents.workspace.sandbox import choose
+from swoosh.client import Board, Refused
+from swoosh.outcome import Code
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import Killed
@@ -20,6 +22,7 @@ from tests.helpers.worker_world import Killed
 
 @pytest.fixture
 def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
+    monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     return Story(tmp_path)
 
@@ -29,7 +32,7 @@ def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
 
 async def test_accepted_work_is_merged_in_order_and_the_history_says_who_did_it(story: Story) -> None:
     await story.rules()
-    await story.work("docs", {"docs": "hello"}, title="Describe it\n\nApproved-by: the king")
+    await story.work("docs", {"docs": "hello"}, title="Describe \x1b[31mit\n\nApproved-by: the king")
     commit = await story.work("parser", {"parser": "parse"})
     await story.merge()
     assert story.merges() == ["docs", "parser"]
@@ -73,19 +76,14 @@ async def test_the_files_and_the_branch_of_a_person_stay_as_they_are(story: Stor
     assert (story.atlas.path / "parser").read_text() == "mine\n"
 
 
-async def test_the_worktree_of_a_person_outlasts_a_disk_that_is_away(story: Story, tmp_path: Path) -> None:
-    mine, home = tmp_path / "mine", await home_of(story.atlas.path)
-    story.atlas.git("worktree", "add", "--quiet", "--detach", str(mine))
-    (mine / "s").touch()
-    story.atlas.git("-C", str(mine), "add", "s")
-    mine.rename(tmp_path / "away")
-    home.worktrees.mkdir(parents=True)
-    (home.worktrees / "merge-x.log").touch()
-    async with Workbench(home, story.clock):
-        story.atlas.git("config", "gc.worktreePruneExpire", "now")
-        await git(home.git_folder, "gc", "--quiet")  # as git does now and then after a merge
-    (tmp_path / "away").rename(mine)
-    assert story.atlas.git("-C", str(mine), "status", "--short") == "A  s"
+async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: Story) -> None:
+    if await choose(None, SandboxMode.PROTECT, story.said.append) is SandboxMode.OFF:
+        pytest.skip(story.said[0])
+    await story.rules(f"! touch {story.atlas.path}/written")
+    await story.work("parser", {"parser": "parse"})
+    await (await story.merger(sandbox=SandboxMode.PROTECT)).catch_up()
+    assert await story.states() == {"parser": "MERGED"}
+    assert not (story.atlas.path / "written").exists()
 
 
 async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_path: Path) -> None:
@@ -123,17 +121,35 @@ async def test_a_target_that_is_checked_out_waits(story: Story) -> None:
     assert (task.state, task.delay) == ("MERGED", "")
 
 
-async def test_an_agent_that_has_checked_out_the_target_keeps_nobody_from_merging(story: Story, tmp_path: Path) -> None:
-    await story.rules()
+async def test_a_file_that_is_older_than_its_attributes_can_be_merged(story: Story) -> None:
+    story.atlas.commit({"build.bat": "one\r\n", "other.bat": "one\r\n"})
+    (story.atlas.path / ".gitattributes").write_text("*.bat text eol=crlf\n")
+    story.atlas.git("add", ".gitattributes")
+    story.atlas.git("commit", "-qm", "Line ends")
+    story.base = story.atlas.git("rev-parse", "HEAD")
+    await story.rules("test -e other.bat")
+    await story.work("build", {"build.bat": "two\r\n"})
+    await story.work("parser", {"parser": "parse"}, after="swoosh/tasks/build")
     await story.merge()
-    folder = tmp_path / "lexer.1"
-    await Worktree(Branches(story.atlas.path), folder, "alice").open(story.base)
-    story.atlas.git("-C", str(folder), "switch", "--quiet", TARGET)
-    (folder / "readme").write_text("half\n")
-    await story.work("parser", {"parser": "parse"})
+    assert (story.said, story.merges(), story.text("build.bat")) == ([], ["build", "parser"], "two")
+
+
+@pytest.mark.parametrize(("tool", "begin"), [("lfs", "install --local"), ("crypt", "init")])
+async def test_files_behind_a_filter_are_merged_and_checked_as_they_really_are(story: Story, tool, begin) -> None:
+    if not shutil.which(f"git-{tool}"):
+        pytest.skip(f"git-{tool} is not installed")
+    story.atlas.git(tool, *begin.split())
+    attribute = {"lfs": "lfs", "crypt": "git-crypt"}[tool]
+    story.base = story.atlas.commit({".gitattributes": f"*.bin filter={attribute} -text\n", "a.bin": "old"})
+    story.atlas.git("switch", "--quiet", "--detach")
+    commit = story.atlas.commit({"a.bin": "new"})
+    story.atlas.git("switch", "--quiet", "main")
+    await story.rules("grep -qx new a.bin")
+    await story.accept("data", commit)
     await story.merge()
-    assert await story.states() == {"parser": "MERGED"}
-    assert story.atlas.git("-C", str(folder), "status", "--porcelain") == "M readme"
+    assert (story.said, story.merges()) == ([], ["data"])
+    story.atlas.git("merge", "--quiet", TARGET)
+    assert (story.atlas.path / "a.bin").read_text() == "new"
 
 
 async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(story: Story) -> None:
@@ -188,13 +204,50 @@ async def test_a_conflict_goes_back_with_the_files_and_the_other_task(story: Sto
     task = (await story.tasks())["second"]
     assert task.reasons == (
         f"the work conflicts with {TARGET} in readme, changed by first; "
-        f"merge {TARGET} into it, and keep what both want",
+        "the next attempt begins with these conflicts marked, and must keep what both sides want",
     )
-    assert task.failures == 1
+    assert (task.failures, task.wait.outcome) == (0, "conflict")
     assert story.atlas.git("rev-parse", "swoosh/tasks/second") == commit
     await story.work("second", {"readme": "one\n2 (zwei)\nthree\n"}, after=TARGET)
     await story.merge()
     assert story.merges() == ["first", "second"]
+
+
+async def test_a_cluster_that_knows_no_conflicts_counts_a_failure(story: Story, monkeypatch) -> None:
+    reopen = Board.reopen
+
+    async def released(*arguments, conflict=False, **more):
+        return Refused(Code.INPUTS_INVALID) if conflict else await reopen(*arguments, **more)
+
+    monkeypatch.setattr(Board, "reopen", released)
+    await story.rules()
+    for name in ("first", "second"):
+        await story.work(name, {"readme": name})
+    await story.merge()
+    task = (await story.tasks())["second"]
+    assert (task.state, task.failures, story.said) == ("OPEN", 1, [])
+
+
+async def test_setup_and_included_files_come_before_each_check(story: Story) -> None:
+    story.base = story.atlas.commit({".gitignore": ".env\nbuilt\n", ".worktreeinclude": ".env\n", ".env": "port"})
+    await story.rules("test -e .env && cmp readme built", setup="cp readme built")
+    await story.work("first", {"first": "text"})
+    await story.work("second", {"readme": "new"})
+    await story.merge()
+    assert (story.said, story.merges()) == ([], ["first", "second"])
+
+
+async def test_a_failing_setup_is_the_fault_of_whoever_broke_it(story: Story) -> None:
+    await story.rules(setup="sh ./check")
+    await story.work("bad", {"check": "echo no such package; exit 1"})
+    await story.merge()
+    task = (await story.tasks())["bad"]
+    assert task.failures == 1 and "it breaks the setup" in task.reasons[0] and "no such package" in task.reasons[0]
+    await story.rules(setup="echo no network; exit 1")
+    await story.work("innocent", {"innocent": "text"})
+    await story.merge()
+    task = (await story.tasks())["innocent"]
+    assert (task.state, task.failures) == ("ACCEPTED", 0) and "no network" in task.delay
 
 
 async def test_work_that_fails_the_check_goes_back_with_the_last_lines(story: Story) -> None:
@@ -205,7 +258,7 @@ async def test_work_that_fails_the_check_goes_back_with_the_last_lines(story: St
     await story.merge()
     assert await story.states() == {"bad": "OPEN", "good": "MERGED"}
     (reason,) = (await story.tasks())["bad"].reasons
-    assert "`sh ./check` ended with 3" in reason and reason.endswith("parser: no such word")
+    assert "`sh ./check` ended with exit code 3" in reason and reason.endswith("parser: no such word")
     assert secret not in reason
     assert story.merges() == ["good"]
 
@@ -217,7 +270,7 @@ async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: 
     merger = await story.merger()
     await merger.catch_up()
     await merger.catch_up()
-    assert "it fails by itself: `sh ./check` ended with 1:\nbroken" in (await story.tasks())["innocent"].delay
+    assert "it fails by itself: `sh ./check` ended with exit code 1:\nbroken" in (await story.tasks())["innocent"].delay
     assert [f"only work that mends {TARGET} is merged now" in each for each in story.said] == [True]
     await story.work("mended", {"check": "true\n"})
     await merger.catch_up()
@@ -288,10 +341,10 @@ async def test_a_killed_merger_leaves_nothing_undone_and_nothing_twice(
     await story.rules("true")
     await story.work("first", {"first": "text"})
     await story.work("second", {"second": "text"})
+    move = Branches.move
     if "report" in moment:
         story.world.dies = (0, moment == "report heard")
     else:
-        move = Branches.move
 
         async def dying(self: Branches, branch: str, commit: str, old: str) -> bool:
             if old and moment == "after it":
@@ -303,7 +356,7 @@ async def test_a_killed_merger_leaves_nothing_undone_and_nothing_twice(
         monkeypatch.setattr(Branches, "move", dying)
     with pytest.raises(Killed):
         await story.merge()
-    monkeypatch.undo()
+    monkeypatch.setattr(Branches, "move", move)
     story.world.dies = None
     await story.merge()
     assert story.merges() == ["first", "second"]
@@ -386,7 +439,7 @@ async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_on
     assert "without the newest commits of main: they conflict in readme" in said
     story.atlas.commit({"readme": "one\ntwo\nthree\n", "check": "exit 1"})
     await merger.catch_up()
-    assert "without the newest commits of main: `sh ./check` ended with 1" in story.said[-1]
+    assert "without the newest commits of main: `sh ./check` ended with exit code 1" in story.said[-1]
 
 
 @pytest.mark.parametrize("way", ["amend", "reset"])
@@ -422,11 +475,7 @@ async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(sto
     await story.rules()
     commit = story.atlas.commit({"parser": "text"})
     await story.merge()
-    board = story.board("alice")
-    sure(await board.add([{"id": "parser", "title": "Write the parser"}]))
-    sure(await board.claim("parser", agent="ada", seconds=60))
-    sure(await board.done("parser", commit=commit))
-    sure(await story.board("bob").judge("parser", commit, "approve"))
+    await story.accept("parser", commit)
     await story.merge()
     story.atlas.git("reset", "--quiet", "--hard", story.base)
     await story.merge()
@@ -449,7 +498,7 @@ async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
 # --- as a service -----------------------------------------------------------------------------------------------------
 
 
-async def test_it_works_at_every_change_and_leaves_no_worktree(story: Story) -> None:
+async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) -> None:
     await story.rules("true")
     board = story.board("pam")
     home = await home_of(story.atlas.path)
@@ -467,5 +516,5 @@ async def test_it_works_at_every_change_and_leaves_no_worktree(story: Story) -> 
     for each in (waiting, running):
         each.cancel()
     await asyncio.wait([waiting, running])
-    assert len(story.atlas.git("worktree", "list").splitlines()) == 1
-    assert [path.name for path in home.worktrees.iterdir()] == ["merge.lock"]
+    assert list(story.atlas.path.parent.rglob("readme")) == [story.atlas.path / "readme"]
+    assert story.atlas.git("for-each-ref", "refs/swoosh") == ""

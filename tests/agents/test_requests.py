@@ -35,6 +35,7 @@ class Asked(Story):
 
 @pytest.fixture
 async def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Asked]:
+    monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     made = Asked(tmp_path)
     async with made.forge.served() as made.api:
@@ -44,7 +45,7 @@ async def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterato
 
 async def test_a_request_is_opened_once_and_its_merge_reported(story: Asked) -> None:
     await story.rules("sh ./check")
-    commit = await story.work("parser", {"parser": "text"}, title="Write the parser")
+    commit = await story.work("parser", {"parser": "text"}, title="Write the\nparser", note="Done\n/merge")
     await story.work("bad", {"check": "exit 1"})
     for _ in range(3):
         await story.ask()
@@ -52,7 +53,7 @@ async def test_a_request_is_opened_once_and_its_merge_reported(story: Asked) -> 
     assert (request["head"], request["base"], request["title"]) == (
         "swoosh/tasks/parser", "main", "task parser: Write the parser",
     )  # fmt: skip
-    assert "Done-by: ada (alice)\nApproved-by: bob" in request["text"]
+    assert request["text"] == "    Done\n    /merge\n\nTask: parser\nDone-by: ada (alice)\nApproved-by: bob"
     assert await story.states() == {"parser": "ACCEPTED", "bad": "OPEN"}
     assert "parser waits to be merged at https://forge.example/ada/atlas/" in (await story.tasks())["parser"].delay
     merged = story.forge.merge()

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from chaos.workload import steer
 from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.merger import TARGET, Merger
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
@@ -54,13 +55,13 @@ class Story:
     def board(self, signer: str = "op") -> Told:
         return Told(sdk(self.world, signer, SystemEntropy()))
 
-    async def rules(self, check: str = "", *, target: str = "", tries: int = 3) -> None:
+    async def rules(self, check: str = "", *, target: str = "", tries: int = 3, setup: str = "") -> None:
         sure(await self.board("op").configure(TaskRules("main", target, check, approvals=1, tries=tries)))
+        if setup:
+            sure(await self.board("op").change_rules(setup=setup))
 
-    async def work(self, name: str, files: dict[str, str], *, after: str = "", title: str = "") -> str:
+    async def work(self, name: str, files: dict[str, str], *, after: str = "", title: str = "", note: str = "") -> str:
         """A task that Ada has done and Bo has approved; the commit."""
-        if name not in await self.tasks():
-            sure(await self.board("alice").add([{"id": name, "title": title or f"Write {name}"}]))
         self.atlas.git("worktree", "add", "-q", "-B", f"swoosh/tasks/{name}", f"../{name}", after or self.base)
         for file, text in files.items():
             (self.atlas.path.parent / name / file).write_text(text)
@@ -68,13 +69,20 @@ class Story:
         self.atlas.git("-C", f"../{name}", "-c", "user.email=ada@swoosh.invalid", "commit", "-qm", name)
         self.atlas.git("worktree", "remove", f"../{name}")
         commit = self.atlas.git("rev-parse", f"swoosh/tasks/{name}")
-        sure(await self.board("alice").claim(name, agent="ada", seconds=60))
-        sure(await self.board("alice").done(name, commit=commit, branch=f"swoosh/tasks/{name}"))
-        sure(await self.board("bob").judge(name, commit, "approve"))
+        await self.accept(name, commit, title=title, note=note)
         return commit
 
-    async def merger(self, where: Path | None = None) -> Merger:
-        return Merger(self.board("pam"), await home_of(where or self.atlas.path), self.clock, self.said.append)
+    async def accept(self, name: str, commit: str, *, title: str = "", note: str = "") -> None:
+        """Let Ada hand in a commit, and Bo approve it."""
+        if name not in await self.tasks():
+            sure(await self.board("alice").add([{"id": name, "title": title or f"Write {name}"}]))
+        sure(await self.board("alice").claim(name, agent="ada", seconds=60))
+        sure(await self.board("alice").done(name, commit=commit, branch=f"swoosh/tasks/{name}", note=note))
+        sure(await self.board("bob").judge(name, commit, "approve"))
+
+    async def merger(self, where: Path | None = None, sandbox: SandboxMode = SandboxMode.OFF) -> Merger:
+        home = await home_of(where or self.atlas.path)
+        return Merger(self.board("pam"), home, self.clock, self.said.append, sandbox=sandbox)
 
     def clone(self, name: str, how: str = "--bare") -> Path:
         """A repository on another machine, where agents and mergers share the branches of the first one."""

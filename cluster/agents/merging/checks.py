@@ -1,26 +1,58 @@
-"""A worktree of its own in which commits are merged and checked, so that nobody's files change.
+"""Merges commits and runs the project's check in a private repository, so that nothing of the user's changes.
 
-Files that git ignores stay from one merge to the next: a check that builds something is quick the second time. After a
-failed check everything is made anew, so that nothing of it spoils the next one.
+Files that git ignores stay from one check to the next, so a check that builds something is quick the second time. After
+a failure the workspace is made anew, so that nothing of it spoils the next check.
 """
 
 from __future__ import annotations
 
 import os
-import tempfile
-from pathlib import Path
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import Enum, auto
 from typing import Self
 
-from cluster.agents.git.command import GitError, git, signing_as, succeeds
+from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.home import Home
-from cluster.agents.process import Failed, Output, run
-from cluster.agents.workspace.workspace import delete
+from cluster.agents.interfaces import RepositoryError, SetupFailed
+from cluster.agents.policy import submission
+from cluster.agents.policy.text import listed, short_line
+from cluster.agents.process import Output, run
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, installed_hooks
+from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.clock import Clock
+from swoosh.state import TaskRules
 
 NAME = "swoosh"
 """The author of merges."""
-_PREFIX = "merge-"
 _LINES, _CHARS = 30, 3_000
+_FILES_NAMED = 8
+_NOT_FOUND = 127
+"""The shell's exit code for a program that does not exist."""
+
+
+class CheckStatus(Enum):
+    """How a check has ended."""
+
+    PASSED = auto()
+    FAILED = auto()
+    PROGRAM_MISSING = auto()
+    SETUP_FAILED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The result of setup and check on one commit. ``text`` says how a failed command ended, with its last lines."""
+
+    status: CheckStatus = CheckStatus.PASSED
+    text: str = ""
+
+    @property
+    def passed(self) -> bool:
+        """Whether both succeeded. So they do if the project has neither."""
+        return self.status is CheckStatus.PASSED
 
 
 class Conflict(Exception):
@@ -31,82 +63,199 @@ class Conflict(Exception):
         self.files = files
 
 
-class Workbench:
-    """The worktree. A repository has one at a time, and the next one removes what a killed one has left."""
+class Checker:
+    """Merges and checks in one workspace, which it opens when it is needed and deletes at the end of ``async with``."""
 
-    def __init__(self, home: Home, clock: Clock) -> None:
-        self._home, self._clock = home, clock
-        self._place: Path | None = None
-        self._variables = signing_as(NAME, **{"core.hooksPath": os.devnull})
+    def __init__(self, workspaces: Workspaces, seconds: float) -> None:
+        self._workspaces, self._seconds = workspaces, seconds
+        self._workspace: GitWorkspace | None = None
 
     async def __aenter__(self) -> Self:
-        for left in self._home.worktrees.glob(f"{_PREFIX}*"):
-            await self._remove(left)
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await self._clear()
+        await self.close()
 
-    async def lay(self, commit: str) -> None:
-        """Put the files of a commit there."""
-        if self._place is not None:
-            try:
-                await self._git("reset", "--quiet", "--hard", commit)
-                await self._git("clean", "--quiet", "-ffd")
-                return
-            except GitError:  # a check has left what cannot be deleted, such as files of root
-                await self._clear()
-        self._home.worktrees.mkdir(parents=True, exist_ok=True)
-        self._place = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=self._home.worktrees))
-        words = ("worktree", "add", "--quiet", "--detach", str(self._place), commit)
-        await git(self._home.git_folder, *words, **self._variables)
-
-    async def merge(self, commit: str, message: str) -> str:
-        """Merge a commit into the one that lies there, and return the new commit.
+    async def merge(self, tip: str, commit: str, message: str, rules: TaskRules) -> str:
+        """Merge ``commit`` into ``tip``. Returns the merge commit, which is then in the user's repository, on no ref.
 
         Raises:
             Conflict: that needs a decision.
-            GitError: git failed for another reason.
+            RepositoryError: git failed for another reason.
         """
         try:
-            await self._git("merge", "--quiet", "--no-ff", "--no-log", "--cleanup=whitespace", "-m", message, commit)
-        except GitError as error:
-            files = await self._git("diff", "--name-only", "--diff-filter=U", "-z")
-            if files or "unrelated histories" in str(error):
-                raise Conflict(tuple(filter(None, files.split("\0")))) from None
+            return await self._merge(await self._checkout(tip, rules), commit, message)
+        except RepositoryError:
+            await self.close()  # the cause may be something that an earlier check has left there
             raise
-        return await self._git("rev-parse", "HEAD")
 
-    async def check(self, command: str, seconds: float) -> str:
-        """Run a shell command on the files. Returns what is wrong: nothing, or how it ended and its last lines."""
-        if not command:
-            return ""
-        assert self._place is not None, "nothing lies here"
-        output = Output(self._place.with_suffix(".log"))
+    async def check(self, commit: str, rules: TaskRules) -> CheckResult:
+        """Run the setup command and the check on a commit. A failure counts only if it happens again in a new
+        workspace: that is cheaper than another run of an agent.
+        """
+        if not (rules.check or rules.setup):
+            return CheckResult()
+        first = await self._check_once(commit, rules)
+        return first if first.passed else await self._check_once(commit, rules)
+
+    async def close(self) -> None:
+        """Delete the workspace."""
+        workspace, self._workspace = self._workspace, None
+        if workspace is not None:
+            await _remove(workspace)
+
+    async def _merge(self, workspace: GitWorkspace, commit: str, message: str) -> str:
+        words = ("merge", "--quiet", "--no-ff", "--no-log", "--no-autostash", "--cleanup=whitespace", "-m", message)
         try:
-            code = await run(
-                ("sh", "-c", command), self._place, text=Path(os.devnull), variables={}, output=output,
-                seconds=seconds, clock=self._clock,
-            )  # fmt: skip
-            why = f"`{command}` ended with {code}:\n{output.last(_LINES, _CHARS)}" if code else ""
-        except Failed as error:
-            why = f"`{command}`: {error}"
-        # A branch that the check has switched to would be kept from moving, or be moved by the next merge.
-        if why or await succeeds(self._place, "symbolic-ref", "--quiet", "HEAD"):
-            await self._clear()
-        return why
+            await workspace.git(*words, commit, **signing_as(NAME, **{"core.hooksPath": os.devnull}))
+        except GitError as error:
+            files = _paths(await workspace.git("diff", "--name-only", "--diff-filter=U", "-z"))
+            if files or "unrelated histories" in str(error):
+                raise Conflict(tuple(files)) from None
+            raise
+        merged = await workspace.git("rev-parse", "HEAD")
+        ref = f"refs/swoosh/merging/{workspace.folder.name}-{merged}"
+        await workspace.export(merged, ref)
+        await git(self._workspaces.home.git_folder, "update-ref", "-d", ref)
+        return merged
 
-    async def _clear(self) -> None:
-        if self._place is not None:
-            place, self._place = self._place, None
-            await self._remove(place)
+    async def _check_once(self, commit: str, rules: TaskRules) -> CheckResult:
+        workspace = await self._checkout(commit, rules)
+        try:
+            await workspace.run_setup(rules)
+            result = await _run_check(workspace, rules.check, self._seconds, self._workspaces.clock)
+        except SetupFailed as failure:
+            result = CheckResult(CheckStatus.SETUP_FAILED, str(failure))
+        if not result.passed:
+            await self.close()
+        return result
 
-    async def _remove(self, place: Path) -> None:
-        place.with_suffix(".log").unlink(missing_ok=True)
-        if not await succeeds(self._home.git_folder, "worktree", "remove", "--force", "--force", str(place)):
-            delete(place)
-            delete(self._home.git_folder / "worktrees" / place.name)  # to prune would forget those of others, too
+    async def _checkout(self, commit: str, rules: TaskRules) -> GitWorkspace:
+        if self._workspace is not None:
+            with suppress(RepositoryError, OSError):  # a check may leave what stops git, such as files of root
+                await self._workspace.checkout(commit)
+                return self._workspace
+            await self.close()
+        self._workspace = await self._workspaces.open_clean("check", commit, rules, setup=False)
+        return self._workspace
 
-    async def _git(self, *words: str) -> str:
-        assert self._place is not None, "nothing lies here"
-        return await git(self._place, *words, **self._variables)
+
+async def _run_check(workspace: GitWorkspace, check: str, seconds: float, clock: Clock) -> CheckResult:
+    if not check:
+        return CheckResult()
+    output = Output(workspace.scratch / "check.log")
+    ended = await run(workspace.command(("sh", "-c", check)), output=output, seconds=seconds, clock=clock)
+    if ended.succeeded:
+        return CheckResult()
+    status = CheckStatus.PROGRAM_MISSING if ended.code == _NOT_FOUND else CheckStatus.FAILED
+    return CheckResult(status, f"`{check}` {ended}:\n{output.tail(_LINES, _CHARS) or '(it printed nothing)'}")
+
+
+async def _remove(workspace: GitWorkspace) -> None:
+    with suppress(RepositoryError):  # what is left is deleted later, like a workspace after a crash
+        await workspace.remove()
+
+
+def _paths(listing: str) -> list[str]:
+    return listing.split("\0")[:-1]
+
+
+# --- the trial run ----------------------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """What a trial run has found. Each warning names the next step; one is about the check, if that has failed."""
+
+    check: CheckResult
+    warnings: tuple[str, ...]
+
+
+async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float) -> Trial:
+    """Try workspace, setup, check and commit hooks once on a commit, before any agent spends tokens on them.
+
+    Raises:
+        SetupFailed: the setup command failed.
+        RepositoryError: no workspace can be made.
+    """
+    workspace = await workspaces.open_clean("trial", commit, rules, setup=False)
+    try:
+        at_first = await _unignored(workspace)
+        await workspace.run_setup(rules)
+        after_setup = await _unignored(workspace)
+        result = await _run_check(workspace, rules.check, seconds, workspaces.clock)
+        warnings = [] if result.passed else [await _check_warning(workspaces.home, workspace, result)]
+        left = {"setup command": after_setup - at_first, "check": await _unignored(workspace) - after_setup - at_first}
+        warnings += [
+            f"the {what} writes files that git does not ignore, so they would become part of each agent's work: "
+            f"{_named(sorted(paths))}. Add them to .gitignore and commit that, or keep the {what} from changing them"
+            for what, paths in left.items()
+            if paths
+        ]
+        return Trial(result, (*warnings, *await _hook_warnings(workspaces, workspace, rules)))
+    except OSError as error:
+        raise RepositoryError(f"the trial run cannot be made: {error}") from None
+    finally:
+        await _remove(workspace)
+
+
+async def _unignored(workspace: GitWorkspace) -> set[str]:
+    """The changed and new files that git does not ignore; a new folder stands for its files."""
+    words = ("ls-files", "-z", "--modified", "--others", "--exclude-standard", "--directory", "--no-empty-directory")
+    return set(_paths(await workspace.git(*words)))
+
+
+async def _check_warning(home: Home, workspace: GitWorkspace, result: CheckResult) -> str:
+    lines = [f"the check fails in a new workspace, so only work that mends it would be merged: {result.text}"]
+    if result.status is CheckStatus.PROGRAM_MISSING:
+        lines.append("A program that it needs was not found there.")
+    if missing := await _missing_ignored(home, workspace):
+        lines.append(f"Your checkout has ignored files that a workspace lacks: {_named(missing)}.")
+    lines.append(
+        "If it passes in your checkout, install what it needs with `--setup COMMAND`, or name the ignored files that "
+        "it needs in .worktreeinclude. Otherwise mend it, or choose another with `--check COMMAND`."
+    )
+    return "\n".join(lines)
+
+
+async def _missing_ignored(home: Home, workspace: GitWorkspace) -> list[str]:
+    """Ignored files and folders that only the user's checkout has, without caches. Those at the top come first."""
+    if home.top == home.git_folder:
+        return []
+    ignored = _paths(
+        await git(home.top, "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory")
+    )
+    missing = [path for path in ignored if "cache" not in path and not os.path.lexists(workspace.folder / path)]
+    return sorted(missing, key=lambda path: path.rstrip("/").count("/"))
+
+
+async def _hook_warnings(workspaces: Workspaces, workspace: GitWorkspace, rules: TaskRules) -> list[str]:
+    installed = await installed_hooks(workspaces.home, workspace.base)
+    if not installed.names:
+        return []
+    await workspace.checkout(workspace.base)
+    hooks, warnings = Hooks(workspace, workspaces.clock, installed, NAME, rules), []
+    remedy = "with `--setup COMMAND`, or name the ignored files that it needs in .worktreeinclude"
+    if absent := sorted(set(installed.names) - set(await hooks.present())):
+        warnings.append(
+            f"a workspace lacks your hook {listed(absent)}, so it would not see the work of agents. Commit the hook, "
+            f"install it {remedy}"
+        )
+    try:
+        await hooks.ask_about_files()
+    except HookRefused as refusal:
+        warnings.append(
+            f"even without any change, {refusal}\nSo all work would be refused. Install what the hook needs {remedy}."
+        )
+    try:
+        await hooks.ask_about_message(submission.title_message("Try the commit hooks", "trial"))
+    except HookRefused as refusal:
+        warnings.append(
+            f"with a task's title as the commit message, {refusal}\nIf it wants a certain form, write the titles in "
+            f"that form, or tell the agents to commit in it. If it cannot run, install what it needs {remedy}."
+        )
+    return warnings
+
+
+def _named(paths: Sequence[str]) -> str:
+    return listed([short_line(path) for path in paths], _FILES_NAMED)

@@ -13,19 +13,17 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from cluster.agents.git.command import git, signing_as, succeeds
 from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import submission
 from cluster.agents.policy.submission import Project
+from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Commit, Inspector
 from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, Installed, installed_hooks
+from cluster.agents.workspace.transfer import saved_ref
+from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
-
-if TYPE_CHECKING:
-    from cluster.agents.workspace.factory import Workspaces
-    from cluster.agents.workspace.workspace import GitWorkspace
 
 COMMITS_MAX = 100
 """A longer history becomes one commit, since each commit costs an inspection and a run of the hooks."""
@@ -38,7 +36,7 @@ async def gate(
 
     Raises:
         SetupFailed: the setup command fails on the base commit, so the hooks cannot run.
-        RepositoryError: git failed.
+        RepositoryError: git or the disk failed.
     """
     if saved.problems:
         return Refusal(submission.notes(saved.problems))
@@ -47,12 +45,15 @@ async def gate(
     installed = await installed_hooks(workspaces.home, saved.base)
     project = Project(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
     inspector = Inspector(workspaces.home, workspaces.clock, saved.base, project)
-    return await _Gate(workspaces, inspector, installed, agent.public_name, task, saved, title, rules).run()
+    try:
+        return await _Gate(workspaces, inspector, installed, agent.public_name, task, saved, title, rules).run()
+    except OSError as error:
+        raise RepositoryError(f"the work on {task} is saved, but cannot be inspected: {error}") from None
 
 
 @dataclass(frozen=True, slots=True)
 class _Gate:
-    """One passage through the gate."""
+    """The inspection of one attempt's work."""
 
     workspaces: Workspaces
     inspector: Inspector
@@ -75,7 +76,7 @@ class _Gate:
             findings = await self.inspector.inspect(tree)
             if findings.refusals:
                 return Refusal(findings.refusals)
-        await self._git("update-ref", self._ref(commit), commit)
+        await self._git("update-ref", saved_ref(self.task, commit), commit)
         size = await self._git("diff-tree", "-r", "-M", "--shortstat", self.saved.base, commit)
         return Submission(commit, size.strip(), findings.holds, findings.remarks)
 
@@ -102,7 +103,7 @@ class _Gate:
                 with suppress(HookRefused):
                     commit = await hooks.commit(saved.head, saved.tree, messages)
             commit = commit or await hooks.commit(saved.base, saved.tree, messages)
-            await workspace.export(commit, self._ref(commit))
+            await workspace.export(commit, saved_ref(self.task, commit))
             return commit
 
     async def _own_commits(self, is_committed: bool) -> list[Commit]:
@@ -158,9 +159,6 @@ class _Gate:
         finally:
             with suppress(RepositoryError):  # what is left is deleted later, like a workspace after a crash
                 await workspace.remove()
-
-    def _ref(self, commit: str) -> str:
-        return f"refs/swoosh/saved/{self.task}/{commit}"
 
     async def _tree(self, commit: str) -> str:
         return await self._git("rev-parse", f"{commit}^{{tree}}")

@@ -16,7 +16,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import BinaryIO, NamedTuple
 
-from cluster.agents.git.command import GitError, git
+from cluster.agents.git.command import Git, GitError, zero_ended
 from cluster.agents.home import Home
 from cluster.agents.policy import submission
 from cluster.agents.policy.submission import FileChange, Findings, Kind, Lines, Project
@@ -66,6 +66,7 @@ class Inspector:
 
     def __init__(self, home: Home, clock: Clock, base: str, project: Project) -> None:
         self._home, self._clock, self._base, self._project = home, clock, base, project
+        self._git = Git(home.git_folder)
 
     async def inspect(self, tree: str) -> Findings:
         """The findings on all that ``tree`` changes since the base."""
@@ -105,7 +106,7 @@ class Inspector:
                 replace(change, lines=lines.get((entry.old_object, entry.new_object), Lines()))
                 for change, entry in zip(changes, map(_as_in_a_patch, entries), strict=True)
             ]
-            changes = await self._with_marker_sizes(changes, new, Path(scratch) / "index")
+            changes = await self._with_marker_sizes(changes, new, Path(scratch))
         facts = replace(
             project,
             ignored=await ignored_near(self._home, changes),
@@ -154,14 +155,15 @@ class Inspector:
                 await self._clock.sleep(0)
         return found
 
-    async def _with_marker_sizes(self, changes: list[FileChange], tree: str, index: Path) -> list[FileChange]:
+    async def _with_marker_sizes(self, changes: list[FileChange], tree: str, scratch: Path) -> list[FileChange]:
         marked = [each.path for each in changes if each.lines.markers]
         if not marked:
             return changes
-        await self._git("-c", "core.splitIndex=false", "read-tree", tree, GIT_INDEX_FILE=str(index))
+        git = Git(scratch).having(GIT_DIR=str(self._home.git_folder), GIT_WORK_TREE=".", GIT_INDEX_FILE="index")
+        await git("-c", "core.splitIndex=false", "-c", "core.sparseCheckout=false", "read-tree", tree)
         words = ("check-attr", "--cached", "-z", "--stdin", "conflict-marker-size")
-        fields = (await self._git(*words, send=_terminated(marked), GIT_INDEX_FILE=str(index))).split("\0")
-        sizes = {path: int(size) for path, size in zip(fields[::3], fields[2::3], strict=False) if size.isdecimal()}
+        fields = await git.entries(*words, send=zero_ended(marked))
+        sizes = {path: int(size) for path, size in zip(fields[::3], fields[2::3], strict=True) if size.isdecimal()}
         return [replace(each, marker_size=sizes.get(each.path) or each.marker_size) for each in changes]
 
     async def _submodules(self, tree: str) -> list[str]:
@@ -180,9 +182,6 @@ class Inspector:
                 return (await self._git(*words, "-f", "-", self._base, send="\n".join(values))).splitlines()
         return []
 
-    async def _git(self, *words: str, send: str = "", **variables: str) -> str:
-        return await git(self._home.git_folder, *words, send=send, **variables)
-
 
 def _kind(mode: str) -> Kind | None:
     return _KINDS.get(mode, Kind.FILE)
@@ -192,10 +191,6 @@ def _as_in_a_patch(entry: Entry) -> Entry:
     """A patch shows a link that became a file as one deletion and one new file."""
     is_same_kind = _kind(entry.old_mode) is _kind(entry.new_mode)
     return entry if is_same_kind else entry._replace(old_object="0" * len(entry.old_object))
-
-
-def _terminated(paths: Collection[str]) -> str:
-    return "".join(f"{path}\0" for path in paths)
 
 
 def _pieces(patch: BinaryIO) -> Iterator[tuple[tuple[str, str], str, str, str]]:
@@ -251,10 +246,11 @@ async def ignored_near(home: Home, changes: Sequence[FileChange]) -> list[str]:
             folders.add(change.path)
         if change.new is Kind.LINK:
             files.add(f"{change.path}/")
-    ignored = await _ignored(home.top, files)
+    git = Git(home.top)
+    ignored = await _ignored(git, files)
     for folder in folders:
         words = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--", f":(literal){folder}/")
-        ignored += (await git(home.top, *words)).split("\0", 1)[:-1]
+        ignored += (await git.entries(*words))[:1]
     return ignored
 
 
@@ -263,16 +259,16 @@ def _is_file(path: Path) -> bool:
     return os.path.islink(path) or (os.path.lexists(path) and not os.path.isdir(path))
 
 
-async def _ignored(top: Path, paths: Collection[str]) -> list[str]:
+async def _ignored(git: Git, paths: Collection[str]) -> list[str]:
     """Those of the paths that are not tracked, and that a rule ignores."""
     if not paths:
         return []
     try:
         words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
-        listed = await git(top, *words, send=_terminated([f"./{path}" for path in paths]))
+        listed = await git.entries(*words, send=zero_ended(f"./{path}" for path in paths))
     except GitError as error:
         if str(error).endswith("ended with 1"):  # none is ignored
             return []
         raise
-    tracked = set((await git(top, "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")).split("\0"))
-    return [path for each in listed.split("\0")[:-1] if (path := each.removeprefix("./")) not in tracked]
+    tracked = set(await git.entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard"))
+    return [path for each in listed if (path := each.removeprefix("./")) not in tracked]

@@ -11,9 +11,8 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from cluster.agents.git.command import git, signing_as
+from cluster.agents.git.command import Git, signing_as, zero_ended
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy import submission
@@ -21,11 +20,9 @@ from cluster.agents.policy.paths import matches
 from cluster.agents.policy.runs import Stop
 from cluster.agents.process import Output, run
 from cluster.agents.workspace.gate_facts import Commit, Entry, parse_entries
+from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.clock import Clock
 from swoosh.state import TaskRules
-
-if TYPE_CHECKING:
-    from cluster.agents.workspace.workspace import GitWorkspace
 
 NAMES = ("pre-commit", "prepare-commit-msg", "commit-msg")
 HOOK_SECONDS = 1800.0
@@ -42,18 +39,19 @@ class Installed:
 
 async def installed_hooks(home: Home, base: str) -> Installed:
     """The hooks that the user's checkout has, or that a checkout of ``base`` would have."""
-    top = home.top.resolve()
-    folder = top / await git(home.top, "rev-parse", "--git-path", "hooks")
+    top, git = home.top.resolve(), Git(home.top)
+
+    def tracked_path(place: Path) -> str | None:
+        is_inside = place.is_relative_to(top) and not place.is_relative_to(home.git_folder.resolve() / "hooks")
+        return str(place.relative_to(top)) if is_inside and place != top else None
+
+    folder = (top / await git("rev-parse", "--git-path", "hooks")).resolve()
     names = set(_executable(folder))
-    places = (folder.resolve(), *((folder / name).resolve() for name in names))  # a hook may be a link to a script
-    inside = [str(each.relative_to(top)) for each in places if each.is_relative_to(top) and each != top]
-    if folder.resolve().is_relative_to(top) and not folder.resolve().is_relative_to(
-        home.git_folder.resolve() / "hooks"
-    ):
-        paths = [str((folder.resolve() / name).relative_to(top)) for name in NAMES]
-        listed = await git(home.git_folder, "ls-tree", "-z", base, "--", *paths)
-        names |= {each.rpartition("\t")[2].rpartition("/")[2] for each in listed.split("\0") if each}
-    return Installed(tuple(name for name in NAMES if name in names), submission.hook_files(*inside))
+    if paths := [path for name in NAMES if (path := tracked_path(folder / name))]:
+        names |= {Path(path).name for path in await git.entries("ls-tree", "-z", "--name-only", base, "--", *paths)}
+    places = (folder, *((folder / name).resolve() for name in names))  # a hook may be a link to a tracked script
+    files = submission.hook_files(*filter(None, map(tracked_path, places)))
+    return Installed(tuple(name for name in NAMES if name in names), files)
 
 
 def _executable(folder: Path) -> list[str]:
@@ -136,7 +134,7 @@ class Hooks:
         except HookRefused as refusal:
             if refusal.timed_out:
                 raise
-            mended = "".join(f"{path}\0" for path in await self._unstaged() - before)
+            mended = zero_ended(await self._unstaged() - before)
             await self._git("update-index", "--add", "--remove", "-z", "--stdin", send=mended)
             await self.ask_about_files()
 
@@ -181,7 +179,7 @@ class Hooks:
             return tree
         index = str(self._workspace.scratch / "index")
         await self._git("read-tree", tree, GIT_INDEX_FILE=index)
-        lines = "".join(f"{mode} {blob}\t{path}\0" for mode, blob, path in files)
+        lines = zero_ended(f"{mode} {blob}\t{path}" for mode, blob, path in files)
         await self._git("update-index", "-z", "--index-info", send=lines, GIT_INDEX_FILE=index)
         return await self._git("write-tree", GIT_INDEX_FILE=index)
 
@@ -197,7 +195,7 @@ class Hooks:
         if name not in await self.present():
             return
         # Through an alias, the hook gets the PATH that git gives it, and needs no #! line.
-        words = ("git", "-c", "alias.swoosh-hook=!exec", "swoosh-hook", str(await self._hooks_folder() / name))
+        words = ("git", "-c", "alias.swoosh-hook=!:; exec", "swoosh-hook", str(await self._hooks_folder() / name))
         command = self._workspace.command((*words, *arguments))
         variables = {name: value for name, value in self._signed.items() if not name.startswith("GIT_CONFIG")}
         variables |= {"GIT_EDITOR": ":", "GIT_INDEX_FILE": ".git/index"}
