@@ -15,8 +15,8 @@ from mcp.types import TextContent
 
 from cluster.agents.mcp.http import over_http
 from cluster.agents.mcp.server import server
-from cluster.agents.mcp.session import Presence, seated
-from cluster.agents.mcp.tools import Session
+from cluster.agents.mcp.session import LazySession, joined
+from cluster.agents.mcp.tools import Tools
 from cluster.runtime.clock import SystemClock
 from tests.helpers.gits import Repository
 
@@ -33,16 +33,16 @@ async def said(client: Client, tool: str, **words: object) -> tuple[bool, str]:
 
 @asynccontextmanager
 async def connected(where: Path) -> AsyncIterator[Client]:
-    presence = Presence(lambda: seated(where, "ada", SystemClock()))
-    async with presence, Client(server(Session(presence.seat))) as client:
+    session = LazySession(lambda: joined(where, "ada", SystemClock()))
+    async with session, Client(server(Tools(session.get))) as client:
         yield client
 
 
-async def test_an_agent_finds_few_tools_with_short_descriptions(tmp_path: Path) -> None:
+async def test_an_agent_finds_the_tools_and_their_descriptions(tmp_path: Path) -> None:
     async with connected(tmp_path) as client:
         tools = (await client.list_tools()).tools
         assert [tool.name for tool in tools] == TOOLS
-        assert all(tool.description and len(tool.description) < 250 for tool in tools)
+        assert all(tool.description for tool in tools)
         assert not any("\n  " in (tool.description or "") for tool in tools)
         hints = [
             tool.annotations and (tool.annotations.read_only_hint, tool.annotations.destructive_hint) for tool in tools

@@ -100,6 +100,7 @@ def test_nobody_reviews_what_they_wrote_or_judged_or_what_is_held():
         (board(a=task("DONE", attempts=(attempt("question", "review"),))), True),
         (board(a=task("DONE", attempts=(attempt("failed", "review"),) * 2)), False),
         (board(a=task("DONE", claims=1, attempts=(attempt("failed", "review"),) * 3)), False),
+        (board(a=task("ACCEPTED", delay="the target fails the check")), True),
         (board(a=blocked()), False),
         *((board(a=task(state)), False) for state in ("OPEN", "CLAIMED", "DONE", "ACCEPTED")),
     ],

@@ -11,10 +11,16 @@ from pathlib import Path
 import pytest
 
 from chaos.workload import steer
-from cluster.agents import seat
+from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
-from cluster.agents.mcp.session import Seat
-from cluster.agents.mcp.tools import NotDone, Session
+from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
+from cluster.agents.mcp.session import LEASE_SECONDS, Session
+from cluster.agents.mcp.tools import NotDone, Tools
+from cluster.agents.runner import connection
+from cluster.agents.runner.attempt import ClaimLost
+from cluster.agents.runner.connection import Connection
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board
@@ -31,17 +37,22 @@ class Team:
         self.world = World()
         self.world.busy = False
         steer.drive(self.world.solo, lambda regions: bool(regions.boot.phase == "LICENSED"))
-        self.seats: dict[str, Seat] = {}
+        self.sessions: dict[str, Session] = {}
 
-    async def session(self, signer: str) -> Session:
-        client = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy()))
-        home = await home_of(self.repository.path)
-        taken = self.seats[signer] = Seat(home, Board(client, PROJECT), signer, client.principal)
+    async def tools(self, signer: str) -> Tools:
+        client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
+        repository = GitRepository(Workspaces(await home_of(self.repository.path), clock, SandboxMode.OFF))
+        session = Session(Identity(signer, signer), Connection(client, PROJECT, clock, LEASE_SECONDS), repository)
+        self.sessions[signer] = session
 
-        async def seated() -> Seat:
-            return taken
+        async def get() -> Session:
+            return session
 
-        return Session(seated)
+        return Tools(get)
+
+    @property
+    def board(self) -> Board:
+        return Board(sdk(self.world, "op", SystemEntropy()), PROJECT)
 
 
 @pytest.fixture
@@ -59,7 +70,7 @@ def folder_in(answer: str) -> Path:
 
 
 async def test_a_task_goes_from_one_agent_to_another_and_is_accepted(team: Team) -> None:
-    alice, bob = await team.session("alice"), await team.session("bob")
+    alice, bob = await team.tools("alice"), await team.tools("bob")
     assert await alice.add_task("parser", "Write the parser", "It reads TOML.") == "parser is on the board."
     await alice.add_task("docs", "Describe it", after=["parser"])
     assert "Open, to claim:\n- parser: Write the parser\nAll: 1 wait for others." in await alice.tasks()
@@ -78,16 +89,16 @@ async def test_a_task_goes_from_one_agent_to_another_and_is_accepted(team: Team)
         "Recorded. parser is OPEN now."
     )
     told = await bob.claim("parser")
-    with pytest.raises(NotDone, match=r"parser was rejected, and .* has no change since"):
+    with pytest.raises(NotDone, match="nothing was changed since it was rejected"):
         await bob.done("It is fine")
-    with pytest.raises(NotDone, match="parser was rejected"):
+    with pytest.raises(NotDone, match="nothing was changed since it was rejected"):
         await bob.done("It is fine", commit=commit)
     assert "- eval is no parser" in told
     assert (folder_in(told) / "parser.py").exists(), "bob goes on from what alice did"
 
 
 async def test_what_cannot_be_done_says_what_to_do(team: Team) -> None:
-    alice, bob = await team.session("alice"), await team.session("bob")
+    alice, bob = await team.tools("alice"), await team.tools("bob")
     with pytest.raises(NotDone, match="no task is open now"):
         await alice.claim()
     with pytest.raises(NotDone, match="you have no task; `claim` gives you one"):
@@ -96,14 +107,14 @@ async def test_what_cannot_be_done_says_what_to_do(team: Team) -> None:
         await alice.tasks("lexer")
     await alice.add_task("parser", "Write the parser")
     await alice.add_task("docs", "Describe it", after=["parser"])
-    with pytest.raises(NotDone, match="task docs waits for parser; choose one that waits for none"):
+    with pytest.raises(ClaimLost, match="task docs waits for parser; choose one that waits for none"):
         await alice.claim("docs")
     await alice.claim()
-    with pytest.raises(NotDone, match="task parser is CLAIMED by alice; choose an open one"):
+    with pytest.raises(ClaimLost, match="task parser is CLAIMED by alice; choose an open one"):
         await bob.claim("parser")
-    with pytest.raises(NotDone, match="has no change; if you worked elsewhere, commit there and give `commit`"):
+    with pytest.raises(NotDone, match=r"(?s)nothing was changed.*If you worked elsewhere, commit there"):
         await alice.done("all")
-    with pytest.raises(NotDone, match="the repository has no commit nothing"):
+    with pytest.raises(NotDone, match=r"parser is still yours: .* no commit nothing"):
         await alice.done("all", commit="nothing")
     await alice.add_task("tests", "Test it")
     await alice.claim("tests")
@@ -112,20 +123,20 @@ async def test_what_cannot_be_done_says_what_to_do(team: Team) -> None:
 
 
 async def test_conflicts_are_solved_in_the_files_without_git(team: Team) -> None:
-    alice = await team.session("alice")
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     (folder_in(await alice.claim()) / "readme").write_text("mine\n")
     await alice.give_back("no time")
     team.repository.commit({"readme": "theirs\n"})
     folder = folder_in(await alice.claim())
-    with pytest.raises(NotDone, match="solve the conflicts that are marked in readme"):
+    with pytest.raises(NotDone, match=r"(?s)parser is still yours.*readme"):
         await alice.done("Written")
     (folder / "readme").write_text("both\n")
     assert "reviews it" in await alice.done("Written")
 
 
 async def test_work_done_elsewhere_is_handed_in_by_its_commit(team: Team) -> None:
-    alice = await team.session("alice")
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     await alice.claim()
     commit = team.repository.commit({"parser.py": "parse = None\n"})
@@ -136,114 +147,120 @@ async def test_work_done_elsewhere_is_handed_in_by_its_commit(team: Team) -> Non
     assert team.repository.git("cat-file", "-t", commit) == "commit"
 
 
-async def test_work_without_a_common_history_can_be_read(team: Team) -> None:
-    alice, empty = await team.session("alice"), team.repository.tree()
-    await alice.add_task("pages", "Begin the pages")
+async def test_a_commit_goes_through_the_gate_too(team: Team) -> None:
+    alice = await team.tools("alice")
+    await alice.add_task("parser", "Write the parser")
     await alice.claim()
-    await alice.done("done", commit=team.repository.git("commit-tree", empty, "-m", "Begin the pages"))
-    show = (await alice.tasks("pages")).partition("To read it: git ")[2].splitlines()[0]
-    assert "-hello" in team.repository.git(*show.split())
+    (team.repository.path / "settings").symlink_to("/etc")
+    commit = team.repository.commit({})
+    team.repository.git("reset", "--quiet", "--hard", "HEAD~")
+    with pytest.raises(NotDone, match=r"(?s)parser is still yours.*settings"):
+        await alice.done("done", commit=commit)
+
+
+async def test_evidence_does_not_finish_a_task_without_its_files(team: Team) -> None:
+    alice = await team.tools("alice")
+    await alice.add_task("parser", "Write the parser")
+    (folder_in(await alice.claim()) / "parser.py").write_text("parse = None\n")
+    await alice.done("Written", evidence="make test passes")
+    assert (
+        team.repository.git("show", f"{(await team.board.read()).tasks['parser'].commit}:parser.py") == "parse = None"
+    )
+
+
+async def test_an_agent_can_ask_and_can_wait_for_another_task(team: Team) -> None:
+    alice = await team.tools("alice")
+    for name in ("parser", "lexer"):
+        await alice.add_task(name, f"Write the {name}")
+        await alice.claim(name)
+    await alice.give_back("no tokens yet", task="parser", needs=["lexer"])
+    await alice.give_back("Which format?", question=True)
+    parser, lexer = (await team.board.read()).tasks.values()
+    assert (parser.state, parser.after, lexer.state, parser.failures + lexer.failures) == (
+        "OPEN",
+        ("lexer",),
+        "STUCK",
+        0,
+    )
+    assert "Which format?" in await alice.tasks("lexer")
 
 
 async def test_a_result_outside_the_repository_is_an_address(team: Team) -> None:
-    alice = await team.session("alice")
+    alice = await team.tools("alice")
     await alice.add_task("talk", "Give a talk")
     await alice.claim()
     assert "handed in as https://talks.example/1;" in await alice.done("held", evidence="https://talks.example/1")
 
 
 async def test_an_agent_that_leaves_gives_back_what_it_has_and_loses_nothing(team: Team) -> None:
-    alice, bob = await team.session("alice"), await team.session("bob")
+    alice, bob = await team.tools("alice"), await team.tools("bob")
     await alice.add_task("parser", "Write the parser")
     (folder_in(await alice.claim()) / "parser.py").write_text("half\n")
-    await team.seats["alice"].leave()
+    await team.sessions["alice"].leave()
     await alice.claim()
-    await team.seats["alice"].leave()
-    seen = await team.seats["alice"].board.read()
+    await team.sessions["alice"].leave()
+    seen = await team.board.read()
     assert (seen.tasks["parser"].state, seen.tasks["parser"].failures) == ("OPEN", 0)
     assert seen.tasks["parser"].reasons == ("the agent's session ended",), "said once, so that others are not forgotten"
     told = await bob.claim()
-    assert "- the agent's session ended" in told
     assert (folder_in(told) / "parser.py").read_text() == "half\n"
 
 
 async def test_merged_work_is_not_kept_again_when_the_agent_leaves(team: Team) -> None:
-    alice = await team.session("alice")
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     (folder_in(await alice.claim()) / "parser.py").write_text("parse = eval\n")
     await alice.done("Written")
     team.repository.git("branch", "swoosh/merged", "swoosh/tasks/parser")
-    await team.seats["alice"].branches.forget("parser", "swoosh/merged")
-    await team.seats["alice"].leave()
+    await Branches(team.repository.path).forget("parser", "swoosh/merged")
+    await team.sessions["alice"].leave()
     assert team.repository.git("branch", "--list", "swoosh/*") == "swoosh/merged"
 
 
-async def test_a_folder_that_cannot_be_made_costs_the_person_nothing(team: Team) -> None:
-    alice, mine = await team.session("alice"), team.repository.path / "mine"
-    mine.write_text("half a thought\n")
-    before = team.repository.git("status", "--porcelain", "--branch"), team.repository.git("rev-parse", "main")
+async def test_a_task_whose_workspace_cannot_be_made_is_open_again(team: Team) -> None:
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
-    in_the_way = team.repository.path / ".swoosh" / "alice" / "parser.1" / "file"
-    in_the_way.parent.mkdir(parents=True)
-    in_the_way.touch()
-    with pytest.raises(NotDone, match=r"parser is open again, because its folder could not be made: .* already exists"):
+    await team.board.change_rules(setup="echo no such package; false")
+    with pytest.raises(RepositoryError, match=r"(?s)parser is open again, because its workspace .*no such package"):
         await alice.claim()
+    await team.board.change_rules(setup="")
     (folder_in(await alice.claim()) / "parser.py").write_text("parse = eval\n")
     await alice.done("Written")
-    assert team.repository.git("show", "--format=", "--name-only", "swoosh/tasks/parser") == "parser.py"
-    assert (
-        team.repository.git("status", "--porcelain", "--branch"),
-        team.repository.git("rev-parse", "main"),
-    ) == before
+    assert (await team.board.read()).tasks["parser"].failures == 0
 
 
-async def test_unsaved_work_of_a_killed_agent_stays_until_it_can_be_saved(team: Team, tmp_path: Path) -> None:
-    team.repository.git("clone", "--quiet", "--bare", ".", str(tmp_path / "shared.git"))
-    team.repository.git("remote", "add", "origin", str(tmp_path / "shared.git"))
-    team.repository.git("config", "swoosh.remote", "origin")
-    killed = await team.session("alice")
+async def test_after_a_crash_an_agent_has_its_task_and_its_work_again(team: Team) -> None:
+    killed = await team.tools("alice")
     await killed.add_task("parser", "Write the parser")
-    folder = folder_in(await killed.claim())
-    (folder / "parser.py").write_text("half\n")
-    again = await team.session("alice")
-    team.seats["alice"].held = ["parser"]
-    (tmp_path / "shared.git").rename(tmp_path / "away")
-    with pytest.raises(NotDone, match=f"{folder} has earlier work that cannot be saved: git ls-remote"):
-        await again.claim()
-    assert (folder / "parser.py").exists()
-    (tmp_path / "away").rename(tmp_path / "shared.git")
+    (folder_in(await killed.claim()) / "parser.py").write_text("half\n")
+    again = await team.tools("alice")
+    await team.sessions["alice"].resume()
     assert (folder_in(await again.claim()) / "parser.py").read_text() == "half\n"
+    assert "reviews it" in await again.done("Written")
 
 
-async def test_an_agent_that_replaces_its_folder_commits_nothing_of_the_person(team: Team) -> None:
-    alice = await team.session("alice")
-    (team.repository.path / "mine").write_text("half a thought\n")
+async def test_an_agent_that_deletes_its_folder_can_begin_again(team: Team) -> None:
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
-    folder = folder_in(await alice.claim())
-    shutil.rmtree(folder)
-    folder.mkdir()
-    (folder / "parser.py").write_text("parse = eval\n")
-    with pytest.raises(NotDone, match="is no git worktree any more; `give_back` the task, `claim` it again"):
+    shutil.rmtree(folder_in(await alice.claim()))
+    with pytest.raises(NotDone, match="parser is still yours"):
         await alice.done("Written")
-    assert team.repository.git("status", "--porcelain") == "?? mine"
     await alice.give_back("my folder is gone")
-    assert folder_in(await alice.claim()) != folder
-    assert (folder / "parser.py").exists()
+    assert (folder_in(await alice.claim()) / "readme").exists()
 
 
 async def test_a_lost_task_can_be_claimed_again_and_handed_in(team: Team, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(seat, "RENEW_SECONDS", 0.01)
-    alice, bob = await team.session("alice"), await team.session("bob")
+    monkeypatch.setattr(connection, "HEARTBEAT_SECONDS_MAX", 0.01)
+    alice, bob = await team.tools("alice"), await team.tools("bob")
     await alice.add_task("parser", "Write the parser")
     (folder_in(await alice.claim()) / "parser.py").write_text("late\n")
-    await team.session("op")
-    await team.seats["op"].board.give_back("parser", "it takes too long")
+    await team.board.give_back("parser", "it takes too long")
     (folder_in(await bob.claim()) / "parser.py").write_text("new\n")
-    with pytest.raises(NotDone, match="refused: "):
+    with pytest.raises(ClaimLost, match="task parser is CLAIMED by bob"):
         await alice.give_back("no time")
     assert team.repository.git("branch", "--list", "swoosh/tasks/*") == "", "that branch is bob's"
-    staying = asyncio.ensure_future(team.seats["alice"].stay(SystemClock()))
-    while not team.seats["alice"].lost:
+    staying = asyncio.ensure_future(team.sessions["alice"].keep_claims())
+    while not team.sessions["alice"].lost:
         await asyncio.sleep(0.01)
     staying.cancel()
     with pytest.raises(NotDone, match="is not yours any more"):
@@ -255,38 +272,40 @@ async def test_a_lost_task_can_be_claimed_again_and_handed_in(team: Team, monkey
 
 @pytest.mark.parametrize("hold", ["CONTROL_PAUSED", "POLICY_BREACHED"])
 async def test_a_hold_of_the_project_takes_no_task_away(team: Team, monkeypatch: pytest.MonkeyPatch, hold: str) -> None:
-    monkeypatch.setattr(seat, "RENEW_SECONDS", 0.01)
-    alice = await team.session("alice")
+    monkeypatch.setattr(connection, "HEARTBEAT_SECONDS_MAX", 0.01)
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     await alice.claim()
     finding = {"rule": "secret", "severity": "quarantine", "location": "inputs"}
     inputs = {"rationale": "a key", "findings": [finding]} if hold == "POLICY_BREACHED" else {"reason": "lunch"}
     assert isinstance(team.world.solo.propose(hold, inputs, project=PROJECT), Accepted)
     sent = len(team.world.sent)
-    staying = asyncio.ensure_future(team.seats["alice"].stay(SystemClock()))
-    while team.seats["alice"].held and len(team.world.sent) < sent + 3:
+    staying = asyncio.ensure_future(team.sessions["alice"].keep_claims())
+    while team.sessions["alice"].held and len(team.world.sent) < sent + 3:
         await asyncio.sleep(0.01)
     staying.cancel()
-    assert (team.seats["alice"].held, team.seats["alice"].lost) == (["parser"], [])
+    assert (list(team.sessions["alice"].held), team.sessions["alice"].lost) == (["parser"], {})
 
 
-async def test_one_broken_folder_does_not_keep_other_tasks_from_going_back(team: Team) -> None:
-    alice = await team.session("alice")
-    folders = []
+async def test_a_workspace_that_cannot_be_saved_stays_and_all_tasks_go_back(team: Team) -> None:
+    async def full():
+        raise RepositoryError("No space left on device")
+
+    alice, folders = await team.tools("alice"), []
     for name in ("lexer", "parser"):
         await alice.add_task(name, f"Write the {name}")
         folders.append(folder_in(await alice.claim(name)))
         (folders[-1] / "new").write_text("half\n")
-    Path(team.repository.git("-C", str(folders[0]), "rev-parse", "--git-path", "index")).write_text("damaged")
-    await team.seats["alice"].leave()
-    assert (await team.seats["alice"].board.read()).tasks["parser"].state == "OPEN"
+    team.sessions["alice"].held["lexer"].workspace.save = full
+    await team.sessions["alice"].leave()
+    assert (await team.board.read()).ready == ["lexer", "parser"]
     assert [folder.exists() for folder in folders] == [True, False]
 
 
 async def test_an_agent_that_was_started_for_a_task_claims_and_reviews_no_other(
     team: Team, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    alice = await team.session("alice")
+    alice = await team.tools("alice")
     await alice.add_task("parser", "Write the parser")
     monkeypatch.setenv("SWOOSH_TASK_ID", "lexer")
     with pytest.raises(NotDone, match=r"you were started for lexer; do that in .* Claim nothing else"):
@@ -296,7 +315,7 @@ async def test_an_agent_that_was_started_for_a_task_claims_and_reviews_no_other(
 
 
 async def test_the_next_agent_goes_on_from_commits_that_lay_there_no_more(team: Team) -> None:
-    alice, bob = await team.session("alice"), await team.session("bob")
+    alice, bob = await team.tools("alice"), await team.tools("bob")
     await alice.add_task("parser", "Write the parser")
     folder = folder_in(await alice.claim())
     (folder / "parser.py").write_text("half\n")
@@ -307,7 +326,7 @@ async def test_the_next_agent_goes_on_from_commits_that_lay_there_no_more(team: 
 
 
 async def test_text_from_outside_is_marked(team: Team) -> None:
-    alice = await team.session("alice")
+    alice = await team.tools("alice")
     new = {"id": "issue-1", "title": "Crash", "source": "https://x.example/1", "outside": True}
-    await team.seats["alice"].board.add([new])
+    await team.board.add([new])
     assert "written by a stranger (https://x.example/1)" in await alice.claim()

@@ -27,6 +27,7 @@ from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.start import present
 from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.location import IN_CHECKOUT
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all
@@ -34,7 +35,6 @@ from swoosh.client import ClientError, Policy
 from swoosh.client.tasks import Ending
 from swoosh.state import AttemptCause, TaskState
 
-FOLDER_IN_CHECKOUT = ".swoosh"
 LEASE_SECONDS = 180.0
 POLICY = Policy(budget=10.0)
 _EXPECTED = (NotAccepted, ClientError, RepositoryError, OSError)
@@ -164,7 +164,7 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
 
 def _root(home: Home, word: str) -> Path | None:
     """Where the workspaces of this kind of agent lie; None for the usual place."""
-    return None if edits_outside_its_folder(word) else home.top / FOLDER_IN_CHECKOUT
+    return None if edits_outside_its_folder(word) else home.top / IN_CHECKOUT
 
 
 class LazySession:

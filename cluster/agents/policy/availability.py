@@ -51,8 +51,9 @@ class Availability:
     def __init__(self) -> None:
         self.pause: Pause | None = None
         """The latest pause, unless the command has worked since. It may be over."""
-        self._worked: dict[str, bool] = {}
-        """For each task, whether the command got going in its latest run. The newest run is last."""
+        self._worked: dict[str, int | None] = {}
+        """For each task, when its latest run began; None if the command did not get going. The newest run is last."""
+        self._first_error_ms: dict[str, int] = {}
         self._errors: Counter[str] = Counter()
         """For each task, its unexplained errors in a row."""
         self._failed: set[str] = set()
@@ -60,7 +61,7 @@ class Availability:
 
     def ran(self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False) -> None:
         """Note a run that got going, whatever came of it."""
-        self._note(task, worked=True)
+        self._note(task, began_ms)
         self._has_succeeded |= succeeded
         if failed:
             self._failed.add(task)
@@ -74,12 +75,17 @@ class Availability:
         """Whether this error is the task's fault."""
         if why.cause not in UNEXPLAINED or not self._errors[task]:
             return False
-        others = [worked for other, worked in self._worked.items() if other != task]
-        return any(others) and (others[-1] or self._errors[task] >= ERRORS_UNTIL_BLAMED)
+        others = [began_ms for other, began_ms in self._worked.items() if other != task]
+        if self._errors[task] >= ERRORS_UNTIL_BLAMED:
+            return any(began_ms is not None for began_ms in others)
+        # A run that began before the first error does not show that the command still works.
+        return any(began_ms is not None and began_ms >= self._first_error_ms[task] for began_ms in others[-1:])
 
     def could_not_run(self, task: str, why: Unavailability, began_ms: int, now_ms: int) -> None:
         """Note a run that was unavailable, and begin a pause."""
-        self._note(task, worked=False)
+        self._note(task, None)
+        if not self._errors[task]:
+            self._first_error_ms[task] = now_ms
         self._errors[task] += why.cause in UNEXPLAINED
         self.begin_pause(why, began_ms, now_ms)
 
@@ -102,6 +108,6 @@ class Availability:
         """Whether the command has failed with so many tasks, and succeeded with none, that it is probably wrong."""
         return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_MAX + agents - 1
 
-    def _note(self, task: str, *, worked: bool) -> None:
+    def _note(self, task: str, began_ms: int | None) -> None:
         self._worked.pop(task, None)
-        self._worked[task] = worked
+        self._worked[task] = began_ms

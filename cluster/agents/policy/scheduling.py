@@ -64,14 +64,14 @@ def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
 
 
 def only_a_person_can_help(board: Seen) -> bool:
-    """Whether agents and mergers have nothing more to do. That is also so if all tasks are finished."""
-    is_busy = any(
-        task.state in (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED)
-        and not task.is_finished
-        and not needs_a_person(task, board.rules)
-        for task in board.tasks.values()
-    )
+    """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
+    is_busy = any(_is_under_way(task, board.rules) for task in board.tasks.values())
     return not is_busy and not claimable(board)
+
+
+def has_delayed_merge(board: Seen) -> bool:
+    """Whether accepted work cannot be merged now. The cause may be over in a moment, like a remote that is away."""
+    return any(task.state == TaskState.ACCEPTED and task.delay for task in board.tasks.values())
 
 
 # --- blocked tasks ----------------------------------------------------------------------------------------------------

@@ -34,6 +34,8 @@ IDLE_SECONDS = 60.0
 """How often an idle agent reads the board, in case it has missed the news."""
 RETRY_SECONDS = 0.05
 """The first pause of an agent that another one has beaten to a task."""
+DELAYED_MERGE_SECONDS = 30.0
+"""How long agents that work until all is done wait for a merge that is delayed."""
 SHORTAGE_SECONDS = 15.0
 STATUS_SECONDS = 1.0
 STOP_SECONDS = 10.0
@@ -139,7 +141,10 @@ class Agent(ABC):
             news, board = pool.news, await self.connection.read()
             tasks = self.availability.in_order(self.wanted(board))
             if not tasks and options.until_done and scheduling.only_a_person_can_help(board):
-                return True
+                patience = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
+                if not patience or not await done_by(pool.clock, pool.clock.monotonic() + patience, news):
+                    return True
+                continue
             if not tasks:
                 self.show(Activity.IDLE)
                 turn, missed, seconds = self._place, 0, IDLE_SECONDS

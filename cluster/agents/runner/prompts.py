@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from cluster.agents.interfaces import Change, Resumed, Shell
 from cluster.agents.policy.scheduling import INCONCLUSIVE
+from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.policy.text import listed, short_line
 from swoosh.client.tasks import Seen
 from swoosh.regions.attempts import REASON_CHARS_KEPT
@@ -22,7 +23,6 @@ REASONS_MAX, OTHER_TASKS_MAX = 5, 20
 DIFF_CHARS_MAX = 50_000
 """A longer diff is not in the prompt, but in ``DIFF_FILE``."""
 DIFF_FILE = "swoosh-review.diff"
-OTHER_VERSION = ".other-version"
 
 _IN_THIS_FOLDER = """\
 This folder is a git repository of your own. Leave your work in it, committed or not, and do not push.

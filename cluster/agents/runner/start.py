@@ -58,8 +58,8 @@ async def run_agents(
         OSError, ValueError: the repository belongs to no cluster, a name is taken, or this user may not add agents.
         ClientError: no node answered, or the project is gone.
     """
-    if home.identity is not None:
-        raise PermissionError(f"this is the workspace of the agent {home.identity}, which may not start other agents")
+    if home.is_workspace:
+        raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
     member, clock = home.membership(), SystemClock()
     await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
     repository = GitRepository(Workspaces(home, clock, sandbox))

@@ -1,0 +1,118 @@
+"""A submission is approved only by a clear verdict of somebody who wrote no part of it."""
+
+import pytest
+
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy import scheduling
+from cluster.agents.runner import reviewer
+from cluster.agents.runner.reviewer import Reviewer
+from cluster.agents.workspace.workspace import GitWorkspace
+from swoosh.state import TaskRules
+from tests.helpers.merging import sure
+from tests.helpers.scripts import Story, until
+
+
+@pytest.fixture
+async def story(tmp_path, monkeypatch):
+    """Alice has submitted the parser."""
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    story = Story(tmp_path)
+    await story.add("parser")
+    assert await story.run("alice", "echo x > parser.py; echo one > readme")
+    return story
+
+
+@pytest.mark.parametrize(
+    ("script", "state", "reason"),
+    [
+        ("test -f parser.py", "ACCEPTED", None),
+        ("echo 'It is fine.'; echo '**APPROVE**'", "ACCEPTED", None),
+        ("rm -rf .git; test -f parser.py", "ACCEPTED", None),
+        ("test -f parser.py && echo '2 tests failed'; exit 1", "OPEN", "2 tests failed"),
+        ("echo 'REJECT: left are'; echo '- APPROVED'", "OPEN", "left are\n- APPROVED"),
+        ("echo 'I cannot APPROVE this'", "DONE", None),
+        (": claude; echo 'It lacks a test.'", "DONE", None),
+        ("kill -9 $$", "DONE", None),
+        ("echo 'GIVING UP: I cannot read it'", "DONE", None),
+    ],
+)
+async def test_verdicts(story, script, state, reason):
+    assert await story.review("bob", script) == (state != "DONE")
+    task = await story.task("parser")
+    assert (task.state, task.reasons) == (state, (reason,) if reason else ())
+    review = task.attempts[-1]
+    assert (review.role, review.agent, review.outcome) == (
+        "review",
+        "bob",
+        "failed" if state == "DONE" else "submitted",
+    )
+    assert not story.workspaces
+
+
+async def test_a_reviewer_gets_the_diff_and_a_command_that_shows_it(story):
+    show = """grep -qx -- -two "$SWOOSH_TASK_FILE" && $(grep -o 'git diff [0-9a-f]* HEAD') --name-only"""
+    await story.review("bob", f"{show}; exit 1")
+    assert (await story.task("parser")).reasons == ("parser.py\nreadme",)
+
+
+async def test_who_wrote_an_earlier_part_does_not_review(story):
+    await story.review("bob", "echo REJECT: no test")
+    assert await story.run("carol", "echo x > test_parser.py")
+    board, wanted = await story.board().read(), {}
+    for name in ("alice", "bob", "carol"):
+        async with story.agent(name, ":", kind=Reviewer) as agent:
+            wanted[name] = agent.wanted(board)
+    assert wanted == {"alice": [], "bob": ["parser"], "carol": []}
+
+
+@pytest.mark.parametrize("script", ["echo 'make: not found'; exit 127", ": claude; echo 'Usage limit reached'; exit 1"])
+async def test_a_reviewer_that_cannot_work_rejects_nothing(story, script):
+    assert not await story.review("bob", script)
+    task = await story.task("parser")
+    assert (task.state, task.failures, task.attempts[-1].outcome) == ("DONE", 0, "unavailable")
+
+
+@pytest.mark.parametrize(("script", "reviews"), [("echo 'Verdict: hm'", 3), ("echo 'QUESTION: Is that wanted?'", 1)])
+async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeypatch, script, reviews):
+    monkeypatch.setattr(reviewer, "AGAIN_SECONDS", 0)
+    assert await story.run("bob", script, kind=Reviewer, once=False, until_done=True)
+    board = await story.board().read()
+    task = board.tasks["parser"]
+    assert (task.state, task.failures, len(task.attempts)) == ("DONE", 0, 1 + reviews)
+    assert scheduling.needs_a_person(task, board.rules)
+
+
+async def test_a_verdict_that_the_command_has_signed_itself_counts(story, tmp_path):
+    script = f": claude; touch {tmp_path}/began; while test -e {tmp_path}/began; do sleep 0.01; done"
+    async with story.running("bob", script, kind=Reviewer, once=True) as running:
+        await until((tmp_path / "began").exists)
+        sure(await story.board("bob").judge("parser", (await story.task("parser")).commit, "approve"))
+        (tmp_path / "began").unlink()
+        assert await running
+    assert story.said[-1] == "bob approves parser"
+
+
+async def test_a_workspace_that_cannot_be_deleted_does_not_end_the_review(story, monkeypatch):
+    async def fail(_):
+        raise RepositoryError("failed to delete")
+
+    monkeypatch.setattr(GitWorkspace, "remove", fail)
+    assert not await story.review("bob", "kill -9 $$")
+    assert await story.review("bob", "test -f parser.py")
+
+
+async def test_a_program_that_once_answered_in_words_approves_nothing_without_them(story, tmp_path):
+    await story.add("docs")
+    await story.run("alice", "echo x > docs")
+    script = f"mkdir {tmp_path}/asked && echo 'REJECT: no test' || echo 'It lacks a test.'"
+    async with story.agent("bob", script, kind=Reviewer, once=True) as agent:
+        assert [await agent.run(), await agent.run()] == [True, False]
+    assert sorted((await story.states()).values()) == ["DONE", "OPEN"]
+
+
+async def test_a_submission_is_judged_after_fewer_approvals_are_wanted(story):
+    sure(await story.board().configure(TaskRules("main", "merged", approvals=2)))
+    assert await story.review("bob", "true")
+    sure(await story.board().configure(TaskRules("main", "merged", approvals=1)))
+    assert await story.review("carol", "true")
+    assert (await story.task("parser")).state == "ACCEPTED"

@@ -1,0 +1,89 @@
+"""Workers and reviewers whose commands are shell scripts, with a real board and real repositories."""
+
+import asyncio
+import os
+from contextlib import asynccontextmanager
+
+from cluster.agents import names
+from cluster.agents.adapters.plain import Plain
+from cluster.agents.git.branches import Branches
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import Identity, SandboxMode
+from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.pool import Options, Pool
+from cluster.agents.runner.reviewer import Reviewer
+from cluster.agents.runner.worker import Worker
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.randomness import SystemEntropy
+from cluster.runtime.together import end_all
+from swoosh.state import TaskRules
+from tests.helpers import merging
+from tests.helpers.merging import sure
+from tests.helpers.worker_world import PROJECT, sdk
+
+
+class Story(merging.Story):
+    """Alice, Bob and others work in the repository ``where``. The target is the branch ``merged``."""
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.branches, self.where, self.cache = Branches(self.atlas.path), self.atlas.path, folder / "cache"
+
+    async def add(self, *tasks, check="", approvals=1, tries=3):
+        sure(await self.board().configure(TaskRules("main", "merged", check, approvals, tries)))
+        sure(await self.board("alice").add([{"id": each, "title": f"Write {each}"} for each in tasks]))
+
+    @asynccontextmanager
+    async def agent(self, signer, script, *more, kind=Worker, seconds=60, **options):
+        home, clock = await home_of(self.where), SystemClock()
+        launcher = ProcessLauncher(
+            Plain(("sh", "-c", script, "sh", *more)), home.folder / "logs", clock, seconds=seconds
+        )
+        repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF))
+        pool = Pool(launcher, repository, Options(**options), clock, SystemEntropy(), self.said.append)
+        name = names.exactly(home.folder / "agents", signer)
+        try:
+            yield kind(
+                Identity(signer, signer, lock=name.lock), sdk(self.world, signer, SystemEntropy()), PROJECT, pool
+            )
+        finally:
+            os.close(name.lock)
+
+    async def run(self, signer, script, *more, **how):
+        """One agent makes one attempt. Returns whether it submitted."""
+        async with self.agent(signer, script, *more, **{"once": True, **how}) as agent:
+            return await agent.run()
+
+    async def review(self, signer, script):
+        return await self.run(signer, script, kind=Reviewer)
+
+    @asynccontextmanager
+    async def running(self, signer, script, **how):
+        """An agent that is stopped at the end of the block."""
+        async with self.agent(signer, script, **how) as agent:
+            running = asyncio.ensure_future(agent.run())
+            try:
+                yield running
+            finally:
+                await end_all([running])
+
+    async def task(self, name):
+        return (await self.tasks())[name]
+
+    def files(self, branch):
+        return set(self.atlas.git("ls-tree", "--name-only", branch).splitlines())
+
+    def has_said(self, words):
+        return any(words in line for line in self.said)
+
+    @property
+    def workspaces(self):
+        """The workspaces that exist."""
+        return [each.parent for each in self.cache.glob("**/agents/*/*/.git")]
+
+
+async def until(condition):
+    while not condition():
+        await asyncio.sleep(0.02)
