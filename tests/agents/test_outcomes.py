@@ -128,6 +128,13 @@ def test_an_unexplained_error_is_the_fault_of_a_task_once_the_command_works_with
     assert not availability.blames("bad", LIMIT) and not availability.blames("new", UNKNOWN)
 
 
+def test_a_run_that_began_before_the_first_error_does_not_blame_the_task():
+    availability = Availability()
+    availability.could_not_run("a", UNKNOWN, 1_000, 2_000)
+    availability.ran("good", 0, succeeded=True)
+    assert not availability.blames("a", UNKNOWN)
+
+
 def test_a_command_that_has_stopped_working_is_not_taken_for_two_bad_tasks_at_once():
     availability = Availability()
     availability.ran("good", 0, succeeded=True)
