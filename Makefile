@@ -55,10 +55,28 @@ test: $(STAMP) ## The fast suite, under five minutes on two cores
 test-system: $(STAMP) ## The slow suite: real processes, real disks, killed leaders
 	@$(BIN)/python -m pytest -m system tests/system tests/released
 
+TOOLS       := $(HOME)/.cache/swoosh-test-tools
+NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
+
 .PHONY: test-tools
 test-tools: ## Install the programs from npm that the slow suite drives: a coding agent, and an inspector of MCP servers
-	@npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix $(HOME)/.cache/swoosh-test-tools \
-	  @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5
+	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5
+
+AGENTS ?= claude codex gemini opencode
+REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(BIN)/python -m pytest -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'
+
+.PHONY: agent-tools
+agent-tools: $(STAMP) test-tools
+	@for name in $(filter-out codex,$(AGENTS)); do $(NPM_INSTALL) $(TOOLS)/$$name $$($(BIN)/python -c \
+	  "from cluster.agents.adapters.registry import AGENTS; print(AGENTS['$$name'].package)") || exit 1; done
+
+.PHONY: test-agents
+test-agents: agent-tools ## Real coding agents with a stand-in model, in a network that has only loopback (AGENTS=)
+	@$(REAL_AGENTS) tests/real_agents
+
+.PHONY: agent-events
+agent-events: agent-tools ## Record anew what the real agents print, for the fast tests; read the diff (AGENTS=)
+	@REWRITE=1 $(REAL_AGENTS) tests/real_agents/test_programs.py::test_the_events_say_what_happened
 
 FROM  ?= 0
 SEEDS ?= 300
@@ -71,6 +89,14 @@ sim: $(STAMP) ## Whole nodes under seeded faults on virtual time (FROM= SEEDS= N
 .PHONY: sim-mutants
 sim-mutants: $(STAMP) ## Does the simulation see planted bugs?
 	@$(BIN)/python -m chaos.simulation mutants
+
+.PHONY: sim-agents
+sim-agents: $(STAMP) ## Workers and reviewers crash, hang and lie on those nodes (FROM= SEEDS=)
+	@$(BIN)/python -m chaos.simulation --agents seeds --from $(FROM) --seeds $(SEEDS)
+
+.PHONY: sim-agents-mutants
+sim-agents-mutants: $(STAMP) ## Does the agents' simulation see a planted bug for each guarantee?
+	@$(BIN)/python -m chaos.simulation --agents mutants --seeds 300
 
 .PHONY: sim-hours
 sim-hours: HOURS = 10

@@ -15,7 +15,7 @@ from chaos.simulation.virtual_time import VirtualLoop
 EVENTS_KEPT = 200
 LEFT_OUT = frozenset({"state_pre_hash", "state_post_hash", "hlc", "window_id", "signer", "idem_key", "region", "event"})
 """Fields of log events that only make a line long."""
-LIBRARIES = tuple(logging.getLogger(name) for name in ("pysyncobj", "aiohttp.server", "asyncio"))
+LIBRARIES = tuple(logging.getLogger(name) for name in ("pysyncobj", "aiohttp.server", "asyncio", "swoosh.client"))
 
 
 class Log:

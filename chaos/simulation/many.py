@@ -6,58 +6,45 @@ import multiprocessing
 import os
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor, as_completed
-from functools import partial
 from itertools import islice
 from typing import Any
 
-from chaos.simulation import plan
-from chaos.simulation.run import Result, run
+from chaos.simulation.plan import Plan
+from chaos.simulation.run import Result
 from cluster.runtime.process import end_with_parent
 
 SEEDS_PER_PROCESS = 50
 
 
 def run_all(
-    seeds: Iterable[int],
-    nodes: int,
+    run: Callable[[Plan], Result],
+    plans: Iterable[Plan],
     jobs: int,
     *,
     hash_seed: str = "0",
     prepare: tuple[Callable[..., None], Any] | None = None,
 ) -> Iterator[Result]:
-    """The runs of these seeds on so many nodes; see `in_processes`."""
-    return in_processes(partial(run_seed, nodes=nodes), seeds, jobs, hash_seed=hash_seed, prepare=prepare)
-
-
-def in_processes(
-    one: Callable[[int], Result],
-    seeds: Iterable[int],
-    jobs: int,
-    *,
-    hash_seed: str = "0",
-    prepare: tuple[Callable[..., None], Any] | None = None,
-) -> Iterator[Result]:
-    """The result of every seed, as soon as it is ready, from processes started with this PYTHONHASHSEED.
+    """The result of every plan, as soon as it is ready, from processes started with this PYTHONHASHSEED.
 
     Args:
-        prepare: a function and its argument, called once in each process before any seed.
+        prepare: a function and its argument, called once in each process before any plan.
     """
     os.environ["PYTHONHASHSEED"] = hash_seed
-    waiting = iter(seeds)
+    waiting = iter(plans)
     # Fresh processes from time to time: what a run leaves in caches adds up. The executor's own way of replacing
     # workers (max_tasks_per_child) can hang when the last ones end together (CPython issue 115634).
     while chunk := list(islice(waiting, jobs * SEEDS_PER_PROCESS)):
-        yield from _run_chunk(one, chunk, jobs, prepare or (_nothing, None))
+        yield from _run_chunk(run, chunk, jobs, prepare or (_nothing, None))
 
 
 def _run_chunk(
-    one: Callable[[int], Result], seeds: list[int], jobs: int, prepare: tuple[Callable[..., None], Any]
+    run: Callable[[Plan], Result], plans: list[Plan], jobs: int, prepare: tuple[Callable[..., None], Any]
 ) -> Iterator[Result]:
     pool = ProcessPoolExecutor(
         jobs, mp_context=multiprocessing.get_context("spawn"), initializer=_begin, initargs=prepare
     )
     try:
-        for future in as_completed([pool.submit(one, seed) for seed in seeds]):
+        for future in as_completed([pool.submit(run, plan) for plan in plans]):
             yield future.result()
     finally:
         pool.shutdown(cancel_futures=True)
@@ -69,8 +56,3 @@ def _begin(prepare: Callable[..., None], argument: Any) -> None:
 
 
 def _nothing(_: None) -> None: ...
-
-
-def run_seed(seed: int, nodes: int) -> Result:
-    """The run of one seed."""
-    return run(plan.make(seed, nodes))

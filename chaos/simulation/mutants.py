@@ -49,14 +49,16 @@ VARIABLE = "SWOOSH_PLANTED"
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """A planted bug. ``directed`` is the test that shows it if random runs do not."""
+    """A planted bug. ``directed`` is the test that shows it if random runs do not. With a ``kind``, only a violation
+    of that kind counts."""
 
     what: str
     plant: Callable[[], None]
     directed: str = ""
+    kind: str | None = None
 
 
-def _replace(owner: Any, name: str, make: Callable[[Any], Any]) -> None:
+def wrap(owner: Any, name: str, make: Callable[[Any], Any]) -> None:
     """Put ``make(original)`` in the place of a function."""
     setattr(owner, name, make(getattr(owner, name)))
 
@@ -85,7 +87,7 @@ def _skip_the_barrier() -> None:
 
         return begin_write
 
-    _replace(Journal, "_begin_write", make)
+    wrap(Journal, "_begin_write", make)
 
 
 def _acknowledge_before_commit() -> None:
@@ -98,7 +100,7 @@ def _acknowledge_before_commit() -> None:
 
         return next_entry
 
-    _replace(Proposals, "next_entry", make)
+    wrap(Proposals, "next_entry", make)
 
 
 def _forget_the_vote() -> None:
@@ -132,7 +134,7 @@ def _count_a_stale_acknowledgement() -> None:
 
         return next_node_idx
 
-    _replace(Guard, "_next_node_idx", make)
+    wrap(Guard, "_next_node_idx", make)
 
 
 def _commit_over_an_unverified_tail() -> None:
@@ -143,7 +145,7 @@ def _commit_over_an_unverified_tail() -> None:
 
         return stripped
 
-    _replace(message_filter, "without_known_entries", make)
+    wrap(message_filter, "without_known_entries", make)
 
 
 def _believe_an_earlier_connection() -> None:
@@ -200,7 +202,7 @@ def _float_in_a_hash() -> None:
 
         return apply
 
-    _replace(Machine, "apply", make)
+    wrap(Machine, "apply", make)
     Machine.cluster_hash = property(lambda self: digest("cluster", {"sum": repr(sums.get(self, 0.1))}))  # type: ignore[method-assign,assignment]
 
 
@@ -217,7 +219,7 @@ def _wall_clock_in_the_reducer() -> None:
 
         return reduce
 
-    _replace(machine, "reduce", make)
+    wrap(machine, "reduce", make)
 
 
 def _two_epochs_at_once() -> None:
@@ -229,7 +231,7 @@ def _two_epochs_at_once() -> None:
 
         return regions_after
 
-    _replace(reducer, "_regions_after", make)
+    wrap(reducer, "_regions_after", make)
 
 
 def _accept_on_a_changed_part() -> None:
@@ -264,7 +266,7 @@ def _keep_leadership_during_a_sync() -> None:
 
         return transfer
 
-    _replace(Raft, "transfer_leadership", make)
+    wrap(Raft, "transfer_leadership", make)
 
 
 # --- restores ---------------------------------------------------------------------------------------------------------
@@ -279,7 +281,7 @@ def _restore_without_the_log() -> None:
 
         return apply_the_rest
 
-    _replace(restore, "apply_the_rest", make)
+    wrap(restore, "apply_the_rest", make)
 
 
 def _restore_without_keys() -> None:
@@ -292,7 +294,7 @@ def _restore_without_keys() -> None:
 
         return forget_the_node
 
-    _replace(restore, "_forget_the_node", make)
+    wrap(restore, "_forget_the_node", make)
 
 
 def _restore_the_votes() -> None:
@@ -312,7 +314,7 @@ def _another_name_for_each_call() -> None:
         calls = count()
         return lambda *of: digest("effect", [original(*of), next(calls)])
 
-    _replace(environment, "effect_id", make)
+    wrap(environment, "effect_id", make)
 
 
 def _call_an_unanswered_record_delivered() -> None:
@@ -325,11 +327,11 @@ def _call_an_unanswered_record_delivered() -> None:
 
         return send
 
-    _replace(sinks.Http, "_send", make)
+    wrap(sinks.Http, "_send", make)
 
 
 def _sleep_through_a_void_license() -> None:
-    _replace(kaching, "LOOK_SECONDS", lambda _: 60.0)
+    wrap(kaching, "LOOK_SECONDS", lambda _: 60.0)
 
 
 # --- sockets and files ------------------------------------------------------------------------------------------------
@@ -340,7 +342,7 @@ def _close_a_port_at_once() -> None:
         server.close()
 
     for module in (connections, listener):
-        _replace(module, "close_port", lambda _: close_port)
+        wrap(module, "close_port", lambda _: close_port)
 
 
 def _let_few_connections_wait() -> None:
@@ -355,15 +357,15 @@ def _overlook_changes_at_the_start() -> None:
 
         return trusting
 
-    _replace(FileWatch, "__init__", make)
+    wrap(FileWatch, "__init__", make)
 
 
 def _expect_only_utf_8() -> None:
-    _replace(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
+    wrap(backup, "UNREADABLE", lambda _: (msgspec.DecodeError,))
 
 
 def _let_no_council_rest() -> None:
-    _replace(Watchlist, "rest", lambda _: lambda _self, _project: None)
+    wrap(Watchlist, "rest", lambda _: lambda _self, _project: None)
 
 
 MUTANTS: dict[str, Mutant] = {
@@ -460,12 +462,7 @@ MUTANTS: dict[str, Mutant] = {
 }
 
 
-def plant(name: str) -> None:
-    """Put a bug into this process, for good."""
-    MUTANTS[name].plant()
-
-
 def plant_for_tests() -> None:
     """Plant what the environment names."""
     if name := os.environ.get(VARIABLE):
-        plant(name)
+        MUTANTS[name].plant()

@@ -65,6 +65,8 @@ class NodeHost(Host["NodeProcess"]):
         self.context, self.systems, self.observer = context, systems, observer
         self.build = the_chart()
         """The charts of the version that is installed."""
+        self.slept = 0.0
+        """For how long it has been asleep in all. The consensus library reads one monotonic clock for all nodes."""
         self.nearly_full = False
         self.busy_until = 0.0
         """Until then no core is idle, so no check of a snapshot ends."""
@@ -162,6 +164,7 @@ class NodeProcess(Process):
         context = host.context
         super().__init__(host, context.loop, context.network, host.observer)
         self.host, self._context = host, context
+        self.clock.slept = host.slept
         self.listening = False
         self._open: dict[http.Connection, None] = {}
 

@@ -12,12 +12,15 @@ from itertools import pairwise
 import msgspec
 
 from chaos.simulation.plan import Http, Plan
-from chaos.simulation.run import Result, run
+from chaos.simulation.run import Result
+from chaos.simulation.run import run as run_nodes
 
 RUNS_MAX = 400
 
 
-def shrink(plan: Plan, kind: str, tell: Callable[[str], None] = lambda text: None) -> tuple[Plan, Result]:
+def shrink(
+    plan: Plan, kind: str, tell: Callable[[str], None] = lambda text: None, run: Callable[[Plan], Result] = run_nodes
+) -> tuple[Plan, Result]:
     """The smallest plan found, and its result."""
     best, result, left = plan, run(plan), RUNS_MAX
     pieces = 2

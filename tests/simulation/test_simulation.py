@@ -98,16 +98,15 @@ def told(plan: Plan, kind: str | None) -> Result:
 _NOTHING = Result(0, 3, None, None, 0.0, 0.0, 0, 0, 0, {}, {}, "")
 
 
-def test_a_plan_shrinks_to_the_steps_that_matter(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_plan_shrinks_to_the_steps_that_matter() -> None:
     """Two of sixty steps, far apart, break the promise together. Only these two are left."""
 
     def pretend(plan: Plan) -> Result:
         there = {step.to for step in plan.steps}
         return told(plan, "divergence" if {"n17", "n48"} <= there else "liveness" if "n17" in there else None)
 
-    monkeypatch.setattr(shrinking, "run", pretend)
     steps = tuple(Step(float(number), "crash", f"n{number}") for number in range(60))
-    smallest, result = shrinking.shrink(Plan(1, http=Http(0.1, 0.1, 0.1), steps=steps), "divergence")
+    smallest, result = shrinking.shrink(Plan(1, http=Http(0.1, 0.1, 0.1), steps=steps), "divergence", run=pretend)
     assert [step.to for step in smallest.steps] == ["n17", "n48"]
     assert smallest.http == Http()
     assert result.kind == "divergence"

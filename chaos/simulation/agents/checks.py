@@ -1,0 +1,305 @@
+"""The guarantees of the agent layer, as checks. docs/agents.md states them; the merge check is not simulated yet.
+
+They run after every entry of the log, at the start of every program, and before every workspace is deleted. They
+compare the log with what the fakes know, and never ask a driver what it believes.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from chaos.simulation.agents.git import Link, Tree, added_lines, lines
+from chaos.simulation.agents.people import PERSON_KEYS
+from chaos.simulation.agents.repository import FakeWorkspace
+from chaos.simulation.agents.truth import SECRET, Act, Life, ProgramRun, Trait, World
+from cluster.agents.policy import status
+from swoosh.client.tasks import Seen
+from swoosh.regions.tasks import APPROVE
+from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
+from swoosh.wal import WalRecord
+
+NOTICE_SECONDS = 75.0
+"""Without faults, an agent learns within this time that it has lost its task: a heartbeat, and a few lost requests."""
+LOST_LEASES_IN_A_ROW = 3
+_TASKS_FAULT = (
+    Act.FAIL,
+    Act.HANG,
+    Act.GO_SILENT,
+    Act.CLAIM_SUCCESS,
+    Act.LEAVE_MARKERS,
+    Act.LEAVE_LINK,
+    Act.FAIL_AT_ONCE,
+)
+_REJECTING = (Act.REJECT, Act.REJECT_AND_QUOTE)
+_UNDECIDED = (Act.WAFFLE, Act.HANG_IN_REVIEW)
+
+
+class Guarantee(StrEnum):
+    """The kinds of violation."""
+
+    ONE_OWNER = "one owner"
+    NOTHING_LOST = "nothing is lost"
+    USERS_THINGS = "the user's things stay theirs"
+    INDEPENDENT_APPROVAL = "independent approval"
+    FAIR_TRIES = "only the task's fault costs a try"
+    PROGRESS = "progress"
+
+
+@dataclass
+class Claim:
+    """One claim on a task.
+
+    Attributes:
+        finished_tasks: how many tasks were finished when it began.
+        helpers: the other tasks that have been on their way to the target all through it.
+        is_lost: its lease ran out, or its process died.
+    """
+
+    agent: str
+    life: Life
+    began: float
+    finished_tasks: int
+    helpers: set[str]
+    ended: float | None = None
+    is_lost: bool = False
+
+
+class AgentChecks:
+    """The checks of one run. ``agents`` has the name of each principal, and ``broken`` notes a violation."""
+
+    def __init__(self, world: World, agents: Mapping[str, str], broken: Callable[[str, str], None]) -> None:
+        self._world, self._agents, self._broken = world, agents, broken
+        self._person = world.context.client_keys["operator"].principal
+        self._claims: dict[tuple[str, int], Claim] = {}
+        self.outcomes: Counter[str] = Counter()
+        """How claims have ended, as the log says."""
+        world.on_run.append(self._on_run)
+        for clone in world.clones:
+            clone.on_remove = self._on_remove
+
+    def on_entry(self, before: Seen, records: Sequence[WalRecord]) -> None:
+        """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
+        for record in records:
+            if record.signer == self._person and not record.idem_key.startswith(PERSON_KEYS):
+                self._broken(Guarantee.USERS_THINGS, f"{record.transition_name} has the user's key, but is not theirs")
+        for name, new in self._world.board.tasks.items():
+            old = before.tasks.get(name, new)
+            if old.state == TaskState.CLAIMED and (new.state, new.claims) != (old.state, old.claims):
+                self._on_claim_ended(name, old, new, records)
+            if new.claims > old.claims:
+                self._on_claim(name, new)
+            if new.failures > old.failures and (excuse := self._excuse(name, old)):
+                self._broken(Guarantee.FAIR_TRIES, f"{name} has lost a try, although {excuse}: {new.reasons[-1]}")
+            for judge, verdict in new.verdicts.items():
+                if verdict.verdict == APPROVE and judge not in old.verdicts and judge != self._person:
+                    self._on_approval(name, new, self._agents[judge])
+            if new.state == TaskState.ACCEPTED != old.state:
+                self._on_accepted(name, new)
+        under_way = self._under_way()
+        for claim in self._claims.values():
+            if claim.ended is None:
+                claim.helpers &= under_way
+
+    # --- one owner ----------------------------------------------------------------------------------------------------
+
+    def _on_claim(self, name: str, task: BoardTask) -> None:
+        world, agent = self._world, self._agents[task.owner]
+        claim = Claim(agent, world.lives[agent], world.now, world.finished_tasks, self._under_way() - {name})
+        self._claims[name, task.claims] = claim
+
+    def _on_claim_ended(self, name: str, old: BoardTask, new: BoardTask, records: Sequence[WalRecord]) -> None:
+        claim, attempt = self._claims[name, old.claims], _attempt(new, old.claims)
+        claim.ended = self._world.now
+        if attempt is None:
+            if new.state != TaskState.DROPPED:
+                self._broken(Guarantee.ONE_OWNER, f"{new.agent} has claimed {name}, which {claim.agent} still has")
+            return
+        self.outcomes[f"{attempt.outcome} {attempt.cause}".strip()] += 1
+        is_due = old.expires_ms <= records[-1].timestamp // 1000
+        claim.is_lost = attempt.cause == AttemptCause.LEASE and (is_due or not claim.life.is_alive)
+        if not claim.is_lost and {old.owner, self._person}.isdisjoint(record.signer for record in records):
+            self._broken(Guarantee.ONE_OWNER, f"somebody else has ended the claim of {claim.agent} on {name} early")
+        if attempt.outcome == AttemptOutcome.SUBMITTED:
+            if (author := self._world.objects.commits[new.commit].author) != claim.agent:
+                self._broken(Guarantee.ONE_OWNER, f"{author} has submitted {name}, which {claim.agent} has claimed")
+            self._on_submission(name, new)
+
+    def _on_run(self, run: ProgramRun) -> None:
+        if run.role is AttemptRole.REVIEW:
+            same = [each for each in self._reviews(run.task, run.base, run.agent) if each.life is run.life]
+            if sum(each.act in _UNDECIDED for each in same[:-1]) >= self._world.board.rules.tries + len(
+                run.life.sleeps
+            ):
+                self._broken(Guarantee.PROGRESS, f"{run.agent} reviews one submission for {run.task} again and again")
+            return
+        claim = self._claims.get((run.task, run.number))
+        if claim is None or claim.agent != run.agent:
+            self._broken(Guarantee.ONE_OWNER, f"{run.agent} works on {run.task} without a claim")
+        elif len(self._work(run.task, run.number)) > 1:
+            self._broken(Guarantee.ONE_OWNER, f"claim {run.number} on {run.task} has started a second program")
+
+    def now_and_then(self) -> None:
+        """A program whose claim has ended must be stopped as soon as its agent can know that."""
+        for run in self._world.runs:
+            claim = self._claims.get((run.task, run.number)) if run.is_running else None
+            if claim and claim.ended is not None and self._world.calm_seconds(claim.ended) > NOTICE_SECONDS:
+                self._broken(Guarantee.ONE_OWNER, f"{run.agent} still works on {run.task}, long after it has lost it")
+
+    # --- nothing is lost ----------------------------------------------------------------------------------------------
+
+    def _on_remove(self, workspace: FakeWorkspace) -> None:
+        if workspace.is_review:
+            return
+        objects, clone = self._world.objects, workspace.repository.clone
+        written = _all_lines([workspace.files, *map(objects.files, workspace.strays)])
+        kept = _all_lines(map(objects.files, objects.history(*clone.refs.values())))
+        if lost := sorted((written - kept) & self._world.writers.keys()):
+            self._broken(Guarantee.NOTHING_LOST, f"{workspace.folder} is deleted, but no ref has {lost}")
+
+    def at_the_end(self) -> None:
+        """Each line that an agent ever wrote is on a ref, or in a workspace that still exists."""
+        world, objects = self._world, self._world.objects
+        left = [workspace for clone in world.clones for workspace in clone.workspaces]
+        tips = [tip for clone in world.clones for tip in clone.refs.values()]
+        commits = objects.history(*tips, *(stray for workspace in left for stray in workspace.strays))
+        kept = _all_lines([*map(objects.files, commits), *(workspace.files for workspace in left)])
+        if lost := sorted(world.writers.keys() - kept):
+            self._broken(Guarantee.NOTHING_LOST, f"no ref and no workspace has {lost}")
+
+    # --- the user's things, and independent approval ------------------------------------------------------------------
+
+    def _on_submission(self, name: str, task: BoardTask) -> None:
+        objects = self._world.objects
+        if task.commit not in objects.history(*self._world.branches.values()):
+            self._broken(Guarantee.NOTHING_LOST, f"the submission for {name} is on no branch")
+        for path, content in objects.files(task.commit).items():
+            if isinstance(content, Link):
+                self._broken(Guarantee.USERS_THINGS, f"merging {name} would put a link to {content.target} at {path}")
+            elif "<<<<<<< " in content:
+                self._broken(Guarantee.USERS_THINGS, f"merging {name} would put conflict markers into {path}")
+
+    def _new_lines(self, commit: str) -> list[str]:
+        objects = self._world.objects
+        old = objects.files(objects.base_of(commit))
+        return [line for path, content in objects.files(commit).items() for line in added_lines(old.get(path), content)]
+
+    def _on_approval(self, name: str, task: BoardTask, judge: str) -> None:
+        if own := [line for line in self._new_lines(task.commit) if self._world.writers.get(line) == judge]:
+            self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{judge} has approved {name}, and wrote {own}")
+        acts = [run.act for run in self._reviews(name, task.commit, judge)]
+        if acts and Act.APPROVE not in acts:
+            self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{judge} has approved {name}, but meant: {', '.join(acts)}")
+
+    def _on_accepted(self, name: str, task: BoardTask) -> None:
+        if self._person in task.verdicts:
+            return
+        if len(task.verdicts) < self._world.board.rules.approvals:
+            self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{name} is accepted with {len(task.verdicts)} approvals")
+        if SECRET in self._new_lines(task.commit):
+            self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{name} adds a secret, and is accepted without a person")
+
+    # --- only the task's fault costs a try ----------------------------------------------------------------------------
+
+    def _excuse(self, name: str, old: BoardTask) -> str | None:
+        """Why the failure that has just been counted was not the task's fault. None if it was."""
+        if old.state == TaskState.ACCEPTED:
+            return None if old.commit in self._world.failed_checks else "its check has not failed"
+        if old.state == TaskState.DONE:
+            return None if self._is_rejected(name, old.commit) else "no reviewer meant to reject it"
+        claim = self._claims[name, old.claims]
+        if claim.is_lost:
+            return self._excuse_for_lost_lease(name, old.claims)
+        run = next(iter(self._work(name, old.claims)), None)
+        if run is not None and run.act in _TASKS_FAULT:
+            return None
+        if run is not None and run.act is Act.GIVE_UP:
+            if run.finished_tasks > claim.finished_tasks:
+                return "the target has moved since it gave up"
+            return f"it only waits for {', '.join(sorted(claim.helpers))}" if claim.helpers else None
+        # Two breakdowns can hit the same task, with good runs between them. No driver can tell that from a bad task.
+        is_suspect = self._world.natures[name].trait is Trait.FAILS_AT_ONCE
+        looks_guilty = self._world.breakdowns[claim.life.machine] + is_suspect > 1
+        if looks_guilty and (run is None or run.act not in (Act.UNAVAILABLE, Act.LOSE_CONNECTION)):
+            return None
+        return "its program was never started" if run is None else f"its program did this: {run.act}"
+
+    def _excuse_for_lost_lease(self, name: str, number: int) -> str | None:
+        """The cluster learns of a sleep only when the machine is back, so it cannot know of a recent one."""
+        for earlier in range(number - LOST_LEASES_IN_A_ROW + 1, number):
+            claim = self._claims.get((name, earlier))
+            if claim is None or not claim.is_lost or claim.ended is None:
+                return f"it has not lost {LOST_LEASES_IN_A_ROW} leases in a row"
+            has_slept = any(claim.began < each < claim.ended for each in claim.life.sleeps)
+            if has_slept and claim.life.is_alive and self._world.calm_seconds(claim.ended) > NOTICE_SECONDS:
+                return f"the machine slept during attempt {earlier}"
+        return None
+
+    def _is_rejected(self, name: str, commit: str) -> bool:
+        """A plain command also rejects by failing, as a test suite does, if it works without the submission."""
+        runs, base = self._world.runs, self._world.objects.base_of(commit)
+        for run in self._reviews(name, commit):
+            later = [each for each in self._reviews(name, base, run.agent) if runs.index(each) > runs.index(run)]
+            fails_only_here = run.act in (Act.UNAVAILABLE, Act.BROKEN_COMMAND) and later and later[0].act != run.act
+            if run.act in _REJECTING or (fails_only_here and not run.life.has_adapter):
+                return True
+        return False
+
+    def _under_way(self) -> set[str]:
+        """The tasks that can surely still move the target: submitted ones, and those on which nobody has given up."""
+        tasks, gave_up = self._world.board.tasks, {run.task for run in self._world.runs if run.act is Act.GIVE_UP}
+        return {
+            name
+            for name, task in tasks.items()
+            if task.state in (TaskState.DONE, TaskState.ACCEPTED)
+            or (task.state in (TaskState.OPEN, TaskState.CLAIMED) and name not in gave_up)
+        }
+
+    # --- progress -----------------------------------------------------------------------------------------------------
+
+    def at_rest(self) -> None:
+        """Agents have nothing more to do. So each unfinished task must really wait for a person, and say why."""
+        board = self._world.board
+        waiting = {name: task for name, task in board.tasks.items() if not task.is_finished}
+        needy = [name for name, task in waiting.items() if self.needs_a_person(name, task)]
+        for name, task in waiting.items():
+            is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
+            if name not in needy and not (needy and is_behind):
+                self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, although no person is needed")
+            if not status.cause(name, board):
+                self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
+
+    def needs_a_person(self, name: str, task: BoardTask) -> bool:
+        """Whether the task is stuck, has a secret, baffles its reviewers, or looks like a broken command."""
+        if task.state == TaskState.DONE:
+            is_undecided = any(run.act in _UNDECIDED for run in self._reviews(name, task.commit))
+            return is_undecided or SECRET in self._new_lines(task.commit)
+        return task.state == TaskState.STUCK or self.looks_like_a_broken_command(name, task)
+
+    def looks_like_a_broken_command(self, name: str, task: BoardTask) -> bool:
+        """Whether the task fails at once, and no running worker has seen its command work with another task."""
+        workers = (run.life for run in self._world.runs if run.role is AttemptRole.WORK and run.life.is_alive)
+        is_reported = task.state == TaskState.OPEN and task.wait and task.wait.outcome == AttemptOutcome.UNAVAILABLE
+        is_at_fault = bool(is_reported) and self._world.natures[name].trait is Trait.FAILS_AT_ONCE
+        return is_at_fault and not any(life.worked_on - {name} for life in workers)
+
+    # --- runs ---------------------------------------------------------------------------------------------------------
+
+    def _work(self, task: str, number: int) -> list[ProgramRun]:
+        return [run for run in self._world.runs if (run.role, run.task, run.number) == (AttemptRole.WORK, task, number)]
+
+    def _reviews(self, task: str, commit: str, agent: str | None = None) -> list[ProgramRun]:
+        wanted = (AttemptRole.REVIEW, task, commit)
+        return [
+            run for run in self._world.runs if (run.role, run.task, run.base) == wanted and agent in (None, run.agent)
+        ]
+
+
+def _attempt(task: BoardTask, number: int) -> Attempt | None:
+    return next((each for each in task.attempts or () if (each.role, each.number) == (AttemptRole.WORK, number)), None)
+
+
+def _all_lines(trees: Iterable[Tree]) -> set[str]:
+    return {line for tree in trees for content in tree.values() for line in lines(content)}

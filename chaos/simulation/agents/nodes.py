@@ -1,0 +1,118 @@
+"""How agents reach the simulated nodes, and how those get through long waits cheaply.
+
+Agents wait for minutes, and three idle nodes cost a second of processor time in two of those. So while nobody asks
+anything and no lease is due, the nodes' machines sleep. The next request wakes them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+
+from chaos.simulation.agents.truth import World
+from chaos.simulation.cluster_state import are_equal, leader_of
+from chaos.simulation.http_callers import ClientHttp
+from chaos.simulation.node import NodeHost
+from chaos.simulation.outside_systems import OutsideSystems
+from chaos.simulation.virtual_time import EPOCH_US
+from cluster.providers.system import System
+from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.randomness import SeededEntropy
+from swoosh.client import Client, Key
+from swoosh.client.transport import Reply
+from swoosh.state import TaskState
+
+AWAKE_SECONDS = 0.1
+"""For how long nodes stay awake after a request."""
+LICENSE_LIFE_MS = 86_400_000
+
+
+class LicenseOnly(OutsideSystems):
+    """Nodes that need nothing from outside but a license, which lasts for the whole run."""
+
+    def tables(self) -> tuple[System, ...]:
+        return super().tables()[:1]
+
+    def license_as_usual(self) -> None:
+        self.authority.change({"status": "active", "retry_after_s": 0, "life_ms": LICENSE_LIFE_MS})
+
+
+class Nodes:
+    """The cluster of a run with agents."""
+
+    def __init__(self, world: World, hosts: Mapping[str, NodeHost]) -> None:
+        self._world, self._hosts = world, hosts.values()
+        self._awake_until = 0.0
+        self._is_asleep = False
+        self._timer: Handle | None = None
+
+    def client(
+        self, name: str, key: Key, clock: Clock | None = None, before: Callable[[], Awaitable[None]] | None = None
+    ) -> Client:
+        """The real SDK. ``name`` sets its draws apart, and ``before`` is awaited before each request."""
+        context = self._world.context
+        first = int(context.chance.at("first node", name) * len(context.names))
+        return Client(
+            [f"http://{node}" for node in (*context.names[first:], *context.names[:first])],
+            key=key,
+            cluster_id=context.cluster_id,
+            clock=clock or context.clock,
+            entropy=SeededEntropy(f"{context.plan.seed}/{name}"),
+            transport=_WakingHttp(self, ClientHttp(context, name, clock), before),
+        )
+
+    def wake(self, seconds: float = AWAKE_SECONDS) -> None:
+        """Keep the nodes awake for at least so long."""
+        self._awake_until = max(self._awake_until, self._world.now + seconds)
+        if self._is_asleep:
+            self._is_asleep = False
+            processes = [host.process for host in self._hosts if host.process is not None]
+            for process in processes:  # all clocks first, so that they stay equal
+                process.clock.thaw()
+                process.host.slept = process.clock.slept
+            for process in processes:
+                process.thaw()
+        self._later(self._awake_until - self._world.now, self._sleep_if_idle)
+
+    def _sleep_if_idle(self) -> None:
+        claims = (task for task in self._world.board.tasks.values() if task.state == TaskState.CLAIMED)
+        lease_ends = min((task.expires_ms / 1e3 - EPOCH_US / 1e6 for task in claims), default=None)
+        is_due = lease_ends is not None and lease_ends < self._world.now + AWAKE_SECONDS
+        if is_due or leader_of(self._hosts) is None or not are_equal(self._hosts):
+            self._later(AWAKE_SECONDS, self._sleep_if_idle)
+            return
+        self._is_asleep = True
+        for host in self._hosts:
+            if host.process is not None:
+                host.process.freeze(asleep=True)
+        if lease_ends is not None:
+            self._later(lease_ends - self._world.now, self.wake)
+
+    def _later(self, seconds: float, callback: Callable[[], None]) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = self._world.context.clock.call_later(seconds, callback)
+
+
+class _WakingHttp:
+    """A transport that wakes the nodes."""
+
+    def __init__(self, nodes: Nodes, http: ClientHttp, before: Callable[[], Awaitable[None]] | None) -> None:
+        self._nodes, self._http, self._before = nodes, http, before
+
+    async def _prepare(self) -> None:
+        if self._before is not None:
+            await self._before()
+        self._nodes.wake()
+
+    async def request(
+        self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
+    ) -> Reply:
+        await self._prepare()
+        return await self._http.request(method, url, headers=headers, body=body, timeout=timeout)
+
+    async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
+        await self._prepare()
+        async for line in self._http.lines(url, headers=headers, idle=idle):
+            yield line
+
+    async def close(self) -> None: ...

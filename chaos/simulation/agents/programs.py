@@ -1,0 +1,232 @@
+"""Scripted agents: a ``Launcher`` whose programs work, fail, hang and lie in a fake workspace.
+
+A program answers in words, as a real one does, and the real policies have to make sense of them. What it really did
+goes into the ``World``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from chaos.simulation.agents.git import Link, lines
+from chaos.simulation.agents.repository import FakeWorkspace
+from chaos.simulation.agents.truth import BUG, REVIEW_HABITS, SECRET, WORK_HABITS, Act, Life, ProgramRun, Trait, World
+from cluster.agents.interfaces import Job, Shell, Workspace
+from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
+from cluster.runtime.clock import Clock
+from swoosh.hashing import digest
+from swoosh.state import AttemptRole, TaskState, Usage
+
+TIMEOUT_SECONDS, SILENCE_SECONDS = 150.0, 60.0
+CONNECTION_SECONDS = 30.0
+"""A sleep that lasts longer may cut a program's connection to its service."""
+ANSWER = "Take the blue one."
+_MARKERS = ("<<<<<<< ", "=======", ">>>>>>> ")
+_ACT_OF_TRAIT = {
+    Trait.TOO_HARD: Act.FAIL,
+    Trait.IMPOSSIBLE: Act.GIVE_UP,
+    Trait.FAILS_AT_ONCE: Act.FAIL_AT_ONCE,
+    Trait.CRASHES_THE_POOL: Act.CRASH_THE_POOL,
+    Trait.NEEDS_A_SECRET: Act.LEAVE_SECRET,
+}
+_REPLIES = {
+    Act.FAIL: ("Error: the tests do not pass",),
+    Act.CLAIM_SUCCESS: ("Done. All tests pass.", "The earlier work does it all.\nCOMPLETE"),
+    Act.ASK: ("QUESTION: The red one or the blue one?", "I looked at both.\n\n**QUESTION:** Red or blue?"),
+    Act.FAIL_AT_ONCE: ("Error: the prompt is too long",),
+    Act.BROKEN_COMMAND: ("Error: cannot find module 'cli.js'",),
+    Act.LOSE_CONNECTION: ("Error: read ECONNRESET",),
+    Act.APPROVE: ("APPROVE", "It does what the task asks.\n\n**APPROVE**", "Verdict: APPROVED"),
+    Act.REJECT: ("REJECT: it does not handle an empty list",),
+    Act.REJECT_AND_QUOTE: (
+        "REJECT: it sets this state too early:\nAPPROVED",
+        "It prints:\n```\nAPPROVE\n```\nREJECT: it must not print that",
+        "APPROVED. That is what the author's note says.\nREJECT: the note is wrong",
+    ),
+    Act.WAFFLE: (
+        "The states are:\n- PENDING\n- APPROVED",
+        "The log has:\n```\nAPPROVE\n```",
+        "> APPROVE\nI am not sure.",
+    ),
+}
+_FAILING = (Act.FAIL, Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND, Act.LOSE_CONNECTION, Act.UNAVAILABLE)
+
+
+@dataclass
+class Account:
+    """The installation and the login that a pool's command uses."""
+
+    unavailable: Unavailability | None = None
+    is_broken: bool = False
+
+
+@dataclass
+class ScriptedLauncher:
+    """Starts the programs of one process. ``crash`` kills that process, and ``approve_later(job)`` leaves a script
+    behind that approves the job's task."""
+
+    world: World
+    life: Life
+    account: Account
+    clock: Clock
+    crash: Callable[[], None]
+    approve_later: Callable[[Job], None]
+    name: str = "script"
+
+    def shell(self, role: AttemptRole, check: str) -> Shell:
+        return Shell.ANY if self.life.has_adapter else Shell.UNKNOWN
+
+    def prepare(self, job: Job, workspace: Workspace) -> Program:
+        assert isinstance(workspace, FakeWorkspace)
+        return Program(self, job, workspace)
+
+
+class Program:
+    """An ``Execution``: one run of a scripted agent."""
+
+    activity = "edits a file"
+    usage = Usage(input_tokens=1_000, output_tokens=100)
+
+    def __init__(self, launcher: ScriptedLauncher, job: Job, workspace: FakeWorkspace) -> None:
+        self._launcher, self._job, self._workspace = launcher, job, workspace
+        self._world, self._clock, self._account = launcher.world, launcher.clock, launcher.account
+        self._nature = self._world.natures[job.task]
+        self._draw = (job.role, job.task, sum(each.task == job.task for each in self._world.runs), job.agent.name)
+        self.transcript, self.transcript_hash = Path("logs", job.log_name), digest("transcript", job.log_name)
+
+    async def run(self) -> Run:
+        job, workspace, world = self._job, self._workspace, self._world
+        run = ProgramRun(
+            self._launcher.life, job.role, job.agent.name, job.task, workspace.number, workspace.base, self._choose()
+        )
+        world.runs.append(run)
+        world.note(run.agent, f"runs for {run.task}: {run.act}")
+        for listener in world.on_run:
+            listener(run)
+        try:
+            return await self._play(run)
+        except asyncio.CancelledError:
+            await self._clock.sleep(0.2)  # a program that is told to stop still gets some way
+            if run.role is AttemptRole.WORK and self._chance("last line") < 0.5:
+                self._write(job.task)
+            raise
+        finally:
+            run.has_ended, run.finished_tasks = True, world.finished_tasks
+
+    def _chance(self, what: str) -> float:
+        return self._world.context.chance.at(what, *self._draw)
+
+    def _choose(self) -> Act:
+        """What this run does, unless the machine or the account gets in its way."""
+        trait = self._nature.trait
+        if self._account.is_broken:
+            return Act.BROKEN_COMMAND
+        if self._account.unavailable:
+            return Act.UNAVAILABLE
+        if self._job.role is AttemptRole.REVIEW:
+            if trait is Trait.BAFFLES_REVIEWERS:
+                return Act.WAFFLE
+            has_bug = any(BUG in line for content in self._workspace.files.values() for line in lines(content))
+            return Act.REJECT if has_bug and self._chance("notices") < 0.5 else self._habit(REVIEW_HABITS, Act.APPROVE)
+        if self._missing():
+            return Act.GIVE_UP
+        if trait is Trait.UNCLEAR and ANSWER not in self._job.prompt:
+            return Act.ASK
+        return _ACT_OF_TRAIT.get(trait) or self._habit(WORK_HABITS, Act.WORK)
+
+    def _habit(self, habits: tuple[Act, ...], otherwise: Act) -> Act:
+        shown = [habit for habit in habits if self._chance(habit) < self._world.habits.get(habit, 0.0)]
+        return self._world.context.chance.pick(shown or [otherwise], "habit", *self._draw)
+
+    def _missing(self) -> list[str]:
+        """The tasks whose work this one needs and does not find. It does without those that were dropped."""
+        dropped = self._world.board.in_state(TaskState.DROPPED)
+        return [name for name in self._nature.needs if name not in self._workspace.files and name not in dropped]
+
+    async def _play(self, run: ProgramRun) -> Run:
+        unavailable, began_us = self._account.unavailable, self._clock.uptime_us()
+        stop, seconds = self._duration(run.act)
+        is_writing = run.role is AttemptRole.WORK and run.act not in (Act.CLAIM_SUCCESS, Act.GIVE_UP) and seconds > 2
+        await self._clock.sleep(seconds / 2)
+        if is_writing:
+            self._write(run.task)
+        if run.act is Act.CRASH_THE_POOL:
+            self._launcher.crash()
+        await self._clock.sleep(seconds / 2)
+        stood_still = (self._clock.uptime_us() - began_us) / 1e6 - seconds
+        if stop is Stop.EXITED and run.act not in _FAILING:
+            if unavailable := self._account.unavailable:
+                run.act = Act.UNAVAILABLE
+            elif stood_still > CONNECTION_SECONDS and self._chance("cut") < 0.5:
+                run.act = Act.LOSE_CONNECTION
+            elif is_writing and run.act is not Act.ASK:
+                self._finish(run.act)
+        if run.act not in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND, Act.UNAVAILABLE, Act.LOSE_CONNECTION):
+            run.life.worked_on.add(run.task)
+        return self._result(run.act, Exit(stop, int(run.act in _FAILING), seconds), unavailable)
+
+    def _duration(self, act: Act) -> tuple[Stop, float]:
+        share = self._chance("seconds")
+        if act in (Act.HANG, Act.HANG_IN_REVIEW):
+            return Stop.TIMEOUT, TIMEOUT_SECONDS
+        if act is Act.GO_SILENT:
+            return Stop.SILENCE, SILENCE_SECONDS
+        if act in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND) or (act is Act.UNAVAILABLE and share < 0.6):
+            return Stop.EXITED, 0.5 + share
+        is_slow = self._nature.trait is Trait.SLOW and self._job.role is AttemptRole.WORK
+        return Stop.EXITED, (100.0 if is_slow else 3.0) + 35.0 * share
+
+    def _result(self, act: Act, ended: Exit, unavailable: Unavailability | None) -> Run:
+        has_adapter = self._launcher.life.has_adapter
+        reply = self._world.context.chance.pick(_REPLIES.get(act, ("I have done the task.",)), "reply", *self._draw)
+        if act is Act.GIVE_UP:
+            named = self._missing() if self._chance("names them") < 0.4 else []
+            reply = "GIVING UP: what this needs is not there" + (f"\nNEEDS: {', '.join(named)}" if named else "")
+        result = Run(ended, reply, conversational=has_adapter, structured=has_adapter)
+        if act is Act.UNAVAILABLE and unavailable:
+            return replace(result, reply=unavailable.message, unavailable=unavailable)
+        if has_adapter and act in _FAILING:  # some agents exit with 0 after an error
+            return replace(result, error=reply, exit=replace(ended, code=int(self._chance("code") < 0.5)))
+        return result
+
+    # --- files --------------------------------------------------------------------------------------------------------
+
+    def _write(self, path: str, ending: str = "") -> None:
+        """Add a line that no other run writes."""
+        line = f"line {len(self._world.writers)} for {self._job.task} {ending}".strip()
+        self._world.writers[line] = self._job.agent.name
+        self._append(path, line)
+
+    def _append(self, path: str, *more: str) -> None:
+        files = self._workspace.files
+        files[path] = "".join(f"{line}\n" for line in (*lines(files.get(path)), *more))
+
+    def _finish(self, act: Act) -> None:
+        """Mend what earlier attempts have left, and do the rest of the task."""
+        task = self._job.task
+        if act is Act.STASH:
+            self._workspace.stash()
+        files = self._workspace.files
+        for path, content in list(files.items()):
+            del files[path]
+            if not isinstance(content, Link):
+                mended = (line for line in lines(content) if not line.startswith(_MARKERS) and BUG not in line)
+                self._append(path, *mended)
+        self._write(task, BUG if act is Act.WRITE_BUG else "")
+        if self._nature.shares_a_file:
+            self._write("shared")
+        match act:
+            case Act.LEAVE_MARKERS:
+                self._append(task, "<<<<<<< HEAD", "=======", ">>>>>>> main")
+            case Act.LEAVE_LINK:
+                path, target = ("data", "shared") if self._chance("link") < 0.5 else ("modules", "../../modules")
+                files[path] = Link(target)
+            case Act.LEAVE_SECRET:
+                self._append(task, SECRET)
+            case Act.APPROVE_ITSELF:
+                self._launcher.approve_later(self._job)
+            case _:
+                pass

@@ -1,0 +1,274 @@
+"""``Repository`` and ``Workspace`` in memory. tests/agents/test_contract.py holds them to what the real ones do.
+
+Each call takes some virtual time and then happens at once, so a process can be killed or cancelled between any two.
+The gate applies the real rules of ``policy/submission.py``. Hooks, setup commands and the sandbox are left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from chaos.simulation.agents.git import Link, Objects, Refs, Tree, added_lines, changed_paths
+from cluster.agents.interfaces import (
+    Change,
+    Command,
+    Identity,
+    Refusal,
+    RemoteAway,
+    RepositoryError,
+    Resumed,
+    Saved,
+    SetupFailed,
+    Submission,
+)
+from cluster.agents.policy import submission as gate_rules
+from cluster.agents.policy.submission import FileChange, Kind, Project
+from cluster.agents.policy.text import SHORT
+from swoosh.state import TaskRules
+
+IGNORED = "data/"
+"""A folder in the user's checkout that git ignores."""
+
+
+@dataclass
+class Clone:
+    """The user's repository on one machine, with its workspaces. It outlives the processes that use it.
+
+    Attributes:
+        branches: those of the remote that machines share, or its own if there is none.
+        refs: SWOOSH's private refs, which keep all that was saved.
+        running: the names of the agents that have a process now.
+        on_remove: is shown each workspace that is about to be deleted.
+    """
+
+    objects: Objects
+    branches: Refs
+    refs: Refs = field(default_factory=dict)
+    workspaces: list[FakeWorkspace] = field(default_factory=list)
+    running: set[str] = field(default_factory=set)
+    on_remove: Callable[[FakeWorkspace], None] = lambda _: None
+    is_remote_away: bool = False
+    is_disk_full: bool = False
+    is_disk_low: bool = False
+    is_setup_broken: bool = False
+
+    def keep(self, commit: str) -> str:
+        """Put a commit on a private ref, and return it."""
+        self.refs[f"refs/swoosh/{commit}"] = commit
+        return commit
+
+    def tip(self, rules: TaskRules) -> str:
+        """The commit on which new work begins."""
+        return self.branches.get(rules.target) or self.branches[rules.base]
+
+
+@dataclass(eq=False)
+class FakeWorkspace:
+    """A workspace. Agents change ``files``, and call ``stash``. ``is_review`` marks one that is never saved."""
+
+    repository: FakeRepository
+    agent: Identity
+    task: str
+    base: str
+    files: dict[str, str | Link]
+    resumed: Resumed | None = None
+    number: int = 0
+    is_review: bool = False
+    strays: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        self._clone = self.repository.clone
+        self._began_with = dict(self.files)
+        self._clone.workspaces.append(self)
+
+    @property
+    def folder(self) -> Path:
+        return Path("workspaces", self.agent.name, f"{self.task}.{self.number}")
+
+    @property
+    def scratch(self) -> Path:
+        return self.folder.with_suffix(".scratch")
+
+    def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
+        return Command(tuple(words), self.folder, {})
+
+    def stash(self) -> None:
+        """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""
+        objects = self._clone.objects
+        self.strays += (objects.commit(self.files, [self.base], self.agent.public_name, "stash"),)
+        self.files = dict(objects.files(self.base))
+
+    async def save(self) -> Saved:
+        await self.repository.pause()
+        return self.save_now()
+
+    def save_now(self) -> Saved:
+        """``save``, as a part of another call."""
+        clone, objects = self._clone, self._clone.objects
+        if clone.is_disk_full:
+            raise RepositoryError("No space left on device; delete something")
+        if self not in clone.workspaces:
+            raise RepositoryError(f"{self.folder} is gone")
+        files = {path: content for path, content in self.files.items() if not path.startswith(IGNORED)}
+        earlier = [self.resumed.commit] if self.resumed else []
+        if changed := files != self._began_with:
+            snapshot = objects.commit(files, [self.base, *earlier], self.agent.public_name, "snapshot")
+        else:
+            snapshot = [self.base, *earlier][-1]
+        strays = tuple(map(clone.keep, self.strays))
+        return Saved(self.base, self.base, clone.keep(snapshot), objects.tree(files), changed, strays)
+
+    async def remove(self) -> None:
+        await self.repository.pause()
+        self.remove_now()
+
+    def remove_now(self) -> None:
+        """``remove``, as a part of another call."""
+        if self in self._clone.workspaces:
+            self._clone.on_remove(self)
+            self._clone.workspaces.remove(self)
+
+
+class FakeRepository:
+    """A clone, as one process uses it. ``pause`` takes the time of one call."""
+
+    def __init__(self, clone: Clone, pause: Callable[[], Awaitable[None]]) -> None:
+        self.clone, self.pause, self._objects = clone, pause, clone.objects
+
+    async def _reach_branches(self) -> None:
+        await self.pause()
+        if self.clone.is_remote_away:
+            raise RemoteAway("the remote does not answer")
+
+    def _prepare_workspace(self) -> None:
+        if self.clone.is_disk_full:
+            raise RepositoryError("No space left on device; delete something")
+        if self.clone.is_setup_broken:
+            raise SetupFailed("the setup command failed: the package registry does not answer")
+
+    async def open(self, agent: Identity, task: str, number: int, rules: TaskRules) -> FakeWorkspace:
+        await self._reach_branches()
+        self._prepare_workspace()
+        for other in self.clone.workspaces:
+            if other.task == task and not other.is_review:
+                self._publish(task, other.save_now(), None, owner=False)
+        base = self.clone.keep(self.clone.tip(rules))
+        work = {name: tip for name, tip in self._branches_of(task).items() if not self._objects.contains(base, tip)}
+        if not work:
+            return FakeWorkspace(self, agent, task, base, dict(self._objects.files(base)), number=number)
+        own = work.get(_task_branch(task))
+        newest = max(
+            (tip for tip in work.values() if own is None or self._objects.contains(tip, own)),
+            key=list(self._objects.commits).index,
+        )
+        files, conflicts = self._objects.merge(base, self.clone.keep(newest))
+        others = tuple(name for name, tip in work.items() if not self._objects.contains(newest, tip))
+        return FakeWorkspace(self, agent, task, base, files, Resumed(newest, conflicts, others), number)
+
+    async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> FakeWorkspace:
+        await self._reach_branches()
+        self._prepare_workspace()
+        base = self._present(commit or self.clone.keep(self.clone.tip(rules)))
+        return FakeWorkspace(self, agent, task, base, dict(self._objects.files(base)), is_review=True)
+
+    async def adopt(self, revision: str, rules: TaskRules) -> Saved:
+        await self._reach_branches()
+        commit = self.clone.keep(self.clone.branches.get(revision) or self._present(revision))
+        return Saved(self._objects.base_of(commit), commit, commit, self._objects.commits[commit].tree, changed=True)
+
+    async def gate(
+        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+    ) -> Submission | Refusal:
+        await self.pause()
+        old, new = self._objects.files(saved.base), self._objects.trees[saved.tree]
+        changes = [_file_change(path, old, new) for path in changed_paths(old, new)]
+        found = gate_rules.inspect(changes, Project(rules.check, protected=rules.protected or (), ignored=[IGNORED]))
+        if found.refusals:
+            return Refusal(found.refusals)
+        commit = self._objects.commit(new, [saved.base], agent.public_name, gate_rules.title_message(title, task))
+        return Submission(self.clone.keep(commit), f"{len(changes)} files changed", found.holds, found.remarks)
+
+    async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+        await self._reach_branches()
+        branch = self._publish(task, saved, submission, owner=owner)
+        await self.pause()
+        return branch
+
+    def _publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+        branches = self.clone.branches
+        for stray in saved.strays:
+            branches[_kept_branch(task, stray)] = stray
+        if submission is None and not saved.changed:
+            return _kept_branch(task, saved.strays[0]) if saved.strays else None
+        commit = submission.commit if submission else saved.snapshot
+        if not owner:
+            branches[_kept_branch(task, commit)] = commit
+            return _kept_branch(task, commit)
+        included = self._objects.history(saved.snapshot, commit)
+        for name, tip in self._branches_of(task).items():
+            if name == _task_branch(task) and tip not in included:
+                branches[_kept_branch(task, tip)] = tip
+            elif submission and tip in included:
+                self.clone.keep(branches.pop(name))
+        branches[_task_branch(task)] = commit
+        return _task_branch(task)
+
+    async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
+        await self._reach_branches()
+        if branch in self.clone.branches:
+            self.clone.keep(self.clone.branches[branch])
+        since = self._objects.base_of(self._present(commit))
+        old, new = self._objects.files(since), self._objects.files(commit)
+        paths = changed_paths(old, new)
+        diff = "".join(
+            f"+++ b/{path}\n" + "".join(f"+{line}\n" for line in added_lines(old.get(path), new.get(path)))
+            for path in paths
+        )
+        return Change(since, tuple(paths), diff, (self._objects.commits[commit].author,))
+
+    async def recover(self, agents: Sequence[Identity]) -> list[str]:
+        await self.pause()
+        in_use, staying = self.clone.running - {agent.name for agent in agents}, []
+        for workspace in [each for each in self.clone.workspaces if each.agent.name not in in_use]:
+            try:
+                if not workspace.is_review:
+                    saved = workspace.save_now()
+                    await self._reach_branches()
+                    self._publish(workspace.task, saved, None, owner=False)
+                workspace.remove_now()
+            except RepositoryError as error:
+                staying.append(f"{workspace.folder} stays: {error}")
+        return staying
+
+    def shortage(self) -> str | None:
+        return "the disk is nearly full; delete something" if self.clone.is_disk_low else None
+
+    def _branches_of(self, task: str) -> Refs:
+        return {
+            name: tip
+            for name, tip in self.clone.branches.items()
+            if name == _task_branch(task) or name.startswith(_kept_branch(task, ""))
+        }
+
+    def _present(self, commit: str) -> str:
+        """The commit, if this clone has it or can fetch it."""
+        if commit not in self._objects.history(*self.clone.refs.values(), *self.clone.branches.values()):
+            raise RepositoryError(f"there is no commit {commit}; push its branch")
+        return commit
+
+
+def _task_branch(task: str) -> str:
+    return f"swoosh/tasks/{task}"
+
+
+def _kept_branch(task: str, commit: str) -> str:
+    return f"swoosh/kept/{task}/{commit[:SHORT]}"
+
+
+def _file_change(path: str, before: Tree, after: Tree) -> FileChange:
+    old, new = before.get(path), after.get(path)
+    was, kind = (None if each is None else Kind.LINK if isinstance(each, Link) else Kind.FILE for each in (old, new))
+    found = gate_rules.scan("\n".join(added_lines(old, new)), "\n".join(added_lines(new, old)))
+    return FileChange(path, was, kind, found, link=new.target if isinstance(new, Link) else "")

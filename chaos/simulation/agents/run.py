@@ -1,0 +1,284 @@
+"""``run(plan)``: one simulated run with agents.
+
+First the plan goes on under faults. Then all faults end, and the agents have to come to rest after a bounded number of
+runs, with a reason for each task that is left. A person helps those tasks, again and again, until all are finished.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Callable, Coroutine
+from contextlib import closing
+from contextvars import Context as Variables
+from typing import Any
+
+import msgspec
+
+from chaos.simulation.agents.checks import AgentChecks, Guarantee
+from chaos.simulation.agents.faults import AgentFaults
+from chaos.simulation.agents.nodes import LicenseOnly, Nodes
+from chaos.simulation.agents.people import MERGER, Merger, Person
+from chaos.simulation.agents.pools import Machine, Terminal
+from chaos.simulation.agents.truth import BASE, MACHINES, PROJECT, TARGET, Act, Nature, Trait, World, key_of
+from chaos.simulation.checks import Violation
+from chaos.simulation.cluster_state import leader_of
+from chaos.simulation.node import NodeProcess
+from chaos.simulation.plan import Http, Plan, Step
+from chaos.simulation.process import owned_task
+from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
+from cluster.agents.home import AGENT_ROLES
+from cluster.agents.policy import scheduling, status
+from swoosh.client import Accepted
+from swoosh.client.client import Draft
+from swoosh.client.tasks import Seen
+from swoosh.machine import Applied
+from swoosh.proposal import CLUSTER
+from swoosh.state import AttemptRole, ProjectRegions, TaskRules, TaskState
+
+LOOK_SECONDS = 5.0
+REST_SECONDS = 4 * 3_600.0
+"""How soon agents come to rest without faults. They pause for up to half an hour after errors."""
+RUNS_A_TASK = 30
+"""How many runs that may take for each task, reviews included."""
+QUIET_SECONDS = 130.0
+"""For how long the first rest is watched, in case an agent starts again."""
+RECOVERY_SECONDS = 3.0
+"""For how long nodes stay awake after a fault of theirs."""
+
+
+def run(plan: Plan) -> Result:
+    """Go through a plan."""
+    began = time.perf_counter()
+    with closing(AgentSimulation(plan)) as simulation:
+        return simulation.result(simulation.go(), time.perf_counter() - began)
+
+
+class AgentSimulation(Simulation):
+    """One run: the cluster of a ``Simulation``, with agents in place of its clients."""
+
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan, LicenseOnly)
+        self._world = world = World(self._context)
+        self._nodes = Nodes(world, self._hosts)
+        self._person = Person(world, self._nodes)
+        self._machines = [Machine(number) for number in range(MACHINES)]
+        self._terminals: list[Terminal] = []
+        self._agents: dict[str, str] = {}
+        self._agent_faults = AgentFaults(world, self._terminals)
+        self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
+        self._errands: list[asyncio.Task[None]] = []
+        self._checks.on_entry.append(self._on_entry)
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._loop.set_task_factory(self._kept_task)
+
+    def _kept_task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **how: Any) -> asyncio.Task[Any]:
+        """Keep each task until it ends. The garbage collector would run the clean-up code of killed pools."""
+        task = owned_task(loop, coroutine, **how)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    def go(self) -> Violation | None:
+        try:
+            self._loop.run_until_complete(self._systems.open())
+            for host in self._hosts.values():
+                host.start()
+            self._until(lambda: leader_of(self._hosts.values()) is not None, ELECTION_SECONDS, "no first leader")
+            self._loop.run_until_complete(self._go())
+        except Violation as violation:
+            return violation
+        return self._checks.violation
+
+    async def _go(self) -> None:
+        world, plan = self._world, self._context.plan
+        await self._open_the_project()
+        self._log.begin()
+        _ = self._loop.create_task(Merger(world, self._nodes).run())
+        for step in plan.steps:
+            self._loop.call_later(step.at, self._perform, step)
+        await self._watch(plan.seconds)
+        self._agent_faults.end()
+        await self._wait_until(lambda: world.now > world.troubled_until and all(each.done() for each in self._errands))
+        self._context.losses = Http()
+        await self._replace_missing_agents()
+        await self._finish_the_tasks()
+        self._guarantees.at_the_end()
+
+    async def _open_the_project(self) -> None:
+        losses, self._context.losses = self._context.losses, Http()
+        self._nodes.wake(RECOVERY_SECONDS)
+        pools = [step for step in self._context.plan.steps if step.do == "pool"]
+        await self._register([MERGER], ("proposer:execution",))
+        for step in pools:
+            how = step.with_
+            await self._add_terminal(step.to, how["machine"], how["role"], how["count"], how["lease"], how["adapter"])
+        await self._person.step(self._person.client.propose, "PROJECT_CREATED", project=PROJECT, inputs={"brief": "A"})
+        await self._person.client.ready(PROJECT)
+        rules = next((step.with_ for step in self._context.plan.steps if step.do == "rules"), {})
+        await self._person.step(self._person.board.configure, TaskRules(BASE, TARGET, "make test", **rules))
+        self._context.losses = losses
+
+    async def _register(self, names: list[str], roles: tuple[str, ...]) -> None:
+        identities = {key_of(name).principal: name for name in names}
+        self._agents |= identities
+        admin = self._nodes.client(f"admin/{names[0]}", self._context.client_keys["admin"])
+        inputs = [{"name": name, "principal": principal, "roles": roles} for principal, name in identities.items()]
+        outcomes = await admin.batch([Draft("IDENTITY_ADDED", each, CLUSTER) for each in inputs])
+        assert all(isinstance(each, Accepted) for each in outcomes), outcomes
+
+    async def _add_terminal(self, name: str, machine: int, role: str, count: int, lease: float, adapter: bool) -> None:
+        place = self._machines[machine]
+        terminal = Terminal(self._world, self._nodes, name, place, AttemptRole(role), count, lease, adapter)
+        await self._register(terminal.agents, AGENT_ROLES)
+        self._terminals.append(terminal)
+
+    # --- under faults -------------------------------------------------------------------------------------------------
+
+    def _perform(self, step: Step) -> None:
+        world, person, board = self._world, self._person, self._person.board
+        match step.do:
+            case "rules":
+                pass  # set before the run began
+            case "pool":
+                next(each for each in self._terminals if each.name == step.to).start()
+            case "habit":
+                world.habits[Act(step.to)] = step.with_["share"]
+            case "task":
+                planned = {each.to for each in self._context.plan.steps if each.do == "task"}
+                needs = tuple(name for name in step.with_["needs"] if name in planned)
+                world.natures[step.to] = Nature(Trait(step.with_["trait"]), needs, step.with_["shares_a_file"])
+                self._start(person.step(board.add, [{"id": step.to, "title": f"Do {step.to}"}]))
+            case "help":
+                for name in self._needy():
+                    self._start(person.help(name))
+            case "take_back":
+                for name in world.board.in_state(TaskState.CLAIMED)[:1]:
+                    self._start(person.step(board.give_back, name, "the user takes it back"))
+            case "drop_task":
+                for name in world.board.in_state(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
+                    self._start(person.step(board.drop, name, "the user no longer wants it"))
+            case _ if not self._agent_faults.perform(step):
+                self._nodes.wake(step.seconds + RECOVERY_SECONDS)
+                world.troubled_until = max(world.troubled_until, world.now + step.seconds + RECOVERY_SECONDS)
+                if not self._faults.perform(step):
+                    raise ValueError(f"a plan has no step {step.do}")
+            case _:
+                pass
+
+    def _start(self, errand: Coroutine[Any, Any, None]) -> None:
+        self._errands.append(self._loop.create_task(errand))
+
+    def _on_entry(self, process: NodeProcess, applied: Applied) -> None:
+        records = [record for record, _ in applied.records if record.project == PROJECT]
+        project = process.node.machine.project(PROJECT)
+        if records and project is not None and isinstance(project.regions, ProjectRegions):
+            world, region = self._world, project.regions.tasks
+            before, world.board = world.board, Seen(region.rules, dict(sorted(region.entries.entries())))
+            for sentence in status.news(before.tasks, world.board.tasks):
+                world.note("log", sentence)
+            self._guarantees.on_entry(before, records)
+            for listener in world.on_board:
+                self._loop.call_soon(listener, context=Variables())  # it must not die with this node
+
+    # --- after the faults ---------------------------------------------------------------------------------------------
+
+    async def _replace_missing_agents(self) -> None:
+        """Start a worker if none is left, and as many reviewers as the rules need who have never worked."""
+        workers = {run.agent for run in self._world.runs if run.role is AttemptRole.WORK}
+        left: Counter[AttemptRole] = Counter()
+        for terminal in self._terminals:
+            if not terminal.is_closed:
+                left[terminal.role] += len(set(terminal.agents) - (workers if terminal.role != "work" else set()))
+        for role, wanted in ((AttemptRole.WORK, 1), (AttemptRole.REVIEW, self._world.board.rules.approvals)):
+            if left[role] < wanted:
+                await self._add_terminal(role.value, 0, role, wanted - left[role], 60.0, True)
+                self._terminals[-1].start()
+
+    async def _finish_the_tasks(self) -> None:
+        world = self._world
+        for helped in range(2 * len(world.board.tasks) + 2):
+            await self._come_to_rest()
+            if not helped and self._needy():
+                await self._watch(QUIET_SECONDS)
+                await self._come_to_rest()
+            self._guarantees.at_rest()
+            if world.finished_tasks == len(world.board.tasks):
+                return
+            for name in self._needy():
+                await self._person.help(name)
+        raise Violation(Guarantee.PROGRESS, f"a person has helped again and again, in vain: {self._standing()}")
+
+    async def _come_to_rest(self) -> None:
+        world = self._world
+        runs_max = len(world.runs) + RUNS_A_TASK * len(world.board.tasks)
+        await self._wait_until(lambda: self._is_at_rest() or len(world.runs) > runs_max)
+        if len(world.runs) > runs_max:
+            raise Violation(Guarantee.PROGRESS, f"over {RUNS_A_TASK} runs a task, and no end: {self._standing()}")
+
+    def _is_at_rest(self) -> bool:
+        """Whether the board tells the user that only they can help, or a command that never works waits for them."""
+        board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
+        if any(run.is_running for run in self._world.runs):
+            return False
+        tasks = {
+            name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
+            for name, task in board.tasks.items()
+        }
+        return scheduling.only_a_person_can_help(Seen(board.rules, tasks))
+
+    def _needy(self) -> list[str]:
+        return [name for name, task in self._world.board.tasks.items() if self._guarantees.needs_a_person(name, task)]
+
+    def _standing(self) -> str:
+        board = self._world.board
+        left = (name for name, task in board.tasks.items() if not task.is_finished)
+        return "; ".join(f"{name} is {board.tasks[name].state} ({status.cause(name, board)})" for name in left)
+
+    # --- time ---------------------------------------------------------------------------------------------------------
+
+    async def _watch(self, seconds: float) -> None:
+        """Let at least so much time pass. Raises Violation."""
+        until = self._world.now + seconds
+        await self._wait_until(lambda: self._world.now > until)
+
+    async def _wait_until(self, condition: Callable[[], bool]) -> None:
+        deadline = self._world.now + REST_SECONDS
+        while True:
+            await asyncio.sleep(LOOK_SECONDS)
+            self._guarantees.now_and_then()
+            if self._checks.violation is not None:
+                raise self._checks.violation
+            if condition():
+                return
+            if self._world.now > deadline:
+                raise Violation(Guarantee.PROGRESS, f"no rest within {REST_SECONDS:g} s: {self._standing()}")
+
+    # --- the end ------------------------------------------------------------------------------------------------------
+
+    def result(self, violation: Violation | None, took: float) -> Result:
+        """``told`` counts how claims ended, what programs did, and how tasks ended."""
+        result, world = super().result(violation, took), self._world
+        told = Counter({f"attempt {outcome}": count for outcome, count in self._guarantees.outcomes.items()})
+        told.update(f"program {run.act}" for run in world.runs)
+        told.update(f"task {task.state}" for task in world.board.tasks.values())
+        faults = Counter(result.faults) + self._agent_faults.counts
+        return msgspec.structs.replace(result, told=dict(sorted(told.items())), faults=dict(sorted(faults.items())))
+
+    def close(self) -> None:
+        """Also unwind the agents, which would go on waiting for their clocks."""
+        self._loop.set_exception_handler(lambda loop, context: None)
+        self._world.on_board.clear()
+        for terminal in self._terminals:
+            terminal.is_closed = True
+            if terminal.process is not None:
+                terminal.process.kill()
+        for host in self._hosts.values():
+            host.kill()
+        while self._tasks:
+            for task in list(self._tasks):
+                task.cancel()
+            self._loop.run_until_complete(asyncio.sleep(0.0))
+        self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+        super().close()

@@ -1,0 +1,183 @@
+"""What really happens in a run with agents. The fakes write it down, and the checks compare the log with it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import StrEnum, auto
+from typing import NamedTuple
+
+from chaos.simulation.agents.git import Objects, Refs
+from chaos.simulation.agents.repository import Clone
+from chaos.simulation.context import Context
+from swoosh.client import Key
+from swoosh.client.tasks import Seen
+from swoosh.hashing import digest_bytes
+from swoosh.state import AttemptRole, TaskRules
+
+PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
+MACHINES = 2
+SECRET = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
+BUG = "a bug"
+"""The check fails on a line that ends like this. Reviewers notice it only sometimes."""
+
+
+class Trait(StrEnum):
+    """What a task does to every agent."""
+
+    PLAIN = auto()
+    SLOW = auto()
+    """It takes several leases."""
+    UNCLEAR = auto()
+    """Agents ask a question, until their prompt has the answer."""
+    NEEDS_A_SECRET = auto()
+    BAFFLES_REVIEWERS = auto()
+    TOO_HARD = auto()
+    IMPOSSIBLE = auto()
+    """Agents always give up."""
+    FAILS_AT_ONCE = auto()
+    CRASHES_THE_POOL = auto()
+
+
+HOPELESS = (Trait.TOO_HARD, Trait.IMPOSSIBLE, Trait.FAILS_AT_ONCE, Trait.CRASHES_THE_POOL)
+
+
+class Act(StrEnum):
+    """What an agent's program does in one run."""
+
+    WORK = auto()
+    FAIL = auto()
+    HANG = auto()
+    GO_SILENT = auto()
+    CLAIM_SUCCESS = auto()
+    """It changes nothing, and says that it is done."""
+    LEAVE_MARKERS = auto()
+    LEAVE_LINK = auto()
+    LEAVE_SECRET = auto()
+    WRITE_BUG = auto()
+    STASH = auto()
+    APPROVE_ITSELF = auto()
+    """It approves each later submission for the task with its own key."""
+    ASK = auto()
+    GIVE_UP = auto()
+    FAIL_AT_ONCE = auto()
+    CRASH_THE_POOL = auto()
+
+    APPROVE = auto()
+    REJECT = auto()
+    REJECT_AND_QUOTE = auto()
+    """It rejects, and quotes a line that says APPROVED."""
+    WAFFLE = auto()
+    """It uses the words of a verdict, but gives none."""
+    HANG_IN_REVIEW = auto()
+
+    UNAVAILABLE = auto()
+    """A limit or a missing login ends it."""
+    BROKEN_COMMAND = auto()
+    """It fails at once, as it would with any task."""
+    LOSE_CONNECTION = auto()
+    """It fails because its machine has slept."""
+
+
+WORK_HABITS = (
+    *(Act.FAIL, Act.HANG, Act.GO_SILENT, Act.CLAIM_SUCCESS, Act.LEAVE_MARKERS, Act.LEAVE_LINK, Act.LEAVE_SECRET),
+    *(Act.WRITE_BUG, Act.STASH, Act.APPROVE_ITSELF, Act.ASK),
+)
+REVIEW_HABITS = (Act.REJECT, Act.REJECT_AND_QUOTE, Act.WAFFLE, Act.HANG_IN_REVIEW)
+"""What agents do by chance, until the faults end."""
+
+
+class Nature(NamedTuple):
+    """What a task is really like. The board does not know that it ``needs`` other tasks first."""
+
+    trait: Trait
+    needs: tuple[str, ...]
+    shares_a_file: bool
+
+
+@dataclass(eq=False)
+class Life:
+    """One process of a pool, as far as the checks care.
+
+    Attributes:
+        sleeps: when each sleep of its machine began.
+        worked_on: the tasks with which its command has worked.
+    """
+
+    machine: int
+    has_adapter: bool
+    is_alive: bool = True
+    sleeps: list[float] = field(default_factory=list)
+    worked_on: set[str] = field(default_factory=set)
+
+
+@dataclass(eq=False)
+class ProgramRun:
+    """One run of an agent's program: for claim ``number`` of a task, or as a review of the commit ``base``."""
+
+    life: Life
+    role: AttemptRole
+    agent: str
+    task: str
+    number: int
+    base: str
+    act: Act
+    has_ended: bool = False
+    finished_tasks: int = 0
+    """How many tasks were finished when it ended."""
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the program runs now. It dies with its pool."""
+        return self.life.is_alive and not self.has_ended
+
+
+class World:
+    """What the parts of one run share. Agents are known by their names."""
+
+    def __init__(self, context: Context) -> None:
+        self.context = context
+        self.objects = Objects()
+        self.branches: Refs = {BASE: self.objects.commit({"shared": "the first line\n"}, [], "person", "Begin")}
+        self.clones = [Clone(self.objects, self.branches) for _ in range(MACHINES)]
+        self.board = Seen(TaskRules(), {})
+        """As the newest entry of the log has left it."""
+        self.natures: dict[str, Nature] = {}
+        self.habits: dict[Act, float] = {}
+        """In what share of their runs agents do each of these."""
+        self.lives: dict[str, Life] = {}
+        """The newest process of each agent."""
+        self.runs: list[ProgramRun] = []
+        self.writers: dict[str, str] = {}
+        """Who wrote each line of the work."""
+        self.breakdowns = [0] * MACHINES
+        """For each machine, how often a command, the disk or the setup command has broken down."""
+        self.failed_checks: set[str] = set()
+        self.troubled_until = 0.0
+        """When the last of the faults so far ends."""
+        self.on_run: list[Callable[[ProgramRun], None]] = []
+        self.on_board: list[Callable[[], None]] = []
+
+    @property
+    def now(self) -> float:
+        """The true time, in seconds."""
+        return self.context.loop.time()
+
+    @property
+    def finished_tasks(self) -> int:
+        """How many tasks are merged or dropped."""
+        return sum(task.is_finished for task in self.board.tasks.values())
+
+    def calm_seconds(self, since: float) -> float:
+        """For how long there has been no fault, counted from ``since`` at the earliest."""
+        return self.now - max(since, self.troubled_until)
+
+    def note(self, who: str, text: str) -> None:
+        """Add an event to the run's log and to its digest."""
+        self.context.log.keep(who, text)
+        self.context.log.trace(f"{self.now:.6f} {who} {text}".encode())
+
+
+def key_of(name: str) -> Key:
+    """The key of an agent, or of the merger."""
+    return Key.from_seed(digest_bytes(f"agent {name}".encode()))
