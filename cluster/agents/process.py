@@ -32,7 +32,7 @@ LOG_BYTES_MAX = 32 << 20
 HEAD_BYTES, END_BYTES = 1 << 20, 4 << 20
 LINE_BYTES_MAX = 1 << 20
 GAP = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
-_READ_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 32 << 10, 16 << 10, 64 << 10
+_READ_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 16 << 10, 64 << 10
 _FOLDER = "SWOOSH_FOLDER"
 """The variable by which the processes of a command are recognized."""
 

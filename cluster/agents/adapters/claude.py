@@ -38,7 +38,7 @@ class Claude(CodingAgent):
     reserved = ("--output-format", "--input-format", "--worktree", "-w", "--bg", "--background")
     messages: ClassVar[KnownMessages] = {
         AttemptCause.LOGIN: r"(?:Invalid API key|Not logged in)(?: ·|\.?$)|Failed to authenticate\. API Error"
-        r"|OAuth token (?:has expired|revoked)|.{0,80} · Please run /login|401 \{\"type\":\"error\"",
+        r"|OAuth token (?:has expired|revoked)|[\w :.]{0,80} · Please run /login|401 \{\"type\":\"error\"",
         AttemptCause.LIMIT: r"You['’]ve (?:hit|reached) your [\w -]{0,30}limit|Credit balance is too low"
         r"|(?:Claude (?:AI )?usage|5-hour|Session|(?:Opus )?weekly) limit reached|You['’]re out of extra usage"
         r"|Request rejected \(429\)|429 \{\"type\":\"error\"",
@@ -89,9 +89,10 @@ class Claude(CodingAgent):
                 cause = _CAUSES.get(kind) or (AttemptCause.OUTAGE if status is None else None)
                 until = now_ms + delay if delay and cause is AttemptCause.LIMIT else None
                 yield Error(f"{kind} (HTTP {status})" if status else "no connection", cause, until, retrying=True)
-            case {"type": "rate_limit_event", "rate_limit_info": {"status": "rejected", "resetsAt": seconds}}:
-                reset = total(seconds)
-                yield Error("usage limit reached", AttemptCause.LIMIT, reset * 1_000 if reset else None)
+            case {"type": "rate_limit_event", "rate_limit_info": {"status": "rejected", **limit}}:
+                if not limit.get("isUsingOverage"):  # else the user pays for more, and it goes on
+                    reset = total(limit.get("resetsAt"))
+                    yield Error("usage limit reached", AttemptCause.LIMIT, reset * 1_000 if reset else None)
             case {"type": "assistant", "error": str(kind), "message": {"content": [{"text": str(said)}, *_]}, **more}:
                 yield service_error(said, now_ms, status=more.get("api_error_status"), cause=_CAUSES.get(kind))
             case {"type": "assistant", "message": {"content": list(blocks), **message}, **more}:

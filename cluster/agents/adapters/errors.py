@@ -52,7 +52,7 @@ def known_error(output: str, known: Iterable[KnownMessages], now_ms: int) -> Err
 
     Only a line that begins with it counts. So a test that mentions a status code or a rate limit is no such message.
     """
-    lines = [line[:_LINE_CHARS] for line in clean(output).split("\n") if not _is_dump(line)][-LAST_LINES:]
+    lines = [line[:_LINE_CHARS] for line in clean(output).split("\n")[-LAST_LINES:]]
     patterns = [(cause, f"{_LABEL}(?:{pattern})") for messages in known for cause, pattern in messages.items()]
     for number in reversed(range(len(lines))):
         for cause, pattern in patterns:
@@ -60,8 +60,3 @@ def known_error(output: str, known: Iterable[KnownMessages], now_ms: int) -> Err
                 until = reset_time(" ".join(lines[number:]), now_ms) if cause is AttemptCause.LIMIT else None
                 return Error(lines[number].strip(), cause, until)
     return None
-
-
-def _is_dump(line: str) -> bool:
-    """Whether the line is part of the stack trace or the object that Node.js prints below an error."""
-    return bool(re.match(r" {4}at | +\w+: | *[}\]],?$", line))

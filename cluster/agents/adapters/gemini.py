@@ -19,6 +19,7 @@ from cluster.agents.adapters.structured import CodingAgent, check_commands, stat
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
+_FATAL = "An unexpected critical error occurred: "
 _RETRY = re.compile(r"Attempt \d+ failed")
 _WHOLE_SHELL = re.compile(r"(?:^|,) ?(?:run_shell_command|ShellTool)(?:$|,)")
 _RULE = """\
@@ -40,11 +41,10 @@ class Gemini(CodingAgent):
     messages: ClassVar[KnownMessages] = {
         AttemptCause.LOGIN: r"Please set an Auth method|When using (?:Gemini API|Vertex AI), you must specify"
         r"|Manual authorization is required|Error authenticating: |Invalid auth method selected"
-        r"|(?:Error when talking to Gemini API .*)?(?:API key not valid|Request had invalid authentication cred)",
-        AttemptCause.LIMIT: r"Error when talking to Gemini API .*(?:QuotaError|RESOURCE_EXHAUSTED)"
-        r"|You exceeded your current quota|You have exhausted your (?:capacity|daily quota)",
-        AttemptCause.OUTAGE: r"Error when talking to Gemini API .*(?:\"UNAVAILABLE\"|fetch failed)"
-        r"|The model is overloaded",
+        rf"|{_FATAL}(?:API key not valid|.*\(Status: 40[13]\))",
+        AttemptCause.LIMIT: rf"{_FATAL}.*\(Status: 429\)|You exceeded your current quota"
+        r"|You have exhausted your (?:capacity|daily quota)",
+        AttemptCause.OUTAGE: rf"{_FATAL}.*(?:\(Status: 5\d\d\)|fetch failed)",
     }
     mcp = McpClient(name, (name,), ".gemini/settings.json", instructions="GEMINI.md")
 
@@ -98,8 +98,6 @@ class Gemini(CodingAgent):
                 match result:
                     case {"error": {"message": str(said)}}:
                         yield service_error(said, now_ms)
-                    case {"status": "success"}:
-                        yield Progress()
                     case _:
                         pass
             case _:

@@ -56,6 +56,6 @@ def installed() -> list[str]:
 def edits_outside_its_folder(name: str) -> bool:
     """Whether this agent, in an interactive session, can work in a folder outside the one where it was started.
 
-    That is not assumed of an unknown one.
+    That is assumed of an unknown one.
     """
-    return any(client.edits_outside_its_folder for client in MCP_CLIENTS if client.name == name)
+    return all(client.edits_outside_its_folder for client in MCP_CLIENTS if client.name == name)

@@ -239,4 +239,4 @@ def check_commands(check: str, scratch: Path) -> tuple[list[str], str | None]:
     script = scratch / "check.sh"
     script.write_text(f"{check}\n", encoding="utf-8")
     command = shlex.join(["sh", str(script)])
-    return [command], f"To run the check, use this command, which you have permission for: `{command}`"
+    return [command], f"If you are not permitted to run that test command, run `{command}`, which does the same."

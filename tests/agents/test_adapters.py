@@ -1,0 +1,309 @@
+"""Command lines of the coding agents, and what their events mean. The recordings come from the real programs."""
+
+import json
+import tomllib
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from cluster.agents.adapters.events import Message, ToolCall
+from cluster.agents.adapters.plain import Plain
+from cluster.agents.adapters.registry import AGENTS, NAMES, adapter_for, edits_outside_its_folder, installed
+from cluster.agents.adapters.structured import REPLY_CHARS_MAX, check_commands
+from cluster.agents.interfaces import Shell
+from cluster.agents.policy.runs import Exit, Stop
+from swoosh.state import AttemptCause, AttemptRole, Usage
+from tests.helpers import recordings
+from tests.helpers.launching import job
+from tests.helpers.zones import local_zone
+
+NOW = 1_760_000_000_000
+GOOD, BAD, SILENT = Exit(Stop.EXITED, 0, 1), Exit(Stop.EXITED, 1, 1), Exit(Stop.SILENCE, 15, 1_200)
+each_agent = pytest.mark.parametrize("name", NAMES)
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    """Has all four agents, and a scratch home."""
+    for name in NAMES:
+        (tmp_path / name).touch(0o755)
+    for variable in ("CLAUDE_CONFIG_DIR", "CODEX_HOME", "GEMINI_CLI_HOME", "OPENCODE_CONFIG_CONTENT"):
+        monkeypatch.delenv(variable, raising=False)
+    for kind in ("DATA", "STATE", "CACHE", "CONFIG"):
+        monkeypatch.delenv(f"XDG_{kind}_HOME", raising=False)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    return tmp_path
+
+
+def fed(name, lines):
+    reader = AGENTS[name](name).reader()
+    for line in lines:
+        reader.read(line if isinstance(line, str) else json.dumps(line), NOW)
+    return reader
+
+
+def recorded(name, case):
+    return recordings.read(name, case)[-1].splitlines()
+
+
+# --- choosing and starting --------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("spec", "message"),
+    [
+        ("", "choose one of claude, codex, gemini, opencode"),
+        ("cursor", "no adapter for the agent 'cursor'"),
+        ("gemini", "npm install -g @google/gemini-cli`, or choose one that is installed: claude, codex, opencode"),
+        ("claude --model 'opus", "a quotation mark is not closed"),
+        ("codex exec", "a name and flags"),
+        ("claude --output-format=text", "--output-format cannot be added"),
+        ("opencode --dir elsewhere", "--dir cannot be added"),
+        ("codex -Celsewhere", "-C cannot be added"),
+    ],
+)
+def test_a_wrong_agent_is_refused_with_the_next_step(machine, spec, message):
+    (machine / "gemini").unlink()
+    with pytest.raises(ValueError, match=message):
+        adapter_for(spec)
+
+
+@each_agent
+@pytest.mark.parametrize("role", AttemptRole)
+def test_no_agent_gets_a_blanket_permission(machine, name, role):
+    started = adapter_for(f"{name} --model 'a b'").invocation(job(role=role, check="make test"), machine, "")
+    assert started.words[0] == str(machine / name) and "a b" in started.words and started.reads_stdin
+    assert not [
+        word for word in started.words[1:] if word in ("yolo", "--auto") or "danger" in word or "bypass" in word
+    ]
+    assert started.writable[0].is_dir() and all(path.is_relative_to(machine) for path in started.writable)
+    assert installed() == list(NAMES)
+
+
+@pytest.mark.parametrize(
+    ("spec", "ours"),
+    [
+        ("claude --permission-mode=auto", "acceptEdits"),
+        ("claude --dangerously-skip-permissions", "acceptEdits"),
+        ("codex -s read-only", "workspace-write"),
+        ("codex -c sandbox_mode=read-only", "workspace-write"),
+        ("gemini -y", "auto_edit"),
+        ("opencode --log-level INFO", "ERROR"),
+    ],
+)
+def test_flags_of_the_user_win(machine, spec, ours):
+    assert ours in adapter_for(spec.split()[0]).invocation(job(), machine, "").words
+    assert ours not in adapter_for(spec).invocation(job(), machine, "").words
+
+
+@pytest.mark.parametrize(
+    ("spec", "check", "shell"),
+    [
+        ("claude", "make", Shell.CHECK),
+        ("claude", "", Shell.NONE),
+        ("claude --allowedTools 'Bash(git *)' BashOutput --model Bash", "make", Shell.CHECK),
+        ("claude --allowedTools Edit Bash", "", Shell.ANY),
+        ("claude --allowed-tools=Edit,Bash(*)", "", Shell.ANY),
+        ("claude --permission-mode bypassPermissions", "", Shell.ANY),
+        ("claude --dangerously-skip-permissions --disallowedTools Bash", "make", Shell.NONE),
+        ("claude --tools Read,Edit", "make", Shell.NONE),
+        ("claude --restricted --tools Bash", "make", Shell.CHECK),
+        ("gemini", "make", Shell.CHECK),
+        ("gemini --allowed-tools 'run_shell_command(git)'", "", Shell.NONE),
+        ("gemini --allowed-tools run_shell_command", "", Shell.ANY),
+        ("gemini --approval-mode yolo", "", Shell.ANY),
+        ("gemini --approval-mode plan", "make", Shell.NONE),
+        ("codex", "", Shell.ANY),
+        ("opencode", "", Shell.ANY),
+    ],
+)
+def test_it_is_known_which_programs_an_agent_can_run(machine, spec, check, shell):
+    assert adapter_for(spec).shell(AttemptRole.WORK, check) is shell
+
+
+def test_each_part_of_a_simple_check_is_permitted(tmp_path):
+    parts = ["make lint", "./t.sh -j=2", "tail -n 5"]
+    assert check_commands("make lint && ./t.sh -j=2 | tail -n 5; make lint", tmp_path) == (parts, None)
+
+
+@pytest.mark.parametrize("check", ["A=1 make", "cd a && make", "make > x", "pytest -k 'a; b'", "a $(b)", "a\nb", "a &"])
+def test_any_other_check_goes_into_a_script(tmp_path, check):
+    commands, note = check_commands(check, tmp_path)
+    assert commands == [f"sh {tmp_path}/check.sh"] and commands[0] in note
+    assert (tmp_path / "check.sh").read_text() == f"{check}\n"
+
+
+def test_gemini_keeps_the_policies_of_its_user(machine):
+    (machine / ".gemini" / "policies").mkdir(parents=True)
+    words = adapter_for("gemini").invocation(job(check="a && b"), machine, "").words
+    ours, theirs = (Path(words[number + 1]) for number, word in enumerate(words) if word == "--policy")
+    assert tomllib.loads(ours.read_text())["rule"][0]["commandPrefix"] == ["a", "b"]
+    assert theirs == machine / ".gemini" / "policies"
+
+
+def test_agents_that_cannot_work_outside_their_folder_are_known():
+    confined = [name for name in (*NAMES, "cursor", "other") if not edits_outside_its_folder(name)]
+    assert confined == ["codex", "gemini", "cursor"]
+
+
+# --- events -----------------------------------------------------------------------------------------------------------
+
+
+@each_agent
+@pytest.mark.parametrize("case", recordings.CASES)
+def test_recorded_runs_are_understood(name, case):
+    ended, began_ms, ended_ms, output = recordings.read(name, case)
+    reader = (Plain(["sh", "-c", name]) if case.startswith("plain") else AGENTS[name](name)).reader()
+    with local_zone("UTC"):
+        for line in output.splitlines():
+            reader.read(line, ended_ms)
+        run = reader.conclude(ended, output, ended_ms)
+    recordings.check(name, case, run, reader.usage, began_ms, ended_ms)
+
+
+@each_agent
+def test_messages_and_tool_calls_are_typed_events(name):
+    reader = fed(name, [])
+    events = [event for line in recorded(name, "work") for event in reader.read(line, NOW)]
+    first, second = (event.subject for event in events if isinstance(event, ToolCall))
+    assert "note.txt" in first and "sh check.sh" in second
+    assert {event.text for event in events if isinstance(event, Message)} == {recordings.REPLIES["work"]}
+
+
+@each_agent
+def test_unknown_events_and_broken_json_are_ignored(name):
+    noise = [
+        '{"type": "result", ',
+        '{"type": "new"}',
+        "{" * 9,
+        '{"a":' * 50_000,
+        "[]",
+        "",
+        '{"a": ' + "9" * 9_000 + "}",
+    ]
+    reader = fed(name, [each for line in recorded(name, "review") for each in (line, *noise)])
+    recordings.check(name, "review", reader.conclude(GOOD, "", NOW), reader.usage, NOW, NOW)
+
+
+@each_agent
+def test_a_run_without_any_event_is_an_error(name):
+    run = fed(name, ['{"type": "new"}', "APPROVE"]).conclude(GOOD, "APPROVE\n", NOW)
+    assert "exit code 0 without an event" in run.error and run.error.endswith("It printed: APPROVE")
+    assert (run.reply, run.unavailable, run.structured) == ("", None, False)
+
+
+def places(value, path=()):
+    yield path
+    members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for key, member in members:
+        yield from places(member, (*path, key))
+
+
+def replaced(value, path, new):
+    if not path:
+        return new
+    copy = value.copy()
+    copy[path[0]] = replaced(value[path[0]], path[1:], new)
+    return copy
+
+
+@each_agent
+def test_no_value_in_an_event_is_fatal(name):
+    lines = [line for case in ("work", "bad-key", "usage-limit") for line in recorded(name, case) if line[:2] == '{"']
+    for record in {tuple(places(record)): record for record in map(json.loads, lines)}.values():
+        for path in places(record):
+            for odd in (None, -1, 10**30, float("nan"), "\ud800", [{}], {"a": []}):
+                reader = fed(name, [replaced(record, path, odd)])
+                assert all(each is None or each >= 0 for each in (reader.usage.input_tokens, reader.usage.cost_micros))
+                run = reader.conclude(GOOD, "", NOW)
+                (run.error or "").encode()
+
+
+@given(st.text())
+def test_no_line_is_fatal(line):
+    for name in NAMES:
+        assert fed(name, [line]).conclude(BAD, line, NOW).error
+
+
+@each_agent
+def test_what_came_before_a_tool_call_is_no_final_message(name):
+    calls = [line for line in recorded(name, "work") if "check.sh" in line]
+    assert fed(name, [*recorded(name, "review"), *calls]).conclude(BAD, "", NOW).reply == ""
+
+
+@each_agent
+def test_the_output_of_a_tool_is_no_error(name):
+    lines = [line.replace("check.sh", "Invalid API key · status 429 rate limit") for line in recorded(name, "work")]
+    assert fed(name, lines).conclude(BAD, "\n".join(lines), NOW).unavailable is None
+
+
+@each_agent
+def test_an_agent_that_goes_silent_while_it_waits_for_a_limit_is_unavailable(name):
+    reader = fed(name, [])
+    for line in recorded(name, "recovered"):
+        if any(getattr(event, "retrying", False) for event in reader.read(line, NOW)):
+            break
+    assert not reader.is_hopeless(NOW)
+    assert reader.conclude(SILENT, "", NOW).unavailable.cause is AttemptCause.LIMIT
+
+
+@each_agent
+def test_an_error_from_which_the_agent_has_recovered_does_not_count(name):
+    assert fed(name, recorded(name, "recovered")).conclude(SILENT, "", NOW).unavailable is None
+
+
+def retry(kind, status, delay_ms=500):
+    return {"type": "system", "subtype": "api_retry", "error": kind, "error_status": status, "retry_delay_ms": delay_ms}
+
+
+def test_claude_is_stopped_only_when_waiting_is_pointless():
+    refused, answer = retry("authentication_failed", 401), recorded("claude", "question")[1]
+    assert fed("claude", [refused] * 3).is_hopeless(NOW)
+    assert not fed("claude", [refused, refused, answer, refused]).is_hopeless(NOW), "it has renewed its token"
+    assert not fed("claude", [retry("server_error", 529)] * 9).is_hopeless(NOW)
+    far = fed("claude", [retry("rate_limit", 429, 600_000)])
+    assert far.is_hopeless(NOW) and far.conclude(BAD, "", NOW).unavailable.until_ms == NOW + 600_000
+
+
+@pytest.mark.parametrize(
+    ("message", "cause"),
+    [
+        ("unexpected status 503 Service Unavailable", AttemptCause.OUTAGE),
+        ("stream disconnected before completion: error sending request", AttemptCause.OUTAGE),
+        ("Your access token could not be refreshed. Please log out and sign in again.", AttemptCause.LOGIN),
+        ("Quota exceeded. Check your plan and billing details.", AttemptCause.LIMIT),
+        ("Codex ran out of room in the model's context window.", None),
+    ],
+)
+def test_only_errors_that_would_hit_any_task_make_an_agent_unavailable(message, cause):
+    run = fed("codex", [{"type": "turn.failed", "error": {"message": message}}]).conclude(BAD, "", NOW)
+    assert run.error == message and (run.unavailable and run.unavailable.cause) == cause
+
+
+def test_a_limit_beyond_which_the_user_pays_is_no_error():
+    limit = {"status": "rejected", "resetsAt": NOW // 1_000 + 600, "isUsingOverage": True}
+    lines = [*recorded("claude", "question"), {"type": "rate_limit_event", "rate_limit_info": limit}]
+    assert fed("claude", lines).conclude(GOOD, "", NOW).unavailable is None
+
+
+def test_a_limit_that_the_user_has_set_is_an_error_of_the_attempt():
+    run = fed("claude", [{"type": "result", "is_error": True, "subtype": "error_max_turns"}]).conclude(GOOD, "", NOW)
+    assert (run.error, run.unavailable) == ("error_max_turns", None)
+
+
+def test_usage_is_known_before_the_end_and_counted_once():
+    first, _, second = recorded("claude", "work")[1:4]
+    assert fed("claude", [first, first, second]).usage == Usage(input_tokens=200, cached_tokens=80)
+    assert fed("codex", recorded("codex", "bad-key")).usage == Usage()
+
+
+def test_fragments_make_one_message_of_bounded_size():
+    def fragments(*texts):
+        said = ({"type": "message", "role": "assistant", "content": each, "delta": True} for each in texts)
+        return fed("gemini", said).conclude(GOOD, "", NOW).reply
+
+    assert fragments("APP", "ROVE") == "APPROVE"
+    assert fragments(*["x" * REPLY_CHARS_MAX] * 3, "y") == "x" * (REPLY_CHARS_MAX - 1) + "y"

@@ -1,0 +1,133 @@
+"""A program gets its prompt, its variables and its attachments, and its transcript is kept."""
+
+import asyncio
+import json
+import os
+
+import pytest
+
+from cluster.agents.adapters.claude import Claude
+from cluster.agents.adapters.plain import Plain
+from cluster.agents.interfaces import Identity
+from cluster.agents.policy.runs import Stop
+from cluster.agents.runner import transcript
+from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, ProcessLauncher
+from cluster.runtime.clock import SystemClock
+from swoosh.hashing import digest_file
+from swoosh.state import AttemptCause, AttemptRole
+from tests.helpers import recordings
+from tests.helpers.launching import Folder, job
+
+
+@pytest.fixture
+def workspace(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("CLAUDE_CONFIG_DIR", raising=False)
+    return Folder(tmp_path)
+
+
+def prepare(workspace, adapter, about=None, **options):
+    launcher = ProcessLauncher(adapter, workspace.folder.parent / "logs", SystemClock(), **options)
+    return launcher.prepare(about or job(), workspace)
+
+
+def sh(script, *words):
+    return Plain(["sh", "-c", script, *words])
+
+
+def claude(workspace, script):
+    """The adapter of Claude Code, with a script as its program."""
+    program = workspace.scratch / "claude"
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+    return Claude(str(program))
+
+
+async def test_a_command_gets_the_prompt_and_the_variables(workspace):
+    script = (
+        'cat - "$SWOOSH_TASK_FILE"; echo "$SWOOSH_TASK|$SWOOSH_TASK_ID|$SWOOSH_TASK_TITLE|$SWOOSH_ROLE|$SWOOSH_AGENT"'
+    )
+    about = job(role=AttemptRole.REVIEW, agent=Identity("ada-1", "ada-1-kiel"), prompt="Ü\n")
+    execution = prepare(workspace, sh(script), about)
+    run = await execution.run()
+    assert run.reply == "Ü\nÜ\nÜ\n|note|Write a note|review|ada-1-kiel\n"
+    assert execution.transcript.name == "note.1.log" and execution.transcript.read_text() == run.reply
+    assert execution.transcript_hash == digest_file([run.reply.encode()])
+    assert list(workspace.folder.iterdir()) == []
+
+
+async def test_the_prompt_can_be_an_argument_however_long_it_is(workspace):
+    prompt = "a\0b" + "é" * ARGUMENT_BYTES_MAX
+    await prepare(workspace, sh('printf %s "$0" > given; cat > input', "{}"), job(prompt=prompt)).run()
+    given, file = (workspace.folder / "given").read_text(), workspace.scratch / "task.md"
+    assert given.startswith("abé") and given.endswith(f"é\n\nThe whole text is in {file}\n")
+    assert file.read_text() == prompt and (workspace.folder / "input").read_text() == ""
+
+
+async def test_attachments_are_never_written_through_a_link(workspace, tmp_path):
+    (tmp_path / "theirs").write_text("mine")
+    (workspace.folder / "a.diff").symlink_to(tmp_path / "theirs")
+    (workspace.folder / "b.diff").mkdir()
+    (workspace.folder / "up").symlink_to(tmp_path)
+    about = job(attachments={"a.diff": "1", "b.diff": "2", "up/theirs": "3"})
+    run = await prepare(workspace, sh("cat a.diff b.diff up/theirs"), about).run()
+    assert run.reply == "123" and (tmp_path / "theirs").read_text() == "mine"
+
+
+async def test_the_command_inherits_the_lock_of_its_agent(workspace, tmp_path):
+    with (tmp_path / "lock").open("w") as lock:
+        about = job(agent=Identity("ada-1", "ada-1", lock=lock.fileno()))
+        assert (await prepare(workspace, sh(f"test -e /dev/fd/{lock.fileno()}"), about).run()).exit.succeeded
+
+
+async def test_what_the_agent_does_is_shown_as_clean_text(workspace):
+    blocks = [{"type": "text", "text": "\x1b[2JI look.\nNow."}, {"type": "tool_use", "name": "Bash", "input": {}}]
+    blocks[1]["input"] = {"command": "make\n" + "x" * 500}
+    event = {"type": "assistant", "message": {"id": "m", "content": blocks, "usage": {"input_tokens": 7}}}
+    (workspace.folder / "events").write_text(json.dumps(event) + "\n")
+    shown = []
+    execution = prepare(
+        workspace, claude(workspace, "cat events; exec sleep 600"), show=lambda *said: shown.append(said)
+    )
+    running = asyncio.ensure_future(execution.run())
+    while not shown:
+        await asyncio.sleep(0.01)
+    running.cancel()
+    await asyncio.wait([running])
+    assert shown[:3] == [("ada-1", "I look."), ("ada-1", "Now."), ("ada-1", "Bash: make")]
+    assert execution.activity == "Bash: make " + "x" * 189
+    assert execution.usage.input_tokens == 7 and execution.usage.cost_micros is None
+    assert workspace.writable[0] == workspace.folder.parent / ".claude" and workspace.writable[0].is_dir()
+
+
+async def test_an_agent_that_keeps_trying_a_bad_key_is_stopped(workspace):
+    (workspace.folder / "events").write_text(recordings.read("claude", "bad-key")[-1])
+    run = await prepare(workspace, claude(workspace, "cat events; exec sleep 600")).run()
+    assert run.unavailable.cause is AttemptCause.LOGIN and run.exit.stop is Stop.EXITED
+
+
+@pytest.mark.parametrize(("option", "stop"), [("seconds", Stop.TIMEOUT), ("silence", Stop.SILENCE)])
+async def test_a_run_has_its_limits(workspace, option, stop):
+    assert (await prepare(workspace, sh("exec sleep 600"), **{option: 0.01}).run()).exit.stop is stop
+
+
+async def test_the_prompt_names_the_script_for_a_check_that_cannot_be_permitted(workspace):
+    await prepare(workspace, claude(workspace, "cat > prompt"), job(check="A=1 make test")).run()
+    assert f"`sh {workspace.scratch}/check.sh`" in (workspace.folder / "prompt").read_text()
+
+
+async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeypatch):
+    monkeypatch.setattr(transcript, "BYTES_KEPT", 3 * 4096)
+    logs = tmp_path / "logs"
+    for name in "abcde":
+        await prepare(workspace, sh("true"), job(log_name=name)).run()
+    assert len(list(logs.iterdir())) == 5, "they may be in use"
+    for age, name in enumerate("abcde"):
+        os.utime(logs / f"{name}.log", (age, age))
+    (logs / "gone.log").symlink_to("nowhere")
+    await prepare(workspace, sh("true"), job(log_name="f")).run()
+    assert sorted(path.stem for path in logs.glob("?.log")) == list("cdef")
+
+
+def test_a_run_that_never_started_has_a_hash_too(workspace):
+    assert prepare(workspace, sh("true")).transcript_hash == digest_file([])

@@ -1,0 +1,131 @@
+"""Known messages in the last lines of a plain command, and the reset times in them."""
+
+from datetime import datetime
+
+import pytest
+
+from cluster.agents.adapters.plain import Plain
+from cluster.agents.adapters.resets import reset_time
+from cluster.agents.policy.runs import Exit, Stop
+from swoosh.state import AttemptCause
+from tests.helpers.launching import job
+from tests.helpers.zones import local_zone
+
+
+def ms(moment):
+    return round(datetime.fromisoformat(moment).timestamp() * 1_000)
+
+
+NOW = ms("2026-10-21T12:00+00:00")
+"""A Wednesday. Berlin is two hours ahead until Sunday, and then one."""
+
+
+def unavailable(output):
+    return Plain(["sh"]).reader().conclude(Exit(Stop.EXITED, 1, 1), output, NOW).unavailable
+
+
+@pytest.mark.parametrize(("words", "hint"), [(["no-such"], "install it"), (["make test"], "leave out the quotes")])
+def test_a_missing_program_is_told_with_the_next_step(words, hint):
+    with pytest.raises(ValueError, match=f"there is no program {words[0]}; {hint}"):
+        Plain(words)
+
+
+@pytest.mark.parametrize(
+    ("words", "conversational"),
+    [
+        (["sh", "-c", "make test"], False),
+        (["sh", "-c", "pytest claude/tests"], False),
+        (["echo", "{}"], True),
+        (["sh", "-c", "npm ci && claude -p"], True),
+        (["env", "bin/aider"], True),
+    ],
+)
+def test_it_is_known_which_commands_answer_in_words(words, conversational):
+    assert Plain(words).conversational is conversational
+
+
+def test_a_strict_sandbox_lets_a_known_agent_in_a_command_keep_its_state(tmp_path, monkeypatch):
+    monkeypatch.setenv("CODEX_HOME", str(tmp_path / "state"))
+    assert Plain(["sh", "-c", "make && codex exec -"]).invocation(job(), tmp_path, "").writable == (tmp_path / "state",)
+    assert Plain(["sh", "-c", "make"]).invocation(job(), tmp_path, "").writable == ()
+
+
+@pytest.mark.parametrize(
+    ("output", "cause"),
+    [
+        ("Invalid API key", AttemptCause.LOGIN),
+        ("working\nInvalid API key · Fix external API key\n", AttemptCause.LOGIN),
+        ("Not logged in · Please run /login", AttemptCause.LOGIN),
+        ("\x1b[91m\x1b[1mError: \x1b[0minvalid x-api-key", AttemptCause.LOGIN),
+        ("Usage limit reached. Try again at 9.", AttemptCause.LIMIT),
+        ("Claude AI usage limit reached|1792590000", AttemptCause.LIMIT),
+        ("5-hour limit reached ∙ resets 3pm", AttemptCause.LIMIT),
+        ("ERROR: You've hit your usage limit.\ntokens used\n1,234", AttemptCause.LIMIT),
+        ("Rate limit exceeded. Try again in 20s.", AttemptCause.LIMIT),
+        ('API Error: 529 {"type":"error"}', AttemptCause.OUTAGE),
+    ],
+)
+def test_known_messages_make_a_command_unavailable(output, cause):
+    assert unavailable(output).cause is cause
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "401",
+        "rate limit",
+        "Error: 429",
+        "FAILED tests/test_auth.py::test_key - AssertionError: Invalid API key",
+        "E   assert 'Usage limit reached.' == 'ok'",
+        "  ✕ rate limit exceeded returns 429 (5 ms)",
+        "  ✕ invalid API key is refused (5 ms)",
+        "✕ usage limit reached shows a banner",
+        "HTTP/1.1 401 Unauthorized",
+        "Invalid API key\n" + "and then it worked\n" * 5,
+    ],
+)
+def test_a_test_suite_that_mentions_such_errors_is_not_unavailable(output):
+    assert unavailable(output) is None
+
+
+def test_the_reset_time_may_be_on_the_next_line():
+    assert unavailable("Usage limit reached.\nTry again in 2 minutes.").until_ms == NOW + 120_000
+
+
+@pytest.mark.parametrize(
+    ("message", "moment"),
+    [
+        ("Try again at 9.", "2026-10-21T21:00+02:00"),
+        ("try again at 09:30", "2026-10-22T09:30+02:00"),
+        ("try again at 15:30 UTC", "2026-10-21T15:30+00:00"),
+        ("or try again at 11:18 PM.", "2026-10-21T23:18+02:00"),
+        ("try again at 1:58 PM.", "2026-10-21T14:01+02:00"),
+        ("try again at Oct 27th, 2026 3:05 AM.", "2026-10-27T03:05+01:00"),
+        ("resets 12am", "2026-10-22T00:00+02:00"),
+        ("resets 12pm (America/Los_Angeles)", "2026-10-21T12:00-07:00"),
+        ("resets 3pm (Asia/Calcutta)", "2026-10-22T15:00+05:30"),
+        ("resets 3pm (No/Where)", "2026-10-21T15:00+02:00"),
+        ("Your limit will reset at 5pm PST", "2026-10-21T17:00-08:00"),
+        ("resets 9pm (UTC+5:30)", "2026-10-21T21:00+05:30"),
+        ("resets Nov 2, 3:30pm (Europe/London)", "2026-11-02T15:30+00:00"),
+        ("resets Oct 24 at 1am", "2026-10-24T01:00+02:00"),
+        ("resets Mon 12:00am", "2026-10-26T00:00+01:00"),
+        ("resets tomorrow at 3pm", "2026-10-22T15:00+02:00"),
+        ("limit reached|1792590000", "2026-10-21T13:40+00:00"),
+        ("try again in 4 days 3 hours 5 minutes.", "2026-10-25T15:05+00:00"),
+        ("Your quota will reset after 2h3m10s.", "2026-10-21T14:03:10+00:00"),
+        ("Please retry in 23.5s.", "2026-10-21T12:00:23.5+00:00"),
+        ("try again in 250ms", "2026-10-21T12:00:00.25+00:00"),
+        ("resets at 2026-10-22T01:02:03Z", "2026-10-22T01:02:03+00:00"),
+        ("You will regain access on 2026-11-01 at 00:00 UTC.", "2026-11-01T00:00+00:00"),
+        ("try again later", None),
+        ("try again at 99", None),
+        ("resets Feb 31, 3pm", None),
+        ("resets at 2026-13-45T01:02Z", None),
+        ("try again in 999999999 days", None),
+        ("limit reached|1000000000", None),
+    ],
+)
+def test_reset_times_are_read_in_their_usual_forms(message, moment):
+    with local_zone("Europe/Berlin"):
+        assert reset_time(message, NOW) == (moment and ms(moment))
