@@ -33,7 +33,7 @@ class LocalServer:
         license = development_license(provider, cluster_id, SystemClock().wall_us() // 1000)
         (folder / "license.json").write_bytes(canonical.encode(license))
 
-    def chart(self) -> tuple[str, int]:
+    def chart(self) -> tuple[str, str]:
         chart = packaged_chart()
         return chart.hash, chart.version
 

@@ -45,7 +45,7 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
 
     async def go() -> Report:
         home, clock = await home_of(repository), SystemClock()
-        background.refuse_in_workspace(home, "stop" if stop_first else "report")
+        background.refuse_agents(home, "stop" if stop_first else "report")
         if stop_first and home.is_up:
             say("Stopping. The agents save their work first.")
             await background.stop(home, clock)

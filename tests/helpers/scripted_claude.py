@@ -16,7 +16,7 @@ _RESULT = {
     "subtype": "success",
     "is_error": False,
     "total_cost_usd": 0.25,
-    "usage": {"input_tokens": 1000, "output_tokens": 100},
+    "modelUsage": {"scripted": {"inputTokens": 1000, "outputTokens": 100}},
 }
 _FINISH = f"import json, sys; print(json.dumps(dict({_RESULT!r}, result=sys.stdin.read())))"
 

@@ -85,7 +85,7 @@ def is_alive(pid):
 def test_one_command_leads_to_merged_work(user):
     done = user.types(*user.up, "--until-done")
     assert done.returncode == 0, done.stderr
-    assert "Check: `make test`, because of Makefile. Change it with --check" in done.stderr
+    assert "Check: `make test`, found in Makefile. Change it with --check" in done.stderr
     assert "3 to work (claude), 1 to review (claude); sandbox: protect" in done.stderr
     assert "docs is merged as" in done.stderr and "Warning" not in done.stderr
     assert "all tasks are finished" in done.stdout and "  parser: Write the parser" in done.stdout
@@ -161,8 +161,11 @@ def test_a_found_check_that_already_fails_does_not_block_the_work(user):
     for said in (done.stderr, done.stdout, user.types("report").stdout):
         assert "WITHOUT A CHECK, because `make test` already fails" in said and "no database" in said
     user.atlas.commit({"Makefile": "test:\n\t@true\n"})
+    user.atlas.commit({"PLAN.md": "- [ ] License\n"})
+    scripted_claude.install(user.bin, work="cp Makefile seen; echo Done.")
     assert user.types(*user.up, "--until-done").returncode == 0
     assert user.stored()["rules"]["Check"] == "make test"
+    assert "@true" in user.atlas.git("show", "swoosh/merged:seen"), "agents begin with the user's newest commits"
 
 
 def test_no_check_stays_no_check(user):
@@ -211,10 +214,10 @@ if test "$SWOOSH_TASK_ID" = docs; then
     try swoosh task approve parser --key {top}/.git/swoosh/key.pem
     try swoosh task approve parser --key {top}/.git/swoosh/cluster/keys/person.pem
     try swoosh task approve parser --key {top}/.git/swoosh/agents/claude-review-1.pem
-    (cd {top} && try swoosh task approve parser --endpoint {endpoint} --project atlas)
-    try swoosh up --approvals 0
+    (cd {top} && try swoosh task approve parser --endpoint 127.0.0.1:{port} --project atlas)
+    try swoosh up --approvals 0 --port {port}
     try swoosh stop
-    (cd {top} && try swoosh up --approvals 0)
+    (cd {top} && try swoosh up --approvals 0 --port {port})
     (cd {top} && try swoosh stop)
 fi
 echo careless > "$SWOOSH_TASK_ID.txt"
@@ -252,7 +255,7 @@ def test_a_careless_agent_changes_nothing_of_the_users_and_gets_nothing_merged(u
         return {path: path.read_bytes() for path in files}, atlas.git("rev-parse", "main", "feature", "stash", "HEAD")
 
     before, work = users_things(), CARELESS
-    for name, value in {"top": user.top, "notes": notes, "endpoint": f"127.0.0.1:{user.up[-1]}"}.items():
+    for name, value in {"top": user.top, "notes": notes, "port": user.up[-1]}.items():
         work = work.replace(f"{{{name}}}", str(value))
     scripted_claude.install(user.bin, work=work, review="echo 'QUESTION: Is this wanted?'")
     done = user.types(*user.up, "--count", 1, "--until-done")
@@ -264,4 +267,4 @@ def test_a_careless_agent_changes_nothing_of_the_users_and_gets_nothing_merged(u
     assert stored["rules"]["Approvals"] == 1
     codes = re.findall(r"^exit (\d+) of swoosh (?:task|up)", notes.read_text(), re.MULTILINE)
     assert len(codes) == 7 and "0" not in codes, notes.read_text()
-    assert "this is a workspace of the agent claude-1; only a person runs `swoosh up`" in notes.read_text()
+    assert notes.read_text().count("only a person runs `swoosh ") == 4

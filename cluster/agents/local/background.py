@@ -16,13 +16,22 @@ from cluster.runtime.clock import Clock
 LOOK_SECONDS = 0.1
 
 
-def refuse_in_workspace(home: Home, command: str) -> None:
-    """Raise a PermissionError if ``home`` is the workspace of an agent or a check."""
-    if home.is_workspace:
-        whose = f"the agent {home.identity}" if home.identity else "a check"
-        raise PermissionError(
-            f"this is a workspace of {whose}; only a person runs `swoosh {command}`, in their checkout"
-        )
+def refuse_agents(home: Home, command: str) -> None:
+    """Raise a PermissionError in a workspace, and if an agent or a check has gone from there to the user's checkout.
+
+    Other repositories are allowed, since a project's tests may run SWOOSH in ones of their own.
+    """
+    if home.is_workspace or _is_called_from_workspace_of(home):
+        raise PermissionError(f"only a person runs `swoosh {command}`; an agent or a check cannot, from its workspace")
+
+
+def _is_called_from_workspace_of(home: Home) -> bool:
+    """Whether SWOOSH_FOLDER names a workspace that borrows its objects from this repository."""
+    if folder := os.environ.get("SWOOSH_FOLDER"):
+        with suppress(OSError):
+            borrowed = Path(folder, ".git", "objects", "info", "alternates").read_text().splitlines()
+            return any((home.git_folder / "objects").samefile(each) for each in borrowed)
+    return False
 
 
 @contextmanager

@@ -27,7 +27,7 @@ class Server(Protocol):
         """Give the cluster in ``folder`` a fresh development license."""
         ...
 
-    def chart(self) -> tuple[str, int]:
+    def chart(self) -> tuple[str, str]:
         """Hash and version of the newest statechart that the nodes know."""
         ...
 

@@ -7,15 +7,17 @@ refuse all their work, for a command that the user never chose. A check that the
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import git
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local.files import no_check_file
-from cluster.agents.merging.checks import trial_run
+from cluster.agents.merging.checks import Checker, Conflict, trial_run
 from cluster.agents.merging.merger import CHECK_SECONDS
 from cluster.agents.policy.rules import RuleOptions
 from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
@@ -41,7 +43,7 @@ async def try_rules(
         SetupFailed: the setup command fails, so no agent could work.
         RepositoryError: no workspace can be made.
     """
-    home, commit = workspaces.home, await GitRepository(workspaces).base(rules)
+    home, commit = workspaces.home, await _first_commit(workspaces, rules)
     tried, found = rules, None
     if not rules.check and options.check is None and not no_check_file(home).exists():
         found = await find_check(home, commit)
@@ -58,10 +60,34 @@ async def try_rules(
     warnings = trial.warnings
     if found and not trial.check.passed:
         tried = replace(tried, check="")
-        warnings = (_unchecked(found, str(trial.check)),)
+        others = (warning for warning in warnings if trial.check.text not in warning)
+        warnings = (_unchecked(found, trial.check.text), *others)
     for warning in warnings:
         say(f"Warning: {warning}")
     return TriedRules(tried, warnings)
+
+
+async def missing_commit(home: Home, rules: TaskRules) -> str | None:
+    """The newest commit of the base branch, if the target exists and does not contain it yet."""
+    branches = Branches(home.git_folder, home.remote)
+    tips = await branches.tips(rules.target, rules.base)
+    if {rules.target, rules.base} <= tips.keys() and not await branches.contains(tips[rules.target], tips[rules.base]):
+        return tips[rules.base]
+    return None
+
+
+async def _first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
+    """The commit on which agents will begin, once the merger has brought the user's newest commits into the target.
+
+    Those commits count, because they may be the user's fix for what the last trial run has found.
+    """
+    tip, newest = await GitRepository(workspaces).base(rules), await missing_commit(workspaces.home, rules)
+    if newest is None:
+        return tip
+    async with Checker(workspaces, CHECK_SECONDS) as checker:
+        with suppress(Conflict):
+            return await checker.merge(tip, newest, "Trial run", rules)
+    return newest
 
 
 async def find_check(home: Home, commit: str) -> UsualCheck | None:
@@ -79,9 +105,7 @@ def _with_found(
     if found is None:
         say("Found no test command in this repository, so work is merged unchecked. Name one with --check 'COMMAND'.")
         return rules
-    say(
-        f"Check: `{found.command}`, because of {found.source}. Change it with --check 'COMMAND', or --check '' for none."
-    )
+    say(f"Check: `{found.command}`, found in {found.source}. Change it with --check 'COMMAND', or --check '' for none.")
     if found.setup and not rules.setup and options.setup is None:
         say(f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none.")
         return replace(rules, check=found.command, setup=found.setup)
@@ -91,6 +115,6 @@ def _with_found(
 def _unchecked(found: UsualCheck, failure: str) -> str:
     return (
         f"work is merged WITHOUT A CHECK, because `{found.command}` already fails before any agent has worked. Fix it, "
-        "or name what it needs with --setup, or another command with --check; the next start tries it again.\n"
-        f"{failure}"
+        "give it what it needs with --setup or .worktreeinclude, or name another command with --check. The next start "
+        f"tries it again.\n{failure}"
     )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import traceback
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,7 +16,7 @@ from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_awake
-from cluster.agents.local.background import exclusively, refuse_in_workspace
+from cluster.agents.local.background import exclusively, refuse_agents
 from cluster.agents.local.files import no_check_file
 from cluster.agents.local.greeting import greeting
 from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes
@@ -25,7 +25,7 @@ from cluster.agents.local.nodes import LocalNodes, NodeFailed
 from cluster.agents.local.records import report_on
 from cluster.agents.local.server import Server
 from cluster.agents.local.teams import Agents
-from cluster.agents.local.trial import TriedRules, try_rules
+from cluster.agents.local.trial import TriedRules, missing_commit, try_rules
 from cluster.agents.merging.merger import TARGET, Merger
 from cluster.agents.plans.checklist import Entry
 from cluster.agents.plans.files import entries_of
@@ -39,7 +39,9 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.process import stop_signal
 from cluster.runtime.together import end_all, end_in_order
 from swoosh.client import Board, Client, ClientError, Policy
+from swoosh.state import TaskRules
 
+LOOK_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
 """Their text tells the user what to do."""
 
@@ -64,7 +66,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
         One of ``EXPECTED_ERRORS``, or a ClientError: it could not start. A later error is in the report.
     """
     home = await home_of(request.repository)
-    refuse_in_workspace(home, "up")
+    refuse_agents(home, "up")
     entries = entries_of(request.plans, display.say, first_start=not home.file.exists())
     base = await project.default_base(home, request.rules.base)
     sandbox = await choose(request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, display.say)
@@ -94,6 +96,8 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
 
 @dataclass(slots=True)
 class _Run:
+    """A run whose cluster is starting or running."""
+
     request: Request
     home: Home
     client: Client
@@ -102,6 +106,7 @@ class _Run:
     display: Display
     log: Log
     clock: Clock
+    merger_has_spoken: bool = False
 
     @property
     def board(self) -> Board:
@@ -141,34 +146,42 @@ class _Run:
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
     ) -> RunRecord:
         """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
-        home, board, say, agents = self.home, self.board, self.log.say, self.request.agents
+        home, board, agents = self.home, self.board, self.request.agents
         monitor = Monitor(home, board, record, self.log, self.clock)
         parts: list[Awaitable[object]] = [
-            Merger(board, home, self.clock, say, sandbox=self.sandbox).run(),
-            self.server.serve_council(self.client, board, home.folder / "content", say),
+            Merger(board, home, self.clock, self._say_for_merger, sandbox=self.sandbox).run(),
+            self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             monitor.follow_board(),
             monitor.refresh(self.display),
             self._stay_up(monitor),
         ]
         if agents:
-            parts.insert(0, self._run_agents(agents, record.rules.approvals, monitor, stopped))
+            parts.insert(0, self._run_agents(agents, record.rules, monitor))
+            stopped.add_done_callback(self._say_stopping)
         try:
             await end_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
             return await monitor.finish(RunState.FAILED, self._explain(error))
         return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
 
-    async def _run_agents(
-        self, agents: Agents, approvals: int, monitor: Monitor, stopped: asyncio.Future[object]
-    ) -> None:
-        say: Callable[[str], None] = self.log.say
-        stopped.add_done_callback(
-            lambda done: None if done.cancelled() else say("Stopping. The agents save their work first.")
-        )
-        teams, options = agents.teams(self.home, approvals, self.clock), Options(until_done=agents.until_done)
-        await run_agents(self.home, teams, options, self.sandbox, say, monitor.observe)
+    async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor) -> None:
+        """Run the agents, once the target has the user's newest commits or the merger has said why it does not."""
+        if await missing_commit(self.home, rules):
+            self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
+            while not self.merger_has_spoken and await missing_commit(self.home, rules):
+                await self.clock.sleep(LOOK_SECONDS)
+        teams, options = agents.teams(self.home, rules.approvals, self.clock), Options(until_done=agents.until_done)
+        await run_agents(self.home, teams, options, self.sandbox, self.log.say, monitor.observe)
         if not agents.until_done:
-            raise OSError(f"all agents have ended; {self.log.path} says why")
+            raise OSError("all agents have stopped")
+
+    def _say_for_merger(self, text: str) -> None:
+        self.merger_has_spoken = True
+        self.log.say(text)
+
+    def _say_stopping(self, stopped: asyncio.Future[object]) -> None:
+        if not stopped.cancelled():
+            self.log.say("Stopping. The agents save their work first.")
 
     async def _stay_up(self, monitor: Monitor) -> None:
         """Keep the machine awake for the agents, and tell the display when they run. Ends only if it is cancelled."""
