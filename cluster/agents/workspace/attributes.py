@@ -29,7 +29,7 @@ async def hide_false_changes(git: Git) -> None:
         return
     names = list(await _modified(git))
     attributes = git.folder / ".git" / "info" / "attributes"
-    if not names or attributes.resolve() != attributes:
+    if not names or attributes.resolve() != attributes or not (git.folder / ".git").is_dir():
         return
     attributes.parent.mkdir(exist_ok=True)
     before = attributes.read_bytes() if attributes.exists() else b""

@@ -41,6 +41,8 @@ def copy_into(folder: Path, name: str, origin: Path) -> bool:
 
 def make_accessible(folder: Path, *, files: bool = False) -> None:
     """Give the owner full access to all folders below this one, and with ``files`` read access to all files."""
+    if folder.is_symlink():
+        return
     _allow(folder, stat.S_IRWXU)
     for place, folders, names in os.walk(folder):
         for name in folders:

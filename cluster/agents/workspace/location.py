@@ -7,7 +7,6 @@ because some programs skip or refuse every path with one, and then a check fails
 from __future__ import annotations
 
 import os
-import tempfile
 from contextlib import suppress
 from pathlib import Path
 
@@ -16,12 +15,14 @@ from cluster.agents.interfaces import RepositoryError
 
 IN_CHECKOUT = ".swoosh"
 """The folder in the checkout for agents that can edit files only below the folder in which they were started."""
+TEMPORARY = (Path("/var/tmp"), Path("/tmp"))  # noqa: S108 - the owner of the folder in it is checked
+"""The machine's folders for temporary files. The first survives a restart."""
 
 
 def roots() -> list[Path]:
     """The folders that may have workspaces of any repository, the preferred one first."""
     named = [cache_folder()] if os.environ.get("XDG_CACHE_HOME") else []
-    temporary = [Path(each) / f"swoosh-workspaces-{os.getuid()}" for each in ("/var/tmp", tempfile.gettempdir())]
+    temporary = [each / f"swoosh-workspaces-{os.getuid()}" for each in TEMPORARY]
     return [each.resolve() for each in (*named, Path.home() / "swoosh-workspaces", *temporary, cache_folder())]
 
 

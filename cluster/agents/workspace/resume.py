@@ -12,12 +12,11 @@ from dataclasses import dataclass
 from cluster.agents.git.branches import Branches, task_branch
 from cluster.agents.git.command import Git, GitError, git
 from cluster.agents.interfaces import Resumed
+from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
 from cluster.agents.workspace.snapshot import GITLINK, TRAILER
 from swoosh.text import legible
 
-OTHER = ".other-version"
-"""Ends the name of the target's version of a file in which git cannot mark conflicts, such as a picture."""
 _MARKER = "^>>>>>>> [0-9a-f]{40}"
 """The last line of a conflict, after a merge of a commit that was named in full."""
 
@@ -66,7 +65,7 @@ async def resume(git: Git, earlier: Earlier) -> Resumed:
     for name, modes in unmerged.items():
         if name not in marked and {"2", "3"} <= set(modes) and GITLINK not in modes.values():
             await _write_both_versions(git, name)
-    beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER}")
+    beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
     conflicts = sorted({*marked, *unmerged, *beside})
     return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others)
 
@@ -83,5 +82,5 @@ async def _unmerged(git: Git) -> dict[str, dict[str, str]]:
 
 async def _write_both_versions(git: Git, name: str) -> None:
     """Git has left the target's version in the file. Move it aside, and put the earlier work there."""
-    (git.folder / name).replace(git.folder / f"{name}{OTHER}")
+    (git.folder / name).replace(git.folder / f"{name}{OTHER_VERSION}")
     await git("checkout-index", "--force", "--stage=3", "--", name)

@@ -20,7 +20,7 @@ from subprocess import DEVNULL, PIPE
 from cluster.agents.home import Home, Membership, cache_folder, config_folder
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
-from cluster.agents.workspace.location import IN_CHECKOUT, roots
+from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
 from cluster.agents.workspace.private import hooks_folder
 from cluster.agents.workspace.records import Record, Records
 from cluster.agents.workspace.source import Source
@@ -34,7 +34,6 @@ FORGE_VARIABLES = (
 _CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
 _CREDENTIALS_IN_CONFIG = ("gh", "glab-cli", "hub", "tea", "git/credentials")
 _CREDENTIAL_VARIABLES = ("GH_CONFIG_DIR", "GLAB_CONFIG_DIR", "XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
-_TEMPORARY = (Path("/tmp"), Path("/var/tmp"))
 _SIGNALS = "TERM,INT"
 _ORDINARY_ID = "1000"
 _UNPROTECTED = "Agents and checks can then change your checkout and your git settings, and read your keys."
@@ -130,7 +129,7 @@ class Sandbox:
             *writable, *(source.top / os.path.expanduser(each) for each in source.values("swoosh.writable"))
         )
         paths = {
-            Access.PRIVATE: _existing(*_TEMPORARY) if is_strict else [],
+            Access.PRIVATE: _existing(*TEMPORARY) if is_strict else [],
             Access.WRITE: [self.record.folder, self.record.scratch]
             + [path for path in named if not _is_below(path, [*hidden, *settings])],
             Access.READ: [*settings, *_existing(*source.checkouts())],
@@ -159,7 +158,7 @@ class Sandbox:
                     yield Path(key)
 
     def _workspaces(self) -> Iterator[Path]:
-        """The folders that have workspaces, or may get some while the command runs."""
+        """The folders that may have workspaces."""
         yield from (*roots(), self.record.folder.parent.parent)
         yield from (checkout / IN_CHECKOUT for checkout in self.source.checkouts())
 
@@ -203,7 +202,7 @@ def _needed_in_temporary(programs: Sequence[str]) -> list[Path]:
     """The home folder and the programs, if they are in a temporary folder that a strict sandbox would cover."""
     places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix))
     found = _existing(*(each for each in places if each.is_absolute()))
-    return [path for path in found if _is_below(path.parent, _TEMPORARY)]
+    return [path for path in found if _is_below(path.parent, TEMPORARY)]
 
 
 def _existing(*paths: Path) -> list[Path]:

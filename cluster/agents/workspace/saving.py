@@ -49,7 +49,7 @@ class Saver:
             return replace(self._unchanged(), problems=(DELETED,))
         self.record.scratch.mkdir(mode=0o700, exist_ok=True)
         git = self.git.having(GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder))  # whatever its settings say
-        if await git.resolve(f"{self.record.base}^{{commit}}") and await git.succeeds("rev-list", "-1", "--all"):
+        if await git.resolve(f"{self.record.base}^{{commit}}"):
             return await self._save(git)
         with TemporaryDirectory(prefix="git-", dir=self.record.scratch) as spare:
             private.create(Path(spare), self.source, self.record.base)
@@ -91,7 +91,8 @@ class Saver:
             is_changed = not (is_committed and await git.succeeds("merge-base", "--is-ancestor", head, base))
         if not is_changed:
             return self._unchanged()
-        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD"), start.resumed and start.resumed.commit])]
+        resumed = start.resumed.commit if start.resumed else None
+        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD"), resumed])]
         if is_committed and len(parents) == 1:
             return Saved(base, head, head, tree, changed=True)
         return Saved(

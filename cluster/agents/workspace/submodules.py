@@ -42,6 +42,7 @@ async def check_out_submodules(git: Git, source: Source) -> None:
             await check_out_submodules(inner, module)
         else:
             with suppress(GitError):
+                await git(*_origin(source), "submodule", "--quiet", "init", "--", path)
                 await git("submodule", "--quiet", "update", "--init", "--force", "--recursive", "--", path)
 
 
@@ -67,6 +68,17 @@ async def save_submodules(
         for work in await save_submodules(inner, keeper, before or head, task, scratch, seconds):
             found.append(SubmoduleWork(f"{path}/{work.path}", work.is_committed, work.refs, work.saved_in))
     return found
+
+
+def _origin(source: Source) -> tuple[str, ...]:
+    """Options with which a relative address in ``.gitmodules`` means the same as in the user's checkout.
+
+    On no branch, git takes it as relative to the remote ``origin``, or else to the workspace's own folder.
+    """
+    if source.value("remote.origin.url"):
+        return ()
+    urls = (each.value for each in source.settings if each.key.startswith("remote.") and each.key.endswith(".url"))
+    return "-c", f"remote.origin.url={next(urls, source.top)}"
 
 
 async def _submodules(git: Git) -> dict[str, tuple[str | None, str]]:

@@ -42,6 +42,7 @@ class GitWorkspace:
         self._records, self.record = Records(home), record
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
+        self._is_removed = False
         self.held = ExitStack()
         """Its ports and locks. They are released when it is removed."""
 
@@ -117,6 +118,8 @@ class GitWorkspace:
 
     async def remove(self) -> None:
         """Delete the workspace; see ``Workspace.remove``."""
+        if self._is_removed:  # the folder may belong to a newer workspace by now
+            return
         with self.held, self._explained("cannot be deleted"):
             self._records.begin_removal(self.folder)
             await delete(self.folder, self.scratch)
@@ -124,6 +127,7 @@ class GitWorkspace:
                 raise RepositoryError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
             await self._source.git("update-ref", "--stdin", send="".join(f"delete {ref}\n" for ref in self.record.refs))
             self._records.end_removal(self.folder)
+            self._is_removed = True
 
     # --- making it ----------------------------------------------------------------------------------------------------
 
@@ -154,7 +158,7 @@ class GitWorkspace:
             words = (
                 "git",
                 "-c",
-                "alias.hook-of-user=!exec",
+                "alias.hook-of-user=!env",
                 "hook-of-user",
                 str(hook),
                 "0" * len(self.base),
@@ -166,8 +170,7 @@ class GitWorkspace:
     async def start_attempt(self, task: str, earlier: Earlier | None, rules: TaskRules) -> None:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
         with self._explained("cannot be made"):
-            git = self._git(downloads=True)
-            resumed, tree = await self._resume(git, earlier)
+            resumed, tree = await self._resume(self._git(downloads=True), earlier)
             try:
                 await self.prepare(rules)
             except SetupFailed:
@@ -177,7 +180,7 @@ class GitWorkspace:
                 await self.checkout(self.base)
                 await self.prepare(rules)
                 await self.checkout(self.base)
-                resumed, tree = await self._resume(git, earlier)
+                resumed, tree = await self._resume(self._git(), earlier)
             set_up = {}
             if rules.setup or self._post_checkout_hook():
                 git = self._git()
