@@ -8,7 +8,7 @@ import click
 
 from cluster.agents.forges.pull_requests import KINDS
 from cluster.agents.interfaces import RepositoryError, SandboxMode
-from cluster.agents.merging.merger import CHECK_SECONDS
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.cli.shared import FILE, Connection, connected, fail, key_option, projects_of, read_text, run, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import stop_signal

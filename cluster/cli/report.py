@@ -41,6 +41,7 @@ def stop(repository: Path, output: str) -> None:
 
 def _report(repository: Path, output: str, *, stop_first: bool) -> None:
     from cluster.agents.local import background
+    from cluster.agents.local.files import record_file
     from cluster.agents.local.records import current_report
 
     async def go() -> Report:
@@ -49,6 +50,9 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
         if stop_first and home.is_up:
             say("Stopping. The agents save their work first.")
             await background.stop(home, clock)
+            if not record_file(home).exists():
+                say("It was stopped while it started, so there is nothing to report.")
+                raise click.exceptions.Exit
         elif stop_first:
             say(f"`swoosh up` is not running for {home.top}.")
         return await current_report(home, clock)

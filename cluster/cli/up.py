@@ -10,6 +10,7 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.interfaces import SandboxMode
+from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, RuleOptions
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, address, fail, key_option, read_text, run
 from cluster.runtime.clock import SystemClock
@@ -37,9 +38,15 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
     help="Start workers and a reviewer: claude, codex, gemini or opencode. Flags may follow: 'claude --model opus'.",
 )
 @click.option("--reviewer", metavar="NAME", help="Another agent for the reviews. Default: that of --agent.")
-@click.option("--count", type=click.IntRange(1, 100), default=3, show_default=True, help="How many workers to start.")
 @click.option(
-    "--timeout", type=click.FloatRange(min=1), default=3600.0, show_default=True, help="Seconds for one attempt."
+    "--count", type=click.IntRange(1, 100), default=WORKERS, show_default=True, help="How many workers to start."
+)
+@click.option(
+    "--timeout",
+    type=click.FloatRange(min=1),
+    default=ATTEMPT_SECONDS,
+    show_default=True,
+    help="Seconds for one attempt.",
 )
 @click.option("--until-done", is_flag=True, help="End when only you can help; exit 1 unless all tasks are finished.")
 @click.option("--detach", is_flag=True, help="After the start, go on in the background until `swoosh stop`.")
@@ -104,7 +111,6 @@ def up(
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
-    from cluster.agents.policy.rules import RuleOptions
 
     context = click.get_current_context()
     for name in _NEED_AGENT if agent is None else ():

@@ -18,8 +18,9 @@ from cluster.agents.forges.pull_requests import forge_of
 from cluster.agents.git.command import git
 from cluster.agents.home import Home, clone_of, home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.merger import CHECK_SECONDS, Merger
+from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.pull_requests import Requester
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.network.repositories import repository_of
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
+from cluster.agents.policy.report import RunRecord, RunState, news_beyond, report_lines, report_of
 from swoosh.state import Attempt, BoardTask, TaskRules, Usage, Wait
 
 COMMIT = "c" * 40
@@ -65,6 +65,16 @@ def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
     assert "  accepted: is merged when `swoosh up` runs again" in lines
     assert "Take over: git merge x   (2 commits wait)" in lines
     assert any(line.startswith("Go on:     swoosh up --agent 'claude --model opus'") for line in lines)
+
+
+def test_what_the_agents_of_this_run_say_themselves_is_not_said_twice():
+    before = {"mine": BoardTask(""), "theirs": BoardTask(""), "last-try": BoardTask("", state="CLAIMED", agent="ada")}
+    after = {
+        "mine": BoardTask("", state="CLAIMED", agent="ada"),
+        "theirs": BoardTask("", state="CLAIMED", agent="bob"),
+        "last-try": BoardTask("", state="STUCK", agent="ada"),
+    }
+    assert [line.split()[0] for line in news_beyond(["ada"], before, after)] == ["bob", "last-try"]
 
 
 def test_usage_is_summed_as_far_as_it_is_known():

@@ -139,6 +139,22 @@ def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, h
     assert "Go on:     swoosh up --agent claude" in running.said()
 
 
+def test_it_can_be_stopped_during_the_trial_run(user, tmp_path):
+    starting = user.starts(*user.up, "--detach", "--check", f"touch {tmp_path}/begun; sleep 600")
+    until(lambda: (tmp_path / "begun").exists() or starting.exit_code is not None)
+    stopped = user.types("stop")
+    assert stopped.returncode == 0 and "stopped while it started" in stopped.stderr
+    assert starting.wait(SECONDS) == 0 and "is ready" not in starting.said()
+
+
+def test_a_missing_login_ends_until_done_with_the_next_step(user):
+    failure = {"type": "result", "is_error": True, "result": "Invalid API key", "api_error_status": 401}
+    script(user.bin / "claude", f"echo '{json.dumps(failure)}'; exit 1")
+    done = user.types(*user.up, "--until-done")
+    assert done.returncode == 1 and "claude auth login" in done.stdout.partition("Needs you:")[2]
+    assert user.stored()["tasks"]["parser"]["Failures"] == 0
+
+
 def test_until_done_exits_1_if_a_task_needs_the_user(user):
     done = user.types(*user.up, "--until-done", "--protect", "parser.txt", "--approvals", 0)
     assert done.returncode == 1 and "no reviewer" in done.stderr

@@ -17,8 +17,7 @@ from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import log_file
 from cluster.agents.local.nodes import LOG_BYTES_MAX
-from cluster.agents.policy.report import RunRecord, RunState
-from cluster.agents.policy.status import news
+from cluster.agents.policy.report import RunRecord, RunState, news_beyond
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.runtime.clock import Clock, within
 from swoosh.client import Board, ClientError, Unavailable
@@ -109,7 +108,7 @@ class Monitor:
         return self._record
 
     def _update(self, board: Seen) -> None:
-        for line in news(self._record.tasks, board.tasks):
+        for line in news_beyond(self._agents, self._record.tasks, board.tasks):
             self._log.say(line)
         now_ms = self._clock.wall_us() // 1000
         self._record = replace(self._record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks)

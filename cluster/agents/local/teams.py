@@ -7,14 +7,11 @@ from dataclasses import dataclass
 from cluster.agents.adapters.registry import adapter_for
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.rules import reviewers_for
+from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, reviewers_for
 from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
 from cluster.agents.runner.start import Team
 from cluster.runtime.clock import Clock
 from swoosh.state import AttemptRole
-
-WORKERS = 3
-ATTEMPT_SECONDS = 3_600.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local.files import no_check_file
 from cluster.agents.merging.checks import Checker, Conflict, trial_run
-from cluster.agents.merging.merger import CHECK_SECONDS
-from cluster.agents.policy.rules import RuleOptions
+from cluster.agents.policy.rules import CHECK_SECONDS, RuleOptions
 from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from enum import StrEnum
 
 import msgspec
 
 from cluster.agents.policy.scheduling import needs_a_person
-from cluster.agents.policy.status import cause, diff_command, next_step, question, usage_text
+from cluster.agents.policy.status import cause, diff_command, news, next_step, question, usage_text
 from cluster.agents.policy.text import one_line
 from swoosh.client.tasks import Seen
 from swoosh.hlc import duration_text
@@ -139,6 +139,21 @@ def report_of(
     )
 
 
+def news_beyond(agents: Collection[str], before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> list[str]:
+    """The news of the board, without what these agents say themselves: that they take, submit or give back a task."""
+
+    def is_told(name: str, task: BoardTask) -> bool:
+        old = before.get(name)
+        if old is None:
+            return False
+        if task.state == TaskState.OPEN:
+            return old.state == TaskState.CLAIMED and old.agent in agents
+        is_plain_submission = task.state == TaskState.DONE and not task.holds
+        return task.agent in agents and (task.state == TaskState.CLAIMED or is_plain_submission)
+
+    return list(news(before, {name: task for name, task in after.items() if not is_told(name, task)}))
+
+
 def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
     """How many tasks are in each state. States without a task are left out."""
     counts = Counter(task.state for task in tasks.values())
@@ -202,7 +217,7 @@ def report_lines(report: Report) -> Iterator[str]:
     yield ""
     if report.usage != Usage():
         unknown = report.attempts_without_usage
-        yield f"Used:      {usage_text(report.usage)}" + (f"; unknown for {unknown} attempts" if unknown else "")
+        yield f"Used:      {usage_text(report.usage)}" + (f"; attempts not counted: {unknown}" if unknown else "")
     if report.commits == 0:
         yield "Take over: nothing waits"
     elif report.take_over:

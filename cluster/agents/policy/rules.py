@@ -10,7 +10,9 @@ from msgspec import UNSET
 from swoosh.client.tasks import Seen
 from swoosh.state import TaskRules, TaskState
 
-WORKERS_PER_REVIEWER = 4
+WORKERS, WORKERS_PER_REVIEWER = 3, 4
+ATTEMPT_SECONDS, CHECK_SECONDS = 3_600.0, 1_800.0
+"""How long an attempt and a check may take by default."""
 
 
 @dataclass(frozen=True, slots=True)
