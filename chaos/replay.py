@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import random
 import subprocess
+import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -21,7 +22,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from chaos.live.programs import SWOOSH, Program, Trouble, Unfit, free_port
+from chaos.live.programs import Program, Trouble, Unfit, free_port
 from chaos.output import Ending
 from cluster.agents.home import home_of
 from cluster.agents.policy.text import clean, one_line
@@ -29,6 +30,8 @@ from swoosh.client import Accepted, Board
 from swoosh.client.tasks import Seen
 from swoosh.state import AttemptRole, TaskState
 
+SWOOSH = (sys.executable, "-P", "-m", "cluster")
+"""Without -P, a clone of this project would run its own, older SWOOSH."""
 AGENTS = 5
 PATIENCE_SECONDS = 600.0
 """For how long the board may stay as it is."""

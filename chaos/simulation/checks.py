@@ -107,7 +107,7 @@ class Checks(NodeObserver):
     def _on_applied(self, process: NodeProcess, applied: Applied) -> None:
         index = applied.position.index
         name, known = self._applied.setdefault(index, (process.name, applied))
-        if known != applied:
+        if known != applied and _in_order(known) != _in_order(applied):
             self.broken(
                 "divergence", f"{name} and {process.name} differ at index {index}: {_difference(known, applied)}"
             )
@@ -263,6 +263,11 @@ def _keeps(disk: Tables, index: int, entry: bytes) -> bool:
 def _last_index(disk: Tables) -> int:
     newest = disk.last(Family.LOG)
     return 0 if newest is None else int.from_bytes(newest)
+
+
+def _in_order(applied: Applied) -> Applied:
+    """The rows of an entry are written in one batch. Their order differs if a node has read its state from disk."""
+    return applied._replace(rows=tuple(sorted(applied.rows)))
 
 
 def _difference(a: Applied, b: Applied) -> str:

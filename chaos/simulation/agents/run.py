@@ -38,8 +38,9 @@ from swoosh.proposal import CLUSTER
 from swoosh.state import AttemptRole, ProjectRegions, TaskRules, TaskState
 
 LOOK_SECONDS = 5.0
-REST_SECONDS = 4 * 3_600.0
-"""How soon agents come to rest without faults. They pause for up to half an hour after errors."""
+REST_SECONDS, SUSPECT_SECONDS = 2 * 3_600.0, 5 * 3_600.0
+"""How soon agents come to rest without faults, and how much later for each task that fails at once. If no other task
+can show that their command works, they try such a task ten times, with pauses of up to half an hour."""
 RUNS_A_TASK = 30
 """How many runs that may take for each task, reviews included."""
 QUIET_SECONDS = 130.0
@@ -244,7 +245,9 @@ class AgentSimulation(Simulation):
         await self._wait_until(lambda: self._world.now > until)
 
     async def _wait_until(self, condition: Callable[[], bool]) -> None:
-        deadline = self._world.now + REST_SECONDS
+        suspects = sum(nature.trait is Trait.FAILS_AT_ONCE for nature in self._world.natures.values())
+        seconds = REST_SECONDS + suspects * SUSPECT_SECONDS
+        deadline = self._world.now + seconds
         while True:
             await asyncio.sleep(LOOK_SECONDS)
             self._guarantees.now_and_then()
@@ -253,7 +256,7 @@ class AgentSimulation(Simulation):
             if condition():
                 return
             if self._world.now > deadline:
-                raise Violation(Guarantee.PROGRESS, f"no rest within {REST_SECONDS:g} s: {self._standing()}")
+                raise Violation(Guarantee.PROGRESS, f"no rest within {seconds:g} s: {self._standing()}")
 
     # --- the end ------------------------------------------------------------------------------------------------------
 

@@ -1,0 +1,34 @@
+"""Tests the simulation of agents: a few seeds hold, runs are repeatable, and planted bugs are found."""
+
+import pytest
+
+from chaos.simulation import plan as plans
+from chaos.simulation.agents import plan as agent_plans
+from chaos.simulation.agents.checks import Guarantee
+from chaos.simulation.agents.mutants import MUTANTS
+from chaos.simulation.agents.run import run
+from tests.simulation.test_simulation import simulate, trace_of
+
+
+@pytest.mark.parametrize("seed", [0, 1, 2])
+def test_agents_keep_the_guarantees_under_faults(seed):
+    result = run(agent_plans.make(seed))
+    assert result.violation is None, "\n".join([*result.events, f"seed {seed}: {result.violation}"])
+    assert result.told["task MERGED"] and result.faults
+
+
+def test_a_seed_gives_the_same_run_with_another_hash_seed():
+    first, second = (simulate("--agents", "again", "4", hash_seed=each) for each in ("1", "2"))
+    assert first.returncode == second.returncode == 0, first.stdout + first.stderr
+    assert trace_of(first.stdout) == trace_of(second.stdout)
+
+
+def test_each_guarantee_has_a_planted_bug():
+    assert {mutant.kind for mutant in MUTANTS.values()} == set(Guarantee)
+
+
+def test_a_plan_is_the_same_when_it_is_read_back(tmp_path):
+    path = tmp_path / "plan.yaml"
+    for seed in range(5):
+        path.write_text(plans.dump(agent_plans.make(seed)))
+        assert plans.load(path) == agent_plans.make(seed)
