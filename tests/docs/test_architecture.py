@@ -10,17 +10,12 @@ import pytest
 
 from tests.test_tidy import ROOT
 
-WAY = (
-    (ROOT / "docs/architecture.md")
-    .read_text(encoding="utf-8")
-    .split("\n## The way of a proposal\n")[1]
-    .split("\n## ")[0]
-)
-NAMED = re.findall(r"`((?:swoosh|cluster)(?:\.\w+)+)`", WAY)
+PAGE = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
+NAMED = re.findall(r"`((?:swoosh|cluster)(?:\.\w+)+)`", PAGE)
 
 
 @pytest.mark.parametrize("name", NAMED)
-def test_a_function_on_the_way_exists(name: str) -> None:
+def test_a_named_function_exists(name: str) -> None:
     assert callable(found(name))
 
 

@@ -389,6 +389,26 @@ async def test_agents_that_look_for_work_see_only_what_they_can_claim(desk: Desk
     assert await listed("") == ["atlas.first", "atlas.later"]
 
 
+async def test_agents_without_keys_on_a_board_with_questions_and_earlier_authors(desk, ask):
+    desk.begins(COUNCIL)
+    desk.does(COUNCIL, "TASKS_ADDED", {"tasks": [{"id": "first", "title": "Write it"}]})
+
+    async def status():
+        return (await ask.get(f"/api/v1/tasks/{COUNCIL}.first", **bearer(FLEET))).body["status"]
+
+    assert (await work(ask, "claim", "first", "chorus-7")).status == 200
+    desk.does(COUNCIL, "TASK_RETURNED", {"task": "first", "outcome": "question", "reason": "Which format?"})
+    assert (await status(), (await work(ask, "claim", "first", "chorus-8")).status) == ("blocked", 409)
+    desk.does(COUNCIL, "TASK_ANSWERED", {"task": "first", "answer": "TOML."})
+    assert await status() == "open"
+    assert (await work(ask, "claim", "first", "chorus-8")).status == 200
+    assert (await work(ask, "complete", "first", "chorus-8", artifacts=["1" * 40])).status == 200
+    refused = await work(ask, "review", "first", "chorus-7", verdict="approve")
+    assert (refused.status, refused.body["failing_guard"]) == (409, "judged_by_no_author")
+    assert (await work(ask, "review", "first", "chorus-9", verdict="approve")).status == 200
+    assert (await status(), regions(desk).tasks.entries["first"].state) == ("completed", "ACCEPTED")
+
+
 async def test_an_id_that_is_too_long_is_refused_without_reading_the_store(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
