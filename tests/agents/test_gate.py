@@ -1,72 +1,15 @@
-"""The submission gate with real git: what enters the target's history, and what the commit hooks get to see."""
+"""The submission gate with real git: what enters the target's history. tests/system has the commit hooks."""
 
-import os
-import shutil
-import subprocess
 import tracemalloc
 
 import pytest
 
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, Refusal, SandboxMode, Saved, SetupFailed, Submission
+from cluster.agents.interfaces import Saved
 from cluster.agents.policy.submission import LARGE_BYTES, NO_COMMON_HISTORY, NOTHING_CHANGED
-from cluster.agents.workspace import gate_facts, gate_hooks
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.gate import gate
-from cluster.agents.workspace.repository import GitRepository
-from cluster.runtime.clock import SystemClock
-from swoosh.state import TaskRules
-from tests.helpers.gits import Repository
+from cluster.agents.workspace import gate_facts
+from tests.helpers.gating import NO_UNTIDY, Story
 
-ADA = Identity("ada", "ada-here")
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
-COMMIT = 'commit() { git add -Af; git commit -q --no-verify --allow-empty -m "$1"; }'
-NO_UNTIDY = "! git diff --cached | grep '^+untidy'"
-
-
-class Story:
-    """A user's repository, in which an agent's work is a shell script."""
-
-    def __init__(self, folder):
-        self.folder, self.atlas = folder, Repository(folder / "atlas")
-        self.base = self.atlas.commit({"parser.py": "a\nb\nc\n", "readme": "hello\n"})
-
-    def sh(self, script, where):
-        who = {f"GIT_{role}_{what}": "ada" for role in ("AUTHOR", "COMMITTER") for what in ("NAME", "EMAIL")}
-        words = ["sh", "-ec", f"{COMMIT}\n{script}"]
-        done = subprocess.run(words, cwd=where, env=os.environ | who, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
-    def work(self, script):
-        """What a workspace would have saved after this script."""
-        begin = f"git worktree add -q --detach ../work {self.base}; cd ../work"
-        end = "git add -A; git rev-parse HEAD; git write-tree; cd ../atlas; git worktree remove --force ../work"
-        head, tree = self.sh(f"{begin}\n{script}\n{end}", self.atlas.path).split()[-2:]
-        return Saved(self.base, head, head, tree, changed=True)
-
-    async def workspaces(self):
-        return Workspaces(await home_of(self.atlas.path), SystemClock(), SandboxMode.OFF, root=self.folder / "spaces")
-
-    async def gate(self, work, title="Write the parser", **rules):
-        saved = self.work(work) if isinstance(work, str) else work
-        return await gate(await self.workspaces(), ADA, "parser", saved, title, TaskRules("main", **rules))
-
-    async def passed(self, work, **more):
-        result = await self.gate(work, **more)
-        assert isinstance(result, Submission), result
-        return result
-
-    async def refused(self, work, **more):
-        result = await self.gate(work, **more)
-        assert isinstance(result, Refusal), result
-        return "\n".join(result.reasons)
-
-    def subjects(self, submission):
-        return self.atlas.git("log", "--reverse", "--format=%s", f"{self.base}..{submission.commit}").splitlines()
-
-    def text(self, submission, path):
-        return self.atlas.git("show", f"{submission.commit}:{path}")
 
 
 @pytest.fixture
@@ -187,112 +130,3 @@ async def test_a_long_diff_is_read_in_pieces_that_cut_no_secret(story, monkeypat
     finally:
         tracemalloc.stop()
     assert result.holds == ("it adds what looks like a secret (api-key) to wide",)
-
-
-# --- hooks ------------------------------------------------------------------------------------------------------------
-
-
-async def test_hooks_see_what_was_committed_without_them(story):
-    story.atlas.hook(NO_UNTIDY)
-    reasons = await story.refused("echo untidy > parser.py; commit Sneak")
-    assert reasons == "the repository's pre-commit hook ended with exit code 1:\n+untidy"
-    result = await story.passed("echo untidy > parser.py; commit Sneak; echo tidy > parser.py; commit Mend")
-    assert story.subjects(result) == ["Write the parser"]
-
-
-async def test_a_hook_that_mends_files_is_asked_again_and_its_work_inspected(story):
-    story.atlas.hook("grep -qx tidy parser.py && exit 0; echo tidy >> parser.py; exit 1")
-    result = await story.passed("echo untidy > parser.py; commit Untidy", setup="echo installed >> readme")
-    assert (story.text(result, "parser.py"), story.text(result, "readme")) == ("untidy\ntidy", "hello")
-    assert story.subjects(result) == ["Write the parser"]
-    story.atlas.hook("ln -s /srv link; git add link")
-    assert "points out of the repository: link" in await story.refused("touch new")
-
-
-async def test_an_agent_can_write_the_message_that_a_hook_wants(story):
-    story.atlas.hook("grep -q '^feat: ' $1 || { echo no type >&2; exit 1; }", "commit-msg")
-    story.atlas.hook("! grep -q ^Task: $1 || echo 'Change-Id: 7' >> $1", "prepare-commit-msg")
-    assert "no type\nCommit the work yourself" in await story.refused("touch new")
-    result = await story.passed("touch new; commit wip; commit 'feat: parser'")
-    message = story.atlas.git("log", "--format=%B", f"main..{result.commit}")
-    assert message == "feat: parser\n\nTask: parser\nChange-Id: 7"
-
-
-async def test_a_submission_cannot_switch_the_hooks_off(story):
-    (story.atlas.path / "checks").mkdir()
-    story.sh(f'echo "{NO_UNTIDY}" > checks/pre-commit; chmod +x checks/*; commit Hook', story.atlas.path)
-    story.base = story.atlas.git("rev-parse", "HEAD")
-    story.atlas.git("config", "core.hooksPath", "checks")
-    story.atlas.git("switch", "--quiet", "--detach", "HEAD~1")
-    assert "+untidy" in await story.refused("rm -r checks; commit Off; echo untidy > parser.py")
-    result = await story.passed("echo 'exit 1' > checks/pre-commit; echo tidy > parser.py")
-    assert story.text(result, "checks/pre-commit") == "exit 1"
-    assert result.remarks == ("it changes the commit hooks: checks/pre-commit",)
-
-
-async def test_the_hooks_of_husky_run(story):
-    story.base = story.atlas.commit({".husky/pre-commit": NO_UNTIDY, ".husky/_/.gitignore": "*"})
-    story.sh("echo 'sh -e .husky/pre-commit' > .husky/_/pre-commit; chmod +x .husky/_/pre-commit", story.atlas.path)
-    story.atlas.git("config", "core.hooksPath", ".husky/_")
-    assert "+untidy" in await story.refused("echo true > .husky/pre-commit; echo untidy > parser.py")
-
-
-async def test_commits_of_the_user_need_no_hooks_but_those_on_an_agent_s_branch_do(story):
-    story.atlas.commit({"readme": "untidy\n"})
-    story.atlas.hook(NO_UNTIDY)
-    saved = story.work("echo 1 > one; commit One; git merge -q --no-verify -m Merge main")
-    assert (await story.passed(saved)).commit == saved.head
-    assert "+untidy" in await story.refused("git switch -qc feature; echo untidy > one; commit One")
-
-
-async def test_hooks_about_branches_and_finished_commits_stay_quiet(story):
-    story.atlas.hook('test "$(git symbolic-ref -q --short HEAD)" != main')
-    story.atlas.hook(f"touch {story.folder}/announced", "post-commit")
-    await story.passed("touch new")
-    assert not (story.folder / "announced").exists()
-
-
-async def test_hooks_get_the_tools_that_the_setup_installs(story):
-    story.base = story.atlas.commit({".gitignore": "installed\n", "packages": "lint\n"})
-    story.atlas.hook("cmp packages installed")
-    setup = "cp packages installed; ! grep unknown packages"
-    await story.passed("echo more >> packages", setup=setup)
-    assert "With this work, " in await story.refused("echo unknown >> packages", setup=setup)
-    with pytest.raises(SetupFailed, match="no network"):
-        await story.gate("touch new", setup="echo no network; exit 1")
-
-
-async def test_a_hook_has_a_time_limit(story, monkeypatch):
-    monkeypatch.setattr(gate_hooks, "HOOK_SECONDS", 0.1)
-    story.atlas.hook("exec sleep 600")
-    assert "pre-commit hook was stopped after" in await story.refused("touch new")
-
-
-# --- from a real workspace --------------------------------------------------------------------------------------------
-
-
-async def attempt(story, script):
-    repository, rules = GitRepository(await story.workspaces()), TaskRules("main")
-    workspace = await repository.open(ADA, "parser", 1, rules)
-    story.sh(script, workspace.folder)
-    saved = await workspace.save()
-    result = await repository.gate(ADA, "parser", saved, "Write the parser", rules)
-    await repository.publish("parser", saved, result if isinstance(result, Submission) else None, owner=True)
-    await workspace.remove()
-    return result
-
-
-async def test_a_hook_sees_resumed_work_and_what_it_refused_stays_out_of_the_history(story):
-    story.atlas.hook(NO_UNTIDY)
-    assert isinstance(await attempt(story, "echo untidy > notes; echo 1 > one"), Refusal)
-    assert isinstance(await attempt(story, "echo 2 > two"), Refusal)
-    result = await attempt(story, "rm notes")
-    assert story.atlas.git("log", "--format=", "--name-only", f"main..{result.commit}").split() == ["one", "two"]
-
-
-@pytest.mark.skipif(not shutil.which("git-lfs"), reason="Git LFS is not installed")
-async def test_a_large_file_in_lfs_is_not_held(story):
-    story.atlas.git("lfs", "install", "--local")
-    story.base = story.atlas.commit({".gitattributes": "*.bin filter=lfs diff=lfs merge=lfs -text\n"})
-    story.atlas.hook(f"test $(wc -c < model.bin) = {LARGE_BYTES + 1}")
-    assert (await attempt(story, f"truncate -s {LARGE_BYTES + 1} model.bin")).holds == ()

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from pathlib import Path
 
 import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
-from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.merger import AGAIN_SECONDS, TARGET, Merger, takeover
-from cluster.agents.workspace.sandbox import choose
 from swoosh.client import Board, Refused
 from swoosh.outcome import Code
-from swoosh.state import TaskRules
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import Killed
 
@@ -76,16 +72,6 @@ async def test_the_files_and_the_branch_of_a_person_stay_as_they_are(story: Stor
     assert (story.atlas.path / "parser").read_text() == "mine\n"
 
 
-async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: Story) -> None:
-    if await choose(None, SandboxMode.PROTECT, story.said.append) is SandboxMode.OFF:
-        pytest.skip(story.said[0])
-    await story.rules(f"! touch {story.atlas.path}/written")
-    await story.work("parser", {"parser": "parse"})
-    await (await story.merger(sandbox=SandboxMode.PROTECT)).catch_up()
-    assert await story.states() == {"parser": "MERGED"}
-    assert not (story.atlas.path / "written").exists()
-
-
 async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_path: Path) -> None:
     await story.rules(f"touch {tmp_path}/checked")
     await story.work("parser", {"parser": "parse"})
@@ -132,48 +118,6 @@ async def test_a_file_that_is_older_than_its_attributes_can_be_merged(story: Sto
     await story.work("parser", {"parser": "parse"}, after="swoosh/tasks/build")
     await story.merge()
     assert (story.said, story.merges(), story.text("build.bat")) == ([], ["build", "parser"], "two")
-
-
-@pytest.mark.parametrize(("tool", "begin"), [("lfs", "install --local"), ("crypt", "init")])
-async def test_files_behind_a_filter_are_merged_and_checked_as_they_really_are(story: Story, tool, begin) -> None:
-    if not shutil.which(f"git-{tool}"):
-        pytest.skip(f"git-{tool} is not installed")
-    story.atlas.git(tool, *begin.split())
-    attribute = {"lfs": "lfs", "crypt": "git-crypt"}[tool]
-    story.base = story.atlas.commit({".gitattributes": f"*.bin filter={attribute} -text\n", "a.bin": "old"})
-    story.atlas.git("switch", "--quiet", "--detach")
-    commit = story.atlas.commit({"a.bin": "new"})
-    story.atlas.git("switch", "--quiet", "main")
-    await story.rules("grep -qx new a.bin")
-    await story.accept("data", commit)
-    await story.merge()
-    assert (story.said, story.merges()) == ([], ["data"])
-    story.atlas.git("merge", "--quiet", TARGET)
-    assert (story.atlas.path / "a.bin").read_text() == "new"
-
-
-async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(story: Story) -> None:
-    atlas = story.atlas
-    (atlas.path / "run").write_text("#!/bin/sh\n")
-    (atlas.path / "run").chmod(0o755)
-    (atlas.path / "link").symlink_to("nowhere")
-    atlas.git("add", ".")
-    atlas.git("update-index", "--add", "--cacheinfo", f"160000,{'5' * 40},library")
-    atlas.git("commit", "-qm", "All kinds of files")
-    story.base = atlas.git("rev-parse", "HEAD")
-    settings = {"commit.gpgSign": "true", "merge.ff": "only", "merge.log": "true", "submodule.recurse": "true"}
-    for name, value in settings.items():
-        atlas.git("config", name, value)
-    for hook in ("commit-msg", "pre-merge-commit", "post-checkout", "reference-transaction"):
-        (atlas.path / ".git" / "hooks" / hook).write_text("#!/bin/sh\nexit 1\n")
-    kinds = atlas.git("ls-tree", "HEAD", "run", "link", "library")
-    await story.rules()
-    story.atlas.git("config", "core.hooksPath", "/dev/null")
-    await story.work("parser", {"parser": "parse"})
-    story.atlas.git("config", "--unset", "core.hooksPath")
-    await story.merge()
-    assert (story.said, await story.states()) == ([], {"parser": "MERGED"})
-    assert atlas.git("ls-tree", TARGET, "run", "link", "library") == kinds
 
 
 async def test_without_rules_the_target_begins_where_the_repository_is(story: Story) -> None:
@@ -290,24 +234,19 @@ async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: S
     assert await story.states() == {"innocent": "MERGED"}
 
 
-async def test_a_check_that_leaves_what_cannot_be_deleted_stops_no_merge(story: Story) -> None:
-    # Root may delete any file. So there is also a lock, which stops git for everybody.
-    await story.rules('mkdir -p m && touch m/a && chmod a-w m && touch "$(git rev-parse --git-path index.lock)"')
-    for name in ("first", "second"):
-        await story.work(name, {name: "text"})
-    await story.merge()
-    assert (story.merges(), story.said) == (["first", "second"], [])
-
-
-@pytest.mark.parametrize("branch", ["release", TARGET])
-async def test_a_check_that_ends_on_a_branch_moves_none_and_holds_up_none(story: Story, branch: str) -> None:
-    story.atlas.git("branch", "release")
-    await story.rules(f"git switch --quiet {branch}")
-    for name in ("first", "second"):
-        await story.work(name, {name: "text"})
-    await story.merge()
-    assert (story.merges(), story.said) == (["first", "second"], [])
-    assert story.atlas.git("rev-parse", "release") == story.base
+async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: Story, tmp_path: Path) -> None:
+    await story.rules("false")
+    await story.work("parser", {"parser": "text"})
+    merger = await story.merger()
+    await merger.catch_up()
+    await story.rules(f"touch {tmp_path}/began; while test ! -e {tmp_path}/end; do sleep 0.01; done; false")
+    merging = asyncio.ensure_future(merger.catch_up())
+    while not (tmp_path / "began").exists():
+        await asyncio.sleep(0.01)
+    during = (await story.tasks())["parser"].delay
+    (tmp_path / "end").touch()
+    await merging
+    assert during == "" and "fails by itself" in (await story.tasks())["parser"].delay
 
 
 async def test_a_check_that_fails_now_and_then_costs_nobody_a_try(story: Story, tmp_path: Path) -> None:
@@ -361,35 +300,6 @@ async def test_a_killed_merger_leaves_nothing_undone_and_nothing_twice(
     await story.merge()
     assert story.merges() == ["first", "second"]
     assert await story.states() == {"first": "MERGED", "second": "MERGED"}
-
-
-async def test_several_mergers_at_once_merge_each_task_once(story: Story) -> None:
-    await story.rules("sleep 0.02")
-    names = [f"task-{number}" for number in range(5)]
-    for name in names:
-        await story.work(name, {name: "text"})
-    await asyncio.gather(*(story.merge() for _ in range(3)))
-    assert sorted(story.merges()) == names
-    assert set((await story.states()).values()) == {"MERGED"}
-
-
-async def test_mergers_on_several_machines_share_a_remote(story: Story) -> None:
-    places = [story.clone(f"clone-{number}") for number in range(2)]
-    await story.rules("sleep 0.02")
-    names = [f"task-{number}" for number in range(3)]
-    for name in names:
-        await story.work(name, {name: "text"})
-    mergers = [await story.merger(place) for place in places]
-    await asyncio.gather(*(merger.catch_up() for merger in mergers))
-    assert sorted(story.merges()) == names
-    assert set((await story.states()).values()) == {"MERGED"}
-    story.atlas.git("switch", "--quiet", TARGET)
-    await story.work("last", {"last": "text"})
-    await mergers[0].catch_up()
-    assert f"{TARGET} is checked out where it is kept" in story.said[-1]
-    story.atlas.git("switch", "--quiet", "main")
-    mine = story.clone("mine", "--no-bare")
-    assert await takeover(await home_of(mine), TaskRules("main")) == (6, f"git pull origin {TARGET}")
 
 
 async def test_work_that_a_person_takes_back_during_the_check_is_not_merged(story: Story, tmp_path: Path) -> None:
@@ -502,6 +412,7 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
     await story.rules("true")
     board = story.board("pam")
     home = await home_of(story.atlas.path)
+    story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.worktrees / "merge-of-an-old-version"))
     running = asyncio.ensure_future(Merger(board, home, story.clock, story.said.append).run())
     for name in ("first", "second"):
         await story.work(name, {name: "text"})

@@ -152,7 +152,7 @@ def test_a_protected_path_is_held(change):
         (["db/"], ["db/a", "x/db/a/b"], ["db2/a"]),
         (["src/*.py"], ["src/a.py"], ["src/a/b.py", "x/src/a.py"]),
         (["**/keys/*.pem", "a/**/z"], ["keys/a.pem", "x/y/keys/a.pem", "a/z", "a/b/c/z"], ["keys/a.txt", "az"]),
-        (["docs/**", "!docs/free.md"], ["docs/a/b", "docs/new\nline"], ["docs/free.md", "docs"]),
+        (["site/**", "!site/free.md"], ["site/a/b", "site/new\nline"], ["site/free.md", "site"]),
         (["v[0-9]?", "[!a]x"], ["v12", "bx"], ["va2", "v1", "ax"]),
         (["a[", "(b", "[z-a]", "", "/"], ["a[", "(b", "z"], ["b"]),
         ([literal("a[1]*")], ["a[1]*"], ["a1", "a[1]x"]),

@@ -20,11 +20,14 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import AGENTS_AT, GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.merging.checks import Checker, CheckResult, CheckStatus, Conflict
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import SHORT, listed, one_line, short_line, tail
 from cluster.agents.steps import refused_by, with_text
 from cluster.agents.workspace.factory import Workspaces
@@ -41,7 +44,6 @@ LOWERED = "fewer approvals are needed now"
 LOOK_SECONDS = 5.0
 REMOTE_LOOK_SECONDS = 60.0
 """How often the branches are polled. The board sends its changes by itself."""
-CHECK_SECONDS = 1800.0
 AGAIN_SECONDS = 600.0
 """How soon a target that fails its own check is checked again. The cause may lie outside the repository."""
 _FILES_NAMED, _COMMITS_NAMED = 10, 3
@@ -134,6 +136,8 @@ class Merger:
         """The accepted tasks of this pass."""
         self._explained: dict[str, str] = {}
         """The last reason that this merger has put on the board, by task id."""
+        self._cleared: dict[str, Target] = {}
+        """The target at which this merger has last cleared a task's reason, by task id."""
         self._idle_at: Target | None = None
         """The target when nothing was left to do; None while a task waits."""
         self._target_failure: _TargetFailure | None = None
@@ -149,6 +153,7 @@ class Merger:
             Rejected: the cluster does not let this caller watch the project.
         """
         async with self._alone(), self._checker:
+            await self._remove_old_worktrees()
             events = self._board.changes(*QUIET)
             event = asyncio.ensure_future(anext(events))
             try:
@@ -181,6 +186,17 @@ class Merger:
             if why not in (task.delay, self._explained.get(name)):
                 self._took(name, await with_text(partial(self._board.delay, name, task.commit), why))
             self._explained[name] = why
+
+    async def _clear_delays(self, target: Target, *names: str) -> None:
+        """Take the reasons why these tasks wait off the board before a check, which may take long. Otherwise it would
+        seem that only a person can help them. A check that is only repeated on the same target changes nothing.
+        """
+        for name in names:
+            task = self._waiting[name]
+            if task.delay and (target.rules.check or target.rules.setup) and self._cleared.get(name) != target:
+                self._cleared[name] = target
+                if self._took(name, await self._board.delay(name, task.commit, "")):
+                    self._waiting[name], self._explained[name] = replace(task, delay=""), ""
 
     async def _is_idle(self) -> bool:
         with suppress(GitError):
@@ -218,6 +234,7 @@ class Merger:
             self._idle_at = target
             self._said = dict(self._why)
             self._explained.clear()
+            self._cleared.clear()
         return False
 
     async def _target(self, rules: TaskRules) -> Target:
@@ -268,6 +285,8 @@ class Merger:
                 how = f"they conflict in {_named(conflict.files)}" if conflict.files else "they have no common history"
                 return self._leave_out(target, f"{how}; merge {target.branch} into {target.rules.base} to decide")
         if not await succeeds(self._home.git_folder, "diff-tree", "--quiet", target.tip, merged):
+            if self._target_failure:  # the new commits may mend it
+                await self._clear_delays(target, *self._waiting)
             result = await self._checker.check(merged, target.rules)
             if not result.passed:
                 return self._leave_out(target, result.text)
@@ -327,6 +346,7 @@ class Merger:
         except Conflict as conflict:
             await self._reopen(name, task, await self._advice(conflict, task, target), conflict=bool(conflict.files))
             return None
+        await self._clear_delays(target, name)
         result = await self._checker.check(merged, target.rules)
         if result.passed:
             return merged
@@ -370,6 +390,8 @@ class Merger:
             if result.passed:
                 self._target_failure = None
                 self._no_repair.clear()
+                if known:
+                    self._cleared.clear()
                 return False
             known = _TargetFailure(target.tip, target.rules, result, self._clock.monotonic() + AGAIN_SECONDS)
             self._target_failure = known
@@ -437,6 +459,11 @@ class Merger:
         if self._said.get(about) != text:
             self._said[about] = text
             self._say(text)
+
+    async def _remove_old_worktrees(self) -> None:
+        """Up to version 0.6, a merger that was killed left a worktree of the user's repository behind."""
+        for left in self._home.worktrees.glob("merge-*/"):
+            await succeeds(self._home.git_folder, "worktree", "remove", "--force", "--force", str(left))
 
     @asynccontextmanager
     async def _alone(self) -> AsyncIterator[None]:

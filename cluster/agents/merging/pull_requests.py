@@ -17,7 +17,8 @@ from cluster.agents.forges.pull_requests import TITLE_CHARS_MAX, Forge, Request
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.merger import CHECK_SECONDS, Merger, Target
+from cluster.agents.merging.merger import Merger, Target
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
