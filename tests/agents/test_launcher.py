@@ -7,6 +7,7 @@ import os
 import pytest
 
 from cluster.agents.adapters.claude import Claude
+from cluster.agents.adapters.opencode import OpenCode
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.interfaces import Identity
 from cluster.agents.policy.runs import Stop
@@ -114,6 +115,24 @@ async def test_a_run_has_its_limits(workspace, option, stop):
 async def test_the_prompt_names_the_script_for_a_check_that_cannot_be_permitted(workspace):
     await prepare(workspace, claude(workspace, "cat > prompt"), job(check="A=1 make test")).run()
     assert f"`sh {workspace.scratch}/check.sh`" in (workspace.folder / "prompt").read_text()
+
+
+async def test_what_opencode_writes_into_its_settings_is_taken_out_again(workspace, tmp_path, monkeypatch):
+    for kind in ("DATA", "STATE", "CACHE", "CONFIG"):
+        monkeypatch.delenv(f"XDG_{kind}_HOME", raising=False)
+    marked = '{\n  "$schema": "https://opencode.ai/config.json",\n  "a": 2}'
+    (tmp_path / "marked").write_text(marked)
+    (workspace.folder / ".opencode").mkdir()
+    for name, text in {
+        "opencode.json": '{\n  "a": 1}',
+        "opencode.jsonc": marked,
+        ".opencode/opencode.json": "{}",
+    }.items():
+        (workspace.folder / name).write_text(text)
+    script = f"cp ../marked opencode.json; ln -sf {tmp_path}/marked .opencode/opencode.json"
+    await prepare(workspace, OpenCode(claude(workspace, script).program)).run()
+    assert (workspace.folder / "opencode.json").read_text() == '{\n  "a": 2}', "the agent's own change stays"
+    assert (workspace.folder / "opencode.jsonc").read_text() == (tmp_path / "marked").read_text() == marked
 
 
 async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeypatch):

@@ -25,6 +25,8 @@ class Invocation:
         writable: where the agent keeps its login and its sessions. A strict sandbox lets it write there.
         note: a sentence to add to the prompt.
         reads_stdin: the prompt is its standard input.
+        insertions: text that the agent's program puts into files of the project on its own, by file name. It is taken
+            out again, so that it is not submitted.
     """
 
     words: tuple[str, ...]
@@ -32,6 +34,7 @@ class Invocation:
     writable: tuple[Path, ...] = ()
     note: str | None = None
     reads_stdin: bool = True
+    insertions: Mapping[str, str] = field(default_factory=dict)
 
 
 class Reader(Protocol):

@@ -22,6 +22,9 @@ from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _SETTINGS = "OPENCODE_CONFIG_CONTENT"
 _FOLDERS = {"DATA": ".local/share", "STATE": ".local/state", "CACHE": ".cache", "CONFIG": ".config"}
+_PROJECT_FILES = ("opencode.json", "opencode.jsonc", ".opencode/opencode.json", ".opencode/opencode.jsonc")
+_SCHEMA = '\n  "$schema": "https://opencode.ai/config.json",'
+"""OpenCode writes this into each of those files that names no schema."""
 _STREAM_ERROR = re.compile(r'timestamp=\S+ level=ERROR \S+ message="stream error" .* small=false .*error\.error="(.*)"')
 """A request for the task has failed. Those to the small model only make a title."""
 
@@ -73,7 +76,8 @@ class OpenCode(CodingAgent):
             *(() if self.has("--title") else (f"--title=SWOOSH {job.log_name}",)),  # saves a request for a title
             *self.flags,
         )
-        return Invocation(words, {_SETTINGS: os.environ.get(_SETTINGS) or json.dumps(settings)}, self.state(), note)
+        variables = {_SETTINGS: os.environ.get(_SETTINGS) or json.dumps(settings)}
+        return Invocation(words, variables, self.state(), note, insertions=dict.fromkeys(_PROJECT_FILES, _SCHEMA))
 
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -22,6 +24,7 @@ SILENCE_SECONDS = 1_200.0
 ARGUMENT_BYTES_MAX = 100_000
 """Linux passes at most 128 KiB in one argument or variable."""
 ACTIVITY_CHARS, _SHOWN_CHARS = 200, 4_000
+_SETTINGS_BYTES_MAX = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,16 +93,17 @@ class ProcessExecution:
         for name, content in job.attachments.items():
             _attach(workspace.folder, name, content)
         command = workspace.command(invocation.words, writable=invocation.writable)
-        ended = await process.run(
-            replace(command, environment={**command.environment, **self._variables(invocation, prompt)}),
-            output=output,
-            seconds=launcher.seconds,
-            clock=launcher.clock,
-            stdin=prompt if invocation.reads_stdin else None,
-            silence=launcher.silence,
-            held=() if job.agent.lock is None else (job.agent.lock,),
-            is_hopeless=lambda: self._reader.is_hopeless(self._now_ms()),
-        )
+        with _undoing(workspace.folder, invocation.insertions):
+            ended = await process.run(
+                replace(command, environment={**command.environment, **self._variables(invocation, prompt)}),
+                output=output,
+                seconds=launcher.seconds,
+                clock=launcher.clock,
+                stdin=prompt if invocation.reads_stdin else None,
+                silence=launcher.silence,
+                held=() if job.agent.lock is None else (job.agent.lock,),
+                is_hopeless=lambda: self._reader.is_hopeless(self._now_ms()),
+            )
         return self._reader.conclude(ended, output.raw_tail(), self._now_ms())
 
     def _variables(self, invocation: Invocation, prompt: Path) -> dict[str, str]:
@@ -154,3 +158,25 @@ def _write(path: Path, content: str) -> None:
     path.unlink(missing_ok=True)
     with path.open("xb") as file:
         file.write(content.encode(errors="replace"))
+
+
+@contextmanager
+def _undoing(folder: Path, insertions: Mapping[str, str]) -> Iterator[None]:
+    """Afterwards, take these texts out of those files of a workspace that do not have them now."""
+
+    def read(name: str) -> bytes | None:
+        path = Path(os.path.realpath(folder / name))
+        with suppress(OSError):
+            if path.is_relative_to(folder.resolve()) and path.is_file() and path.stat().st_size < _SETTINGS_BYTES_MAX:
+                return path.read_bytes()
+        return None
+
+    lacking = {
+        name: text.encode() for name, text in insertions.items() if (held := read(name)) and text.encode() not in held
+    }
+    try:
+        yield
+    finally:
+        for name, text in lacking.items():
+            if (held := read(name)) and text in held:
+                (folder / name).write_bytes(held.replace(text, b"", 1))
