@@ -149,7 +149,9 @@ def _command(name: str, command: click.Command, above: click.Context | None = No
             lines += each.secondary_opts
         else:
             place, called = place + 1, each.human_readable_name
-            lines.append(f"({place}) {each.make_metavar(context)}")
+            metavar = each.make_metavar(context)
+            always_given = metavar.replace("[", "").replace("]", "")  # that still works once it is optional
+            lines += [f"({place}) {form}" for form in dict.fromkeys((metavar, always_given))]
         if isinstance(each.type, click.Choice):
             lines += [f"{called} {choice}" for choice in each.type.choices]
         if each.default and isinstance(each.default, str | int | float | tuple):
