@@ -62,7 +62,7 @@ def _known_as(node: Node, event: Event) -> str | None:
     project = node.machine.project(lenient.project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
-    here = map(ingest.place, ingest.repositories({"repository": event.repository}))
+    here = map(place, ingest.repositories({"repository": event.repository}))
     return project.id if place(project.regions.meta.repository) in here else None
 
 
