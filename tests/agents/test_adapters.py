@@ -136,6 +136,13 @@ def test_any_other_check_goes_into_a_script(tmp_path, check):
     assert (tmp_path / "check.sh").read_text() == f"{check}\n"
 
 
+def test_codex_is_told_that_tests_may_lack_the_network(machine):
+    def note(spec):
+        return adapter_for(spec).invocation(job(check="make"), machine, "").note
+
+    assert "local ports" in note("codex") and note("codex -c sandbox_workspace_write.network_access=true") is None
+
+
 def test_gemini_keeps_the_policies_of_its_user(machine):
     (machine / ".gemini" / "policies").mkdir(parents=True)
     words = adapter_for("gemini").invocation(job(check="a && b"), machine, "").words

@@ -1,7 +1,8 @@
 """Codex: `codex exec --json`.
 
-It runs any command, inside a sandbox of its own that lets it write only its workspace and temporary files. A reviewer
-gets the same sandbox, because most checks write files. Codex reports tokens only when it ends, and no cost.
+It runs any command, inside a sandbox of its own that lets it write only its workspace and temporary files, and has no
+network. A reviewer gets the same sandbox, because most checks write files. Codex reports tokens only when it ends, and
+no cost.
 """
 
 from __future__ import annotations
@@ -20,6 +21,10 @@ from swoosh.state import AttemptCause, AttemptRole, Usage
 _SANDBOX_FLAGS = (
     *("--sandbox", "-s", "--approve-for-me", "--full-auto"),
     *("--dangerously-bypass-approvals-and-sandbox", "--yolo"),
+)
+_NO_NETWORK = (
+    "Your sandbox may forbid the network, even local ports. A test that fails only because of that is no fault of the "
+    "work: it is run again outside your sandbox before the merge."
 )
 
 
@@ -64,7 +69,8 @@ class Codex(CodingAgent):
             *(() if self.has("--json") else ("--json",)),
             "-",
         )
-        return Invocation(words, writable=self.state())
+        is_confined = not has_sandbox and not any("network_access" in each for each in settings)
+        return Invocation(words, writable=self.state(), note=_NO_NETWORK if job.check and is_confined else None)
 
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means. An item of the type ``error`` is only a warning."""
