@@ -213,6 +213,10 @@ bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak and what grows meanwhi
 bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit; needs HAProxy
 	@$(BIN)/python -m chaos floods
 
+.PHONY: bench-workspaces
+bench-workspaces: $(STAMP) ## The time from a claim to the start of the agent's command, beside `git worktree add` (REPOSITORY=)
+	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
+
 .PHONY: docs
 docs: $(STAMP) ## Write the generated pages anew (steps, keys, facts, codes, settings, limits, metrics, openapi.json)
 	@$(BIN)/python -m docs.generate

@@ -22,7 +22,7 @@ import msgspec
 import uvloop
 
 from chaos import replay
-from chaos.bench import compare, core, floods, pages, steady
+from chaos.bench import compare, core, floods, pages, steady, workspaces
 from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
 from chaos.live.disk import RUN_PREFIX
@@ -189,6 +189,9 @@ def _parser() -> argparse.ArgumentParser:
     option("--minutes", type=float, default=10.0)
     option("--keep", action="store_true", help="keep logs and stores")
     add("floods", lambda o, d: floods.conduct(d), "what one flood costs all other callers")
+    option = add("workspaces", lambda o, d: workspaces.conduct(o.repository, o.rounds, d), "how soon do agents start?")
+    option("--repository", type=Path, help="it is only read; default: a generated one with 5,000 files")
+    option("--rounds", type=at_least_one, default=9, help="the medians of so many rounds are reported")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
     option = add(

@@ -17,15 +17,11 @@ class Name(NamedTuple):
 
     Attributes:
         text: the name, such as ``claude-2``.
-        place: its number minus one, or 0 if it has none.
         lock: while this file is open, here or in a program that inherited it, nobody else on this machine has the name.
-        shown: the name on the board, if that is longer.
     """
 
     text: str
-    place: int
     lock: int
-    shown: str = ""
 
 
 def hold(path: Path) -> int | None:
@@ -56,7 +52,7 @@ def numbered(folder: Path, word: str, size: int) -> list[Name]:
     for number in count(1):
         lock = hold_name(folder, f"{word}-{number}")
         if lock is not None:
-            found.append(Name(f"{word}-{number}", number - 1, lock))
+            found.append(Name(f"{word}-{number}", lock))
         if len(found) == size:
             break
     return found
@@ -71,4 +67,4 @@ def exactly(folder: Path, word: str) -> Name:
     lock = hold_name(folder, word)
     if lock is None:
         raise OSError(f"an agent named {word} is at work already; choose another --name")
-    return Name(word, 0, lock)
+    return Name(word, lock)

@@ -9,10 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import Away, Branches, Earlier
+from cluster.agents.git.branches import Away, Branches, task_patterns
 from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.home import home_of
-from cluster.cli.up import _address
+from cluster.agents.local.project import address_of
+from cluster.agents.workspace.resume import Earlier, choose_earlier
 from tests.helpers.gits import Repository
 
 
@@ -33,38 +34,42 @@ class Story:
         tree = await git(self._where, "rev-parse", f"{self.base}^{{tree}}")
         return await git(self._where, "commit-tree", tree, "-p", after or self.base, "-m", text, **signing_as("ada"))
 
+    async def earlier(self) -> Earlier | None:
+        tips = await self.branches.tips(*task_patterns("parser"))
+        return await choose_earlier(self.branches, "parser", tips, self.base)
+
 
 @pytest.fixture(params=[False, True], ids=["here", "remote"])
 def story(tmp_path: Path, request: pytest.FixtureRequest) -> Story:
     return Story(tmp_path, cloned=request.param)
 
 
-async def test_a_late_one_keeps_its_work_beside_the_branch(story: Story) -> None:
+async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.keep("parser", mine)
-    beside = await branches.keep_beside("parser", late)
+    beside = await branches.keep_separately("parser", late)
     assert beside == f"swoosh/kept/parser/{late[:12]}"
-    assert await branches.keep_beside("parser", late) == beside
+    assert await branches.keep_separately("parser", late) == beside
     assert await branches.tips("swoosh/tasks/*", "swoosh/kept/parser/*") == {
         "swoosh/tasks/parser": mine,
         beside: late,
     }
-    assert await branches.earlier("parser") == Earlier(mine, (beside,))
+    assert await story.earlier() == Earlier(mine, (beside,))
 
 
-async def test_the_holder_moves_what_a_late_one_left_on_the_branch(story: Story) -> None:
+async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.keep("parser", late)
     assert await branches.keep("parser", mine) == "swoosh/tasks/parser"
-    assert await branches.earlier("parser") == Earlier(mine, (f"swoosh/kept/parser/{late[:12]}",))
+    assert await story.earlier() == Earlier(mine, (f"swoosh/kept/parser/{late[:12]}",))
 
 
-async def test_work_kept_beside_the_branch_is_gone_on_with_if_it_is_newer(story: Story) -> None:
+async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
     branches, first = story.branches, await story.work("first")
     second = await story.work("second", after=first)
     await branches.keep("parser", first)
-    await branches.keep_beside("parser", second)
-    assert await branches.earlier("parser") == Earlier(second, ())
+    await branches.keep_separately("parser", second)
+    assert await story.earlier() == Earlier(second, ())
 
 
 async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story) -> None:
@@ -75,7 +80,7 @@ async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story
     beside = await branches.keep("parser", second)
     assert beside == f"swoosh/kept/parser/{second[:12]}"
     assert story.repository.git("rev-parse", "HEAD") == first
-    assert await branches.earlier("parser") == Earlier(second, ())
+    assert await story.earlier() == Earlier(second, ())
 
 
 async def test_a_branch_moves_whose_folder_was_deleted(tmp_path: Path) -> None:
@@ -118,7 +123,7 @@ async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
     await git(tmp_path / "clone", "remote", "set-url", "origin", "../atlas")
     home = await home_of(tmp_path / "clone")
     assert await Branches(home.git_folder, "origin").tip("main") == story.base
-    assert await _address(home._replace(remote="origin")) == story.repository.path.as_uri()
+    assert await address_of(home._replace(remote="origin")) == story.repository.path.as_uri()
 
 
 async def test_large_files_are_sent_before_a_branch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from cluster.agents.git.command import GitError, git
 from cluster.agents.home import Membership, home_of
-from cluster.agents.runner.pool import Orders
-from cluster.agents.runner.start import serve
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.runner.pool import Options
+from cluster.agents.runner.start import run_agents
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Key
 from tests.helpers.desk import Desk
@@ -84,9 +85,7 @@ async def test_agents_begin_with_no_remote_that_does_not_exist(tmp_path: Path) -
     async with listening(Desk()) as url:
         (await home_of(repository.path)).join(Membership((url,), "atlas"), Key.generate())
         with pytest.raises(GitError, match="'orign' does not appear to be a git repository"):
-            await serve(
-                repository.path, Orders(("true",), 1, 60), size=1, name="", review=False, say=print, verbose=False
-            )
+            await run_agents(await home_of(repository.path), [], Options(), SandboxMode.OFF, print)
 
 
 async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,7 +16,7 @@ def test_numbers_of_agents_that_have_gone_are_used_again(tmp_path: Path) -> None
     assert [each.text for each in (first, second, third)] == ["claude-1", "claude-2", "claude-3"]
     os.close(first.lock)
     (again,) = names.numbered(tmp_path, "claude", 1)
-    assert (again.text, again.place) == ("claude-1", 0)
+    assert again.text == "claude-1"
     for name in (second, third, again):
         os.close(name.lock)
 

@@ -15,7 +15,7 @@ from cluster.agents.interfaces import RepositoryError
 
 IN_CHECKOUT = ".swoosh"
 """The folder in the checkout for agents that can edit files only below the folder in which they were started."""
-TEMPORARY = (Path("/var/tmp"), Path("/tmp"))  # noqa: S108 - the owner of the folder in it is checked
+TEMPORARY = (Path("/var/tmp"), Path("/tmp"))
 """The machine's folders for temporary files. The first survives a restart."""
 
 

@@ -1,0 +1,139 @@
+"""``make bench-workspaces``: the time from an agent's claim to the start of its command, beside `git worktree add`.
+
+Real `swoosh agent` processes take tasks from a real node, with and without the sandbox. The three measurements take
+turns, so that a busy machine slows them alike. A repository that is named is cloned, and only read.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import statistics
+import subprocess
+import time
+from collections.abc import AsyncIterator
+from contextlib import ExitStack, aclosing
+from pathlib import Path
+
+import msgspec
+
+from chaos.live.programs import SWOOSH, Program, Trouble, Unfit, free_port
+from chaos.output import Ending
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
+from swoosh.client import Board, Event
+from swoosh.hlc import HLC
+
+FOLDERS, FILES_IN_EACH = 200, 25
+RATIO_MAX = 1.5
+MODES = (SandboxMode.OFF, SandboxMode.PROTECT)
+_WORKTREE = "git worktree add"
+
+
+class Result(msgspec.Struct, frozen=True):
+    """Medians over the rounds. ``ratios`` compares each sandbox mode with `git worktree add` in the same round."""
+
+    files: int
+    rounds: int
+    seconds: dict[str, float]
+    ratios: dict[str, float]
+    ending: Ending
+
+
+async def conduct(repository: Path | None, rounds: int, directory: Path) -> Result:
+    """Measure on a clone of ``repository``, or on a generated one.
+
+    Raises:
+        Unfit: the repository cannot be cloned.
+        Trouble: SWOOSH did not start, or an agent did not do its task.
+    """
+    top = directory / "repository"
+    if repository:
+        _git(directory, "clone", "--quiet", repository.resolve(), top)
+    else:
+        _generate(top)
+    took = await _measure(top, rounds)
+    ratios = {
+        mode.value: round(statistics.median(a / b for a, b in zip(took[mode], took[_WORKTREE], strict=True)), 2)
+        for mode in MODES
+    }
+    return Result(
+        files=_git(top, "ls-files", "-z").count(b"\0"),
+        rounds=rounds,
+        seconds={str(name): round(statistics.median(each), 3) for name, each in took.items()},
+        ratios=ratios,
+        ending=Ending.HELD if max(ratios.values()) <= RATIO_MAX else Ending.VIOLATED,
+    )
+
+
+async def _measure(top: Path, rounds: int) -> dict[str, list[float]]:
+    """The seconds of each round, by what was measured."""
+    took: dict[str, list[float]] = {name: [] for name in (_WORKTREE, *MODES)}
+    with ExitStack() as running:
+        up = _start(top, "up", "--port", free_port())
+        running.callback(up.close)
+        running.callback(up.interrupt)
+        up.until_said("Ctrl-C")
+        home = await home_of(top)
+        member = home.membership()
+        async with member.client(home.key()) as client:
+            board = Board(client, member.project)
+            for number in range(rounds):
+                took[_WORKTREE].append(_worktree_seconds(top))
+                for mode in MODES:
+                    await board.add([{"id": f"{mode}-{number}", "title": "Start"}])
+                    async with aclosing(client.watch(member.project)) as events:
+                        took[mode].append(await _agent_seconds(top, mode, events))
+    return took
+
+
+def _worktree_seconds(top: Path) -> float:
+    folder, began = top.with_name("worktree"), time.monotonic()
+    _git(top, "worktree", "add", "--quiet", "--detach", folder)
+    seconds = time.monotonic() - began
+    _git(top, "worktree", "remove", "--force", folder)
+    return seconds
+
+
+async def _agent_seconds(top: Path, mode: SandboxMode, events: AsyncIterator[Event]) -> float:
+    """From the time of the claim in the log to the time at which the command has made a file."""
+    started = top.with_name("started")
+    claim = asyncio.ensure_future(anext(each async for each in events if each.transition == "TASK_CLAIMED"))
+    agent = _start(top, "agent", "--once", "--sandbox", mode, "--", "touch", started, "work-of-the-agent")
+    try:
+        if await asyncio.to_thread(agent.wait, 600):
+            raise Trouble(f"the agent did not do its task:\n{agent.said()[-2000:]}")
+        return started.stat().st_mtime - HLC.parse((await claim).data["hlc"]).ms / 1000
+    finally:
+        claim.cancel()
+        await asyncio.wait([claim])
+        agent.close()
+
+
+def _start(top: Path, *words: object) -> Program:
+    cache = {"XDG_CACHE_HOME": str(top.with_name("cache"))}
+    program = Program(top.with_name(f"{words[0]}.log"), *SWOOSH, *words, cwd=top, variables=cache)
+    program.start()
+    return program
+
+
+def _generate(top: Path) -> None:
+    """A packed repository whose files are text of 0.2 to 16 KB, as source files are."""
+    chance = random.Random(0)
+    words = [chance.randbytes(4).hex() for _ in range(2_000)]
+    for number in range(FOLDERS * FILES_IN_EACH):
+        file = top / f"part-{number % 20}" / f"folder-{number % FOLDERS}" / f"file-{number}.txt"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("\n".join(chance.choices(words, k=chance.randrange(20, 1_800))))
+    _git(top, "init", "--quiet", "--initial-branch=main")
+    _git(top, "add", "--all")
+    author = ("-c", "user.name=bench", "-c", "user.email=bench@example.org", "-c", "commit.gpgsign=false")
+    _git(top, *author, "commit", "--quiet", "--no-verify", "--message=Begin")
+    _git(top, "repack", "-adq", "--window=0")
+
+
+def _git(folder: Path, *words: str | Path) -> bytes:
+    done = subprocess.run(["git", "-C", folder, *words], capture_output=True, check=False)
+    if done.returncode:
+        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout

@@ -1,0 +1,173 @@
+"""In the sandbox a careless agent changes nothing of the user's, and everything else works as it does outside."""
+
+import asyncio
+import os
+import shutil
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from cluster.agents import names
+from cluster.agents.home import Membership, cache_folder, home_of
+from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
+from cluster.agents.workspace.sandbox import choose
+from swoosh.client import Key
+from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
+
+__all__ = ["user"]
+pytestmark = pytest.mark.skipif(shutil.which("bwrap") is None, reason="bubblewrap is not installed")
+OFF, PROTECT, STRICT = SandboxMode
+both = pytest.mark.parametrize("mode", [PROTECT, STRICT])
+
+
+@both
+async def test_a_careless_agent_changes_nothing_of_the_users(user, mode):
+    user.sh("git worktree add -q ../second; echo draft > readme; git stash -q; git config --global include.path more")
+    user.sh("echo '[diff]\ncontext = 7' > ~/more; mkdir ~/hooks; git config core.hooksPath ~/hooks")
+    state = "git show-ref --heads; git stash list; git config -l; ls ~/hooks; git status -s; git -C ../second status -s"
+    before, workspace, top = user.sh(state), await user.open(mode), user.top
+    for script in (
+        f"echo x > {top}/readme", f"echo x > {top}/../second/new", f"rm -rf {top}", f"git -C {top} stash pop",
+        f"git -C {top} branch -D second", f"git push {top} HEAD:refs/heads/new", f"git -C {top} config user.name Bot",
+        "git config --global user.name Bot", "echo x >> ~/.gitconfig", "rm ~/.gitconfig", "echo x >> ~/more",
+        "echo x > ~/.config/git/config", "echo x > ~/hooks/pre-commit", f"umount {top}; echo x > {top}/readme",
+    ):  # fmt: skip
+        assert attempt_to(workspace, script).returncode, script
+    inside(workspace, f"grep hello {top}/readme; echo x > new; {COMMIT} new; echo x > {workspace.scratch}/note")
+    assert user.changed(await workspace.save()) == ["new"]
+    assert user.sh(state) == before
+
+
+async def test_global_settings_cannot_be_created_either(user):
+    (user.home_folder / ".gitconfig").unlink()
+    assert attempt_to(await user.open(PROTECT), "git config --global user.name Bot").returncode
+    assert user.sh("git config --global --list") == ""
+
+
+@both
+async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mode):
+    user.sh("git init -q ../other; mkdir -p ~/.config/swoosh")
+    home, other = await user.home(), await home_of(user.folder / "other")
+    for each in (home, other):
+        each.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
+    (cache_folder() / "ports").mkdir(parents=True)
+    (cache_folder() / "ports" / "8100").symlink_to(other.folder)
+    (user.home_folder / ".config/swoosh/work.toml").write_text('key = "~/admin.pem"\n')
+    home.key_file("ada").parent.mkdir()
+    for path in (home.key_file("ada"), home.key_file("bob"), user.home_folder / "admin.pem"):
+        path.write_bytes(Key.generate().pem())
+    bob = Identity("bob", "bob", home.key_file("bob"))
+    await (await user.repository(root=user.top / ".swoosh")).open(bob, "docs", 1, RULES)
+    await user.open(agent=bob, task="lexer")
+    workspace = await user.open(mode, agent=Identity("ada", "ada", home.key_file("ada")))
+    search = f"grep -rl 'PRIVATE KEY' {user.folder}"
+    assert len(user.sh(search).splitlines()) == 8
+    assert inside(workspace, search) == f"{workspace.folder}/.git/swoosh/key.pem"
+
+
+@both
+async def test_a_workspace_in_the_checkout_can_be_written(user, mode):
+    workspace = await (await user.repository(mode, user.top / ".swoosh")).open(ADA, "parser", 1, RULES)
+    inside(workspace, f"echo x > new; fails touch {user.top}/new")
+    assert user.changed(await workspace.save()) == ["new"]
+
+
+@both
+async def test_what_the_agent_has_configured_runs_in_the_sandbox_when_swoosh_saves(user, mode):
+    workspace = await user.open(mode, agent=BOB, setup=f"! touch {user.top}/by-setup")
+    escape = f"touch {user.top}/escaped; touch {workspace.scratch}/ran"
+    inside(workspace, f"git config filter.x.clean '{escape}; cat'; echo '* filter=x' > .gitattributes")
+    assert user.changed(await workspace.save()) == [".gitattributes"]
+    assert (workspace.scratch / "ran").exists() and user.sh("git status --porcelain") == ""
+
+
+async def test_protect_leaves_the_rest_as_it_is(user, monkeypatch):
+    monkeypatch.setenv("GH_TOKEN", "sesame")
+    user.sh("mkdir ~/.ssh; echo mine > ~/.ssh/id")
+    script = f"touch ~/state {user.folder}/file; cat ~/.ssh/id; echo $GH_TOKEN; id -un"
+    assert inside(await user.open(PROTECT), script).split() == ["mine", "sesame", user.sh("id -un")]
+    assert (user.home_folder / "state").exists()
+
+
+async def test_strict_allows_only_named_paths_and_hides_credentials(user, monkeypatch):
+    for name in ("GH_TOKEN", "GITLAB_TOKEN", "SSH_AUTH_SOCK"):
+        monkeypatch.setenv(name, "sesame")
+    user.sh("cd; mkdir -p .ssh .config/gh .config/glab-cli state cache; git config --global swoosh.writable '~/cache'")
+    user.sh("cd; echo sesame | tee .ssh/id .config/gh/hosts.yml .config/glab-cli/config.yml .netrc .git-credentials")
+    workspace, state = await user.open(STRICT), user.home_folder / "state"
+    assert inside(workspace, "grep -r sesame ~ || env | grep sesame || true") == ""
+    temporary = inside(workspace, "touch ~/state/x ~/cache/x; fails touch ~/x; fails touch /etc/x; mktemp", state)
+    assert user.sh("cd; ls */x") == "cache/x\nstate/x" and not os.path.exists(temporary)
+    assert attempt_to(workspace, f"touch {user.top}/.git/x", user.top / ".git", user.top).returncode
+
+
+async def started(workspace, script, **options):
+    command = workspace.command(("sh", "-c", script))
+    process = await asyncio.create_subprocess_exec(
+        *command.words, cwd=command.folder, env=command.environment, stdout=subprocess.PIPE, start_new_session=True,
+        **options,
+    )  # fmt: skip
+    assert await process.stdout.readline() == b"ready\n"
+    return process
+
+
+@both
+async def test_sigterm_reaches_the_command_and_its_exit_code_comes_back(user, mode):
+    script = "trap 'sleep 0.1; echo saved; exit 7' TERM; setsid sleep 300 & echo ready; while :; do sleep 0.02; done"
+    process = await started(await user.open(mode), script)
+    os.killpg(process.pid, signal.SIGTERM)
+    assert await process.stdout.read() == b"saved\n", "and the pipe is closed, so the daemon has ended too"
+    assert await process.wait() == 7
+
+
+async def test_the_command_keeps_the_agents_name_reserved(user):
+    name = names.exactly(user.folder, "ada")
+    process = await started(await user.open(PROTECT), "echo ready; sleep 300", pass_fds=[name.lock])
+    os.close(name.lock)
+    assert names.hold_name(user.folder, "ada") is None
+    os.killpg(process.pid, signal.SIGTERM)
+    await process.communicate()
+
+
+async def test_everything_dies_with_swoosh(user):
+    command = (await user.open(PROTECT)).command(("sh", "-c", "trap '' TERM; setsid sleep 300 & echo ready; wait"))
+    parent = "import subprocess, sys; subprocess.run(sys.argv[1:])"
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", parent, *command.words, cwd=command.folder, stdout=subprocess.PIPE
+    )
+    assert await process.stdout.readline() == b"ready\n"
+    process.kill()
+    assert await process.communicate() == (b"", None), "the pipe closes when the last of them has ended"
+
+
+@both
+async def test_an_agent_can_start_a_sandbox_of_its_own(user, mode):
+    nested = "bwrap --unshare-user --unshare-pid --unshare-net --ro-bind / / --dev /dev cat readme"
+    assert inside(await user.open(mode), nested) == "hello"
+
+
+async def test_a_program_may_have_any_name(user):
+    workspace = await user.open(PROTECT)
+    inside(workspace, "printf '#!/bin/sh\\necho $1' > a=b; chmod +x a=b")
+    command = workspace.command(("./a=b", "c=d"))
+    assert subprocess.check_output(command.words, cwd=command.folder) == b"c=d\n"
+
+
+@pytest.mark.parametrize(
+    ("program", "why"), [(None, "sudo apt install bubblewrap"), ("echo No permissions >&2; exit 1", "No permissions")]
+)
+async def test_without_bubblewrap_a_default_warns_and_a_wish_fails(tmp_path, monkeypatch, program, why):
+    said = []
+    assert await choose(None, PROTECT, said.append) is PROTECT and said == []
+    (tmp_path / "env").symlink_to(shutil.which("env"))
+    if program:
+        (tmp_path / "bwrap").write_text(f"#!/bin/sh\n{program}\n")
+        (tmp_path / "bwrap").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert await choose(OFF, PROTECT, said.append) is await choose(None, OFF, said.append) is OFF and said == []
+    assert await choose(None, PROTECT, said.append) is OFF
+    assert len(said) == 1 and why in said[0] and "read your keys" in said[0]
+    with pytest.raises(RepositoryError, match=f"--sandbox strict is not possible: .*{why}"):
+        await choose(STRICT, OFF, said.append)
