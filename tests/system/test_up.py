@@ -170,7 +170,7 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
 def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     top: Path, up: Callable[..., Program], start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    older = next(chart for chart in packaged_chart().others if chart.version == 4)
+    older = next(chart for chart in packaged_chart().others if chart.version == "4")
     monkeypatch.setattr("cluster.config.packaged_chart", lambda: older)
     base, folder = free_base_port(1), tmp_path / "elsewhere"
     key = LocalServer().create(folder, base, 1)
