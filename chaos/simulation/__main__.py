@@ -166,9 +166,10 @@ def _by_chance(subject: Subject, name: str, seeds: int, jobs: int) -> tuple[str,
     """The first seed that shows it, and what it shows."""
     mutant = subject.mutants[name]
     few = min(seeds, SEEDS_OF_A_DIRECTED_MUTANT) if mutant.directed else seeds
-    for result in run_all(subject.run, (subject.make(seed, 3) for seed in range(few)), jobs, prepare=(plant, name)):
-        if result.kind is not None and mutant.kind in (None, result.kind):
-            return f"seed {result.seed}", result.kind
+    for tried in ([] if mutant.seed is None else [mutant.seed], range(few)):
+        for result in run_all(subject.run, (subject.make(seed, 3) for seed in tried), jobs, prepare=(plant, name)):
+            if result.kind is not None and mutant.kind in (None, result.kind):
+                return f"seed {result.seed}", result.kind
     return None
 
 

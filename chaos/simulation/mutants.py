@@ -50,12 +50,13 @@ VARIABLE = "SWOOSH_PLANTED"
 @dataclass(frozen=True, slots=True)
 class Mutant:
     """A planted bug. ``directed`` is the test that shows it if random runs do not. With a ``kind``, only a violation
-    of that kind counts."""
+    of that kind counts. ``seed`` is known to show it, and is tried first."""
 
     what: str
     plant: Callable[[], None]
     directed: str = ""
     kind: str | None = None
+    seed: int | None = None
 
 
 def wrap(owner: Any, name: str, make: Callable[[Any], Any]) -> None:

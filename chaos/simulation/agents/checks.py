@@ -78,7 +78,7 @@ class AgentChecks:
         """How claims have ended, as the log says."""
         world.on_run.append(self._on_run)
         for clone in world.clones:
-            clone.on_remove = self._on_remove
+            clone.on_remove, clone.on_publish = self._on_remove, self._on_publish
 
     def on_entry(self, before: Seen, records: Sequence[WalRecord]) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
@@ -140,6 +140,15 @@ class AgentChecks:
             self._broken(Guarantee.ONE_OWNER, f"{run.agent} works on {run.task} without a claim")
         elif len(self._work(run.task, run.number)) > 1:
             self._broken(Guarantee.ONE_OWNER, f"claim {run.number} on {run.task} has started a second program")
+
+    def _on_publish(self, task: str, commit: str) -> None:
+        """The task's branch is not for an agent that had lost its claim before its program ended."""
+        agent = self._world.objects.commits[commit].author
+        runs = [run for run in self._world.runs if (run.role, run.task, run.agent) == (AttemptRole.WORK, task, agent)]
+        for run in runs[-1:]:
+            lost = self._claims[task, run.number].ended
+            if lost is not None and run.ended is not None and lost < run.ended:
+                self._broken(Guarantee.ONE_OWNER, f"{agent} has moved the branch of {task} after it had lost the task")
 
     def now_and_then(self) -> None:
         """A program whose claim has ended must be stopped as soon as its agent can know that."""

@@ -86,41 +86,43 @@ def _never_wake_blocked_tasks() -> None:
     wrap(scheduling, "claimable", make)
 
 
-BY_GUARANTEE: dict[Guarantee, dict[str, Mutant]] = {
-    Guarantee.ONE_OWNER: {
-        "claim-a-claimed-task": Mutant("a task that has an owner can be claimed", _without_guard("task_ready")),
-        "ignore-a-lost-claim": Mutant("an agent works on after its heartbeat was refused", _ignore_a_lost_claim),
-    },
-    Guarantee.NOTHING_LOST: {
-        "delete-what-is-not-saved": Mutant("a workspace is deleted although saving failed", _delete_what_is_not_saved),
-        "save-only-finished-work": Mutant("an agent that lost its task deletes its work", _save_only_finished_work),
-    },
-    Guarantee.USERS_THINGS: {
-        "let-links-out": Mutant("the gate passes a link out of the repository", _always(submission, "_leaves", False)),
-        "replace-ignored-files": Mutant("the gate passes a link named data", _always(submission, "_replacing", ())),
-    },
-    Guarantee.INDEPENDENT_APPROVAL: {
-        "let-earlier-authors-judge": Mutant("only the last author is no judge", _without_guard("judged_by_no_author")),
-        "approve-a-quotation": Mutant("a reply that quotes APPROVED approves", _approve_a_quotation),
-        "forget-the-holds": Mutant("a submission with a secret needs no person", _forget_the_holds),
-    },
-    Guarantee.FAIR_TRIES: {
-        "charge-for-a-limit": Mutant("a usage limit is a failure", _charge_for_a_limit),
-        "charge-for-each-lost-lease": Mutant("every lost lease is a failure", _charge_for_each_lost_lease),
-        "charge-for-waiting": Mutant("giving up is always a failure", _always(scheduling, "others_can_help", False)),
-    },
-    Guarantee.PROGRESS: {
-        "fail-for-free": Mutant("a failure costs no try", _fail_for_free),
-        "never-wake-blocked-tasks": Mutant(
-            "a blocked task waits for merges that never come", _never_wake_blocked_tasks
-        ),
-        "never-blame-a-task": Mutant(
-            "a task that fails at once is never stuck", _always(Availability, "blames", False)
-        ),
-    },
-}
+def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
+    """Bugs that break this guarantee, each with its name, a seed that shows it, what it is, and what plants it."""
+    return {name: Mutant(what, plant, kind=guarantee, seed=seed) for name, seed, what, plant in bugs}
+
+
 MUTANTS = {
-    name: replace(mutant, kind=guarantee)
-    for guarantee, mutants in BY_GUARANTEE.items()
-    for name, mutant in mutants.items()
+    **_of(
+        Guarantee.ONE_OWNER,
+        ("claim-a-claimed-task", 0, "a task that has an owner can be claimed", _without_guard("task_ready")),
+        ("ignore-a-lost-claim", 35, "an agent works on after its heartbeat was refused", _ignore_a_lost_claim),
+    ),
+    **_of(
+        Guarantee.NOTHING_LOST,
+        ("delete-what-is-not-saved", 0, "a workspace is deleted although saving failed", _delete_what_is_not_saved),
+        ("save-only-finished-work", 18, "an agent that lost its task deletes its work", _save_only_finished_work),
+    ),
+    **_of(
+        Guarantee.USERS_THINGS,
+        ("let-links-out", 26, "the gate passes a link out of the repository", _always(submission, "_leaves", False)),
+        ("replace-ignored-files", 26, "the gate lets a link replace data/", _always(submission, "_replacing", ())),
+    ),
+    **_of(
+        Guarantee.INDEPENDENT_APPROVAL,
+        ("let-earlier-authors-judge", 35, "an earlier author may approve", _without_guard("judged_by_no_author")),
+        ("approve-a-quotation", 12, "a reply that quotes APPROVED approves", _approve_a_quotation),
+        ("forget-the-holds", 9, "a submission with a secret needs no person", _forget_the_holds),
+    ),
+    **_of(
+        Guarantee.FAIR_TRIES,
+        ("charge-for-a-limit", 8, "a usage limit is a failure", _charge_for_a_limit),
+        ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
+        ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduling, "others_can_help", False)),
+    ),
+    **_of(
+        Guarantee.PROGRESS,
+        ("fail-for-free", 5, "a failure costs no try", _fail_for_free),
+        ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
+        ("never-blame-a-task", 3, "a task that fails at once never stops", _always(Availability, "blames", False)),
+    ),
 }

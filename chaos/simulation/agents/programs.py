@@ -114,7 +114,7 @@ class Program:
                 self._write(job.task)
             raise
         finally:
-            run.has_ended, run.finished_tasks = True, world.finished_tasks
+            run.ended, run.finished_tasks = world.now, world.finished_tasks
 
     def _chance(self, what: str) -> float:
         return self._world.context.chance.at(what, *self._draw)

@@ -41,6 +41,7 @@ class Clone:
         refs: SWOOSH's private refs, which keep all that was saved.
         running: the names of the agents that have a process now.
         on_remove: is shown each workspace that is about to be deleted.
+        on_publish: is shown each task and commit that somebody publishes as the task's owner.
     """
 
     objects: Objects
@@ -49,6 +50,7 @@ class Clone:
     workspaces: list[FakeWorkspace] = field(default_factory=list)
     running: set[str] = field(default_factory=set)
     on_remove: Callable[[FakeWorkspace], None] = lambda _: None
+    on_publish: Callable[[str, str], None] = lambda _task, _commit: None
     is_remote_away: bool = False
     is_disk_full: bool = False
     is_disk_low: bool = False
@@ -206,6 +208,7 @@ class FakeRepository:
         if not owner:
             branches[_kept_branch(task, commit)] = commit
             return _kept_branch(task, commit)
+        self.clone.on_publish(task, commit)
         included = self._objects.history(saved.snapshot, commit)
         for name, tip in self._branches_of(task).items():
             if name == _task_branch(task) and tip not in included:

@@ -191,7 +191,9 @@ class AgentSimulation(Simulation):
         left: Counter[AttemptRole] = Counter()
         for terminal in self._terminals:
             if not terminal.is_closed:
-                left[terminal.role] += len(set(terminal.agents) - (workers if terminal.role != "work" else set()))
+                left[terminal.role] += len(
+                    set(terminal.agents) - (workers if terminal.role is AttemptRole.REVIEW else set())
+                )
         for role, wanted in ((AttemptRole.WORK, 1), (AttemptRole.REVIEW, self._world.board.rules.approvals)):
             if left[role] < wanted:
                 await self._add_terminal(role.value, 0, role, wanted - left[role], 60.0, True)
@@ -223,7 +225,7 @@ class AgentSimulation(Simulation):
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
         if any(run.is_running for run in self._world.runs):
             return False
-        tasks = {
+        tasks = {  # to the policy, such a task looks like one that is held for a person
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
             for name, task in board.tasks.items()
         }

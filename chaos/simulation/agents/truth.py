@@ -122,14 +122,14 @@ class ProgramRun:
     number: int
     base: str
     act: Act
-    has_ended: bool = False
+    ended: float | None = None
     finished_tasks: int = 0
     """How many tasks were finished when it ended."""
 
     @property
     def is_running(self) -> bool:
         """Whether the program runs now. It dies with its pool."""
-        return self.life.is_alive and not self.has_ended
+        return self.life.is_alive and self.ended is None
 
 
 class World:
