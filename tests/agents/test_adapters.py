@@ -290,6 +290,12 @@ def test_only_errors_that_would_hit_any_task_make_an_agent_unavailable(message, 
     assert run.error == message and (run.unavailable and run.unavailable.cause) == cause
 
 
+def test_the_exact_reset_time_wins_over_the_rounded_one():
+    lines = recorded("claude", "usage-limit")
+    (exact,) = (json.loads(line)["rate_limit_info"]["resetsAt"] for line in lines if "rate_limit_event" in line)
+    assert fed("claude", lines).conclude(BAD, "", NOW).unavailable.until_ms == exact * 1_000
+
+
 def test_a_limit_beyond_which_the_user_pays_is_no_error():
     limit = {"status": "rejected", "resetsAt": NOW // 1_000 + 600, "isUsingOverage": True}
     lines = [*recorded("claude", "question"), {"type": "rate_limit_event", "rate_limit_info": limit}]

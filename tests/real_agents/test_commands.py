@@ -151,7 +151,13 @@ async def test_after_a_usage_limit_the_agents_go_on_by_themselves(name, model, a
     def decide(request):
         if len(resets) == (6 if name == "opencode" else 1):  # it tries six times, whatever the limit
             return afterwards(request)
-        resets.append(int(time.time()) + (1 if name == "opencode" and len(resets) < 5 else 15))
+        now = int(time.time())
+        soonest = {
+            "codex": now + 65 - (now + 65) % 60,  # it tells the time in whole minutes
+            "gemini": now + 35,  # for up to 30 seconds, it waits by itself
+            "opencode": now + (1 if len(resets) < 5 else 15),
+        }
+        resets.append(soonest.get(name, now + 15))
         return Failure(429, resets[-1], plan=True)
 
     model.decide = decide

@@ -149,8 +149,10 @@ class EventReader:
             case Used(request=request):
                 self._earlier, self._latest = self._earlier if request == self._latest.request else self.usage, event
             case Error() if before and before.cause is event.cause:
-                still = before.until_ms if before.until_ms and before.until_ms > now_ms else None
-                self._error, self._repeats = replace(event, until_ms=event.until_ms or still), self._repeats + 1
+                # A reset time that an earlier event gave is exact; the final message rounds it or leaves it out.
+                is_known = (before.until_ms or 0) > now_ms and not (before.retrying and event.until_ms)
+                self._error = replace(event, until_ms=before.until_ms) if is_known else event
+                self._repeats += 1
             case Error():
                 self._error, self._repeats = event, 1
             case _:
