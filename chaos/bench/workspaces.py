@@ -12,7 +12,7 @@ import statistics
 import subprocess
 import time
 from collections.abc import AsyncIterator
-from contextlib import ExitStack, aclosing
+from contextlib import ExitStack
 from pathlib import Path
 
 import msgspec
@@ -82,8 +82,7 @@ async def _measure(top: Path, rounds: int) -> dict[str, list[float]]:
                 took[_WORKTREE].append(_worktree_seconds(top))
                 for mode in MODES:
                     await board.add([{"id": f"{mode}-{number}", "title": "Start"}])
-                    async with aclosing(client.watch(member.project)) as events:
-                        took[mode].append(await _agent_seconds(top, mode, events))
+                    took[mode].append(await _agent_seconds(top, mode, client.watch(member.project)))
     return took
 
 

@@ -61,9 +61,10 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
     bob = Identity("bob", "bob", home.key_file("bob"))
     await (await user.repository(root=user.top / ".swoosh")).open(bob, "docs", 1, RULES)
     await user.open(agent=bob, task="lexer")
+    await (await user.repository(root=user.folder / "elsewhere")).open(bob, "tests", 1, RULES)
     workspace = await user.open(mode, agent=Identity("ada", "ada", home.key_file("ada")))
     search = f"grep -rl 'PRIVATE KEY' {user.folder}"
-    assert len(user.sh(search).splitlines()) == 8
+    assert len(user.sh(search).splitlines()) == 9
     assert inside(workspace, search) == f"{workspace.folder}/.git/swoosh/key.pem"
 
 
@@ -85,8 +86,8 @@ async def test_what_the_agent_has_configured_runs_in_the_sandbox_when_swoosh_sav
 
 async def test_protect_leaves_the_rest_as_it_is(user, monkeypatch):
     monkeypatch.setenv("GH_TOKEN", "sesame")
-    user.sh("mkdir ~/.ssh; echo mine > ~/.ssh/id")
-    script = f"touch ~/state {user.folder}/file; cat ~/.ssh/id; echo $GH_TOKEN; id -un"
+    user.sh("mkdir ~/.ssh data; echo mine > ~/.ssh/id; git config swoosh.writable data")
+    script = f"touch ~/state {user.folder}/file {user.top}/data/x; cat ~/.ssh/id; echo $GH_TOKEN; id -un"
     assert inside(await user.open(PROTECT), script).split() == ["mine", "sesame", user.sh("id -un")]
     assert (user.home_folder / "state").exists()
 

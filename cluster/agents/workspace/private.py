@@ -115,7 +115,7 @@ def _remote_address(setting: Setting, source: Source) -> list[Setting]:
     address = (setting.value or "").removeprefix("file://")
     if ":" in address.partition("/")[0]:
         return [setting]
-    place = Path(os.path.normpath(source.top / os.path.expanduser(address)))
+    place = source.path(address)
     absolute = setting if (setting.value or "").startswith("file://") else replace(setting, value=str(place))
     if place.resolve() not in (source.git_folder, *source.checkouts()):
         return [absolute if place.exists() else setting]  # else it may be a name for `insteadOf`
@@ -126,9 +126,7 @@ def _remote_address(setting: Setting, source: Source) -> list[Setting]:
 def hooks_folder(source: Source) -> Path:
     """The folder whose hooks git runs in the source."""
     named = source.value("core.hookspath")
-    if named is None:
-        return source.git_folder / "hooks"
-    return Path(os.path.normpath(source.top / os.path.expanduser(named or os.devnull)))
+    return source.git_folder / "hooks" if named is None else source.path(named or os.devnull)
 
 
 def hooks_in_checkout(source: Source) -> Path | None:

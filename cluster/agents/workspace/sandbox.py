@@ -125,9 +125,7 @@ class Sandbox:
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
         hidden = _existing(*self._keys(), *self._workspaces(), *(_credentials() if is_strict else ()))
         settings = _existing(source.git_folder, source.lfs_folder, hooks_folder(source), *self._git_settings())
-        named = _existing(
-            *writable, *(source.top / os.path.expanduser(each) for each in source.values("swoosh.writable"))
-        )
+        named = _existing(*writable, *map(source.path, source.values("swoosh.writable")))
         paths = {
             Access.PRIVATE: _existing(*TEMPORARY) if is_strict else [],
             Access.WRITE: [self.record.folder, self.record.scratch]
@@ -159,7 +157,8 @@ class Sandbox:
 
     def _workspaces(self) -> Iterator[Path]:
         """The folders that may have workspaces."""
-        yield from (*roots(), self.record.folder.parent.parent)
+        yield from roots()
+        yield from (each.folder.parent.parent for each in (self.record, *Records(self.home)))
         yield from (checkout / IN_CHECKOUT for checkout in self.source.checkouts())
 
     def _git_settings(self) -> Iterator[Path]:

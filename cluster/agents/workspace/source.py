@@ -60,6 +60,10 @@ class Source:
         """The value of a setting that counts."""
         return next(reversed(self.values(key)), None)
 
+    def path(self, value: str) -> Path:
+        """The place that a setting names. It may begin with ``~``, or be relative to the checkout."""
+        return Path(os.path.normpath(self.top / os.path.expanduser(value)))
+
     @property
     def own_git_folder(self) -> Path:
         """The git folder of this checkout. That of a linked worktree is not the shared one."""
