@@ -18,6 +18,7 @@ from __future__ import annotations
 import json
 import os
 import platform
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -35,7 +36,7 @@ from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 
 AGENT_ROLES = ("agent", "provider:agent")
-_WORKSPACE, _TOKEN_FILE = "workspace", "token"
+_WORKSPACE, _TOKEN_FILE, _REGISTERED = "workspace", "token", "repositories"
 
 
 class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -144,6 +145,13 @@ class Home(NamedTuple):
         self.folder.mkdir(mode=0o700, exist_ok=True)
         _write(self.folder / "key.pem", key.pem())  # the person may have no other copy
         _write(self.file, msgspec.structs.replace(membership, key="key.pem").toml())
+
+    def register(self) -> None:
+        """Make this repository one of the ``known_folders``, so that the sandboxes of all others hide its keys."""
+        link = cache_folder() / _REGISTERED / self.worktrees.name
+        with suppress(OSError):  # it is registered already, or the cache cannot be written
+            link.parent.mkdir(parents=True, exist_ok=True)
+            link.symlink_to(self.folder)
 
     def extend_to(self, workspace: Path, agent: Identity | None) -> None:
         """Make `swoosh` commands in a new workspace use this repository's cluster, with no key but the agent's.
@@ -257,6 +265,14 @@ async def clone_of(address: str) -> Home:
 def cache_folder() -> Path:
     """SWOOSH's folder in the user's cache (XDG Base Directory Specification)."""
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "swoosh"
+
+
+def known_folders() -> list[Path]:
+    """Links to the ``.git/swoosh`` of each repository in which `swoosh up` has run. Some may be gone.
+
+    Up to version 0.6, the only links were those that reserve ports.
+    """
+    return [link for name in (_REGISTERED, "ports") for link in (cache_folder() / name).glob("*")]
 
 
 def config_folder() -> Path:

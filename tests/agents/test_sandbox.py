@@ -12,6 +12,7 @@ import pytest
 from cluster.agents import names
 from cluster.agents.home import Membership, cache_folder, home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
+from cluster.agents.local.background import exclusively
 from cluster.agents.workspace.sandbox import choose
 from swoosh.client import Key
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
@@ -48,12 +49,14 @@ async def test_global_settings_cannot_be_created_either(user):
 
 @both
 async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mode):
-    user.sh("git init -q ../other; mkdir -p ~/.config/swoosh")
-    home, other = await user.home(), await home_of(user.folder / "other")
-    for each in (home, other):
+    user.sh("git init -q ../other; git init -q ../older; mkdir -p ~/.config/swoosh")
+    home, other, older = await user.home(), await home_of(user.folder / "other"), await home_of(user.folder / "older")
+    for each in (home, other, older):
         each.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
-    (cache_folder() / "ports").mkdir(parents=True)
-    (cache_folder() / "ports" / "8100").symlink_to(other.folder)
+    with exclusively(other):  # as `swoosh up` does
+        pass
+    (cache_folder() / "ports").mkdir()
+    (cache_folder() / "ports" / "8100").symlink_to(older.folder)
     (user.home_folder / ".config/swoosh/work.toml").write_text('key = "~/admin.pem"\n')
     home.key_file("ada").parent.mkdir()
     for path in (home.key_file("ada"), home.key_file("bob"), user.home_folder / "admin.pem"):
@@ -64,7 +67,7 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
     await (await user.repository(root=user.folder / "elsewhere")).open(bob, "tests", 1, RULES)
     workspace = await user.open(mode, agent=Identity("ada", "ada", home.key_file("ada")))
     search = f"grep -rl 'PRIVATE KEY' {user.folder}"
-    assert len(user.sh(search).splitlines()) == 9
+    assert len(user.sh(search).splitlines()) == 10
     assert inside(workspace, search) == f"{workspace.folder}/.git/swoosh/key.pem"
 
 

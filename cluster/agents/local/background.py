@@ -36,7 +36,7 @@ def _is_called_from_workspace_of(home: Home) -> bool:
 
 @contextmanager
 def exclusively(home: Home) -> Iterator[None]:
-    """Hold the repository's lock, and keep the id of this process in it for `swoosh stop`.
+    """Hold the repository's lock, and keep the id of this process in it for `swoosh stop`. Registers the repository.
 
     Raises:
         OSError: another `swoosh up` has it.
@@ -48,6 +48,7 @@ def exclusively(home: Home) -> Iterator[None]:
             "ends it"
         )
     try:
+        home.register()
         os.ftruncate(lock, 0)
         os.write(lock, f"{os.getpid()}\n".encode())
         yield

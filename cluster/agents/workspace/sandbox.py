@@ -17,7 +17,7 @@ from enum import Enum, auto
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 
-from cluster.agents.home import Home, Membership, cache_folder, config_folder
+from cluster.agents.home import Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
 from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
@@ -147,8 +147,8 @@ class Sandbox:
         return ("--tmpfs", str(path)) if path.is_dir() else ("--ro-bind", str(self._file("empty", "")), str(path))
 
     def _keys(self) -> Iterator[Path]:
-        """Every place at which SWOOSH knows of keys. `swoosh up` links each repository's folder in ``ports``."""
-        folders = [self.home.folder, *(cache_folder() / "ports").glob("*")]
+        """Every place at which SWOOSH knows of keys."""
+        folders = [self.home.folder, *known_folders()]
         yield from (*folders, config_folder())
         for file in (*config_folder().glob("*.toml"), *(folder / self.home.file.name for folder in folders)):
             with suppress(OSError, ValueError):
