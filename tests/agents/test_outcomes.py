@@ -135,6 +135,24 @@ def test_a_run_that_began_before_the_first_error_does_not_blame_the_task():
     assert not availability.blames("a", UNKNOWN)
 
 
+def test_a_run_that_gets_going_with_a_task_clears_its_errors_also_if_it_fails():
+    availability = Availability()
+    availability.could_not_run("a", UNKNOWN, 0, 0)
+    availability.ran("good", 1, succeeded=True)
+    availability.ran("a", 2, failed=True, blamed=True)
+    assert availability.blames("a", UNKNOWN)
+    availability.ran("a", 3, failed=True)
+    assert not availability.blames("a", UNKNOWN)
+
+
+def test_errors_end_also_if_the_command_has_only_worked_with_a_task_that_now_has_errors_too():
+    availability = Availability()
+    availability.ran("a", 0)
+    for task in "ab" * ERRORS_UNTIL_BLAMED:
+        availability.could_not_run(task, UNKNOWN, 1, 1)
+    assert availability.blames("a", UNKNOWN) and availability.blames("b", UNKNOWN)
+
+
 def test_a_command_that_has_stopped_working_is_not_taken_for_two_bad_tasks_at_once():
     availability = Availability()
     availability.ran("good", 0, succeeded=True)

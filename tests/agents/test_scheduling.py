@@ -42,6 +42,7 @@ def test_conflicts_go_first_and_dependencies_wait():
         (board(a=blocked(until=4), b=MERGED, c=blocked(until=2), d=blocked(at=1, until=2)), ["c", "a"]),
         (board(a=blocked(until=2), b=MERGED, c=task("DONE", holds=("a secret",))), ["a"]),
         (board(a=blocked(), b=QUESTION), []),
+        (board(a=blocked(until=2), b=MERGED, c=task(wait=Wait("unavailable", "it fails at once"))), ["c", "a"]),
         (board(a=blocked(), b=task("STUCK"), c=blocked()), ["a", "c"]),
     ],
 )

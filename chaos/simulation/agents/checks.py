@@ -288,11 +288,11 @@ class AgentChecks:
         return task.state == TaskState.STUCK or self.looks_like_a_broken_command(name, task)
 
     def looks_like_a_broken_command(self, name: str, task: BoardTask) -> bool:
-        """Whether the task fails at once, and no running worker has seen its command work with another task."""
+        """Whether the task fails at once, and no running worker has ever seen its command work."""
         workers = (run.life for run in self._world.runs if run.role is AttemptRole.WORK and run.life.is_alive)
         is_reported = task.state == TaskState.OPEN and task.wait and task.wait.outcome == AttemptOutcome.UNAVAILABLE
         is_at_fault = bool(is_reported) and self._world.natures[name].trait is Trait.FAILS_AT_ONCE
-        return is_at_fault and not any(life.worked_on - {name} for life in workers)
+        return is_at_fault and not any(life.has_worked for life in workers)
 
     # --- runs ---------------------------------------------------------------------------------------------------------
 

@@ -165,7 +165,7 @@ class Program:
             elif is_writing and run.act is not Act.ASK:
                 self._finish(run.act)
         if run.act not in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND, Act.UNAVAILABLE, Act.LOSE_CONNECTION):
-            run.life.worked_on.add(run.task)
+            run.life.has_worked = True
         return self._result(run.act, Exit(stop, int(run.act in _FAILING), seconds), unavailable)
 
     def _duration(self, act: Act) -> tuple[Stop, float]:

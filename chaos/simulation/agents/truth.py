@@ -101,14 +101,14 @@ class Life:
 
     Attributes:
         sleeps: when each sleep of its machine began.
-        worked_on: the tasks with which its command has worked.
+        has_worked: its command has got going at least once.
     """
 
     machine: int
     has_adapter: bool
     is_alive: bool = True
     sleeps: list[float] = field(default_factory=list)
-    worked_on: set[str] = field(default_factory=set)
+    has_worked: bool = False
 
 
 @dataclass(eq=False)

@@ -57,16 +57,20 @@ class Availability:
         self._errors: Counter[str] = Counter()
         """For each task, its unexplained errors in a row."""
         self._failed: set[str] = set()
-        self._has_succeeded = False
+        self._has_worked = self._has_succeeded = False
 
-    def ran(self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False) -> None:
-        """Note a run that got going, whatever came of it."""
+    def ran(
+        self, task: str, began_ms: int, *, failed: bool = False, succeeded: bool = False, blamed: bool = False
+    ) -> None:
+        """Note a run that got going, whatever came of it, or one whose error was ``blamed`` on its task."""
         self._note(task, began_ms)
+        self._has_worked = True
         self._has_succeeded |= succeeded
         if failed:
             self._failed.add(task)
         else:
             self._failed.discard(task)
+        if not blamed:
             del self._errors[task]
         if self.pause is not None and began_ms >= self.pause.since_ms:
             self.pause = None
@@ -75,9 +79,9 @@ class Availability:
         """Whether this error is the task's fault."""
         if why.cause not in UNEXPLAINED or not self._errors[task]:
             return False
-        others = [began_ms for other, began_ms in self._worked.items() if other != task]
         if self._errors[task] >= ERRORS_UNTIL_BLAMED:
-            return any(began_ms is not None for began_ms in others)
+            return self._has_worked
+        others = [began_ms for other, began_ms in self._worked.items() if other != task]
         # A run that began before the first error does not show that the command still works.
         return any(began_ms is not None and began_ms >= self._first_error_ms[task] for began_ms in others[-1:])
 

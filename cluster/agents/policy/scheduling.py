@@ -4,7 +4,8 @@ Workers take open tasks in this order:
 
 1. tasks whose submission had a conflict, since their work is nearly done;
 2. other tasks, in the order in which they were added;
-3. blocked tasks whose wait is not over, but only if nothing else is under way.
+3. blocked tasks whose wait is not over, but only if nothing else is under way, and no other task can begin. One
+   whose agent was unavailable does not count, because its command may never start.
 
 A blocked task waits for one merge the first time, and for twice as many each further time, because every run costs
 tokens. The statechart does not enforce these waits: a person or a program may claim a blocked task at any time.
@@ -33,9 +34,10 @@ def claimable(board: Seen) -> list[str]:
     """The tasks that a worker should claim now, the best first."""
     now, ready = merges(board), board.ready
     awake = [name for name in ready if _wakes_at(board.tasks[name]) <= now]
-    if awake or any(_is_under_way(task, board.rules) for task in board.tasks.values()):
+    can_begin = any(not _waits_as(board.tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake)
+    if can_begin or any(_is_under_way(task, board.rules) for task in board.tasks.values()):
         return sorted(awake, key=lambda name: not _waits_as(board.tasks[name], AttemptOutcome.CONFLICT))
-    untried = [name for name in ready if not _gave_up_at(board.tasks[name], now)]
+    untried = [name for name in ready if name in awake or not _gave_up_at(board.tasks[name], now)]
     if untried or any(_can_move_target(task, board, now) for task in board.tasks.values()):
         return sorted(untried, key=lambda name: _wakes_at(board.tasks[name]))
     return ready  # nothing can help them any more: from now on, giving up costs a try

@@ -181,7 +181,8 @@ class Agent(ABC):
     def settle(self, task: str, began_ms: int, result: Ending | Unavailability) -> Ending:
         """Note what a run has shown about the command, and return the outcome for the task."""
         if isinstance(result, Unavailability) and self.availability.blames(task, result):
-            result = outcomes.failure(result.message)
+            self.availability.ran(task, began_ms, failed=True, blamed=True)
+            return outcomes.failure(result.message)
         if isinstance(result, Ending):
             failed, succeeded = result.outcome == AttemptOutcome.FAILED, result.outcome == AttemptOutcome.SUBMITTED
             if result.outcome != AttemptOutcome.INTERRUPTED:

@@ -112,9 +112,11 @@ class Reviewer(Agent):
             run = await self._run_command(review, change, review.task.commit or None)
             slept = detector.slept
         self._conversational |= outcomes.is_conversational(run)
-        if change is not None and not self._conversational and outcomes.failed_at_once(run) and text.tail(run.reply):
+        is_doubtful = run.unavailable or (outcomes.failed_at_once(run) and text.tail(run.reply))
+        if change is not None and not self._conversational and is_doubtful:
             without = await self._run_command(review, change, change.since, suffix=".without")
-            if outcomes.failed_at_once(without) and text.tail(without.reply) == text.tail(run.reply):
+            is_same_error = outcomes.failed_at_once(without) and text.tail(without.reply) == text.tail(run.reply)
+            if is_same_error or (run.unavailable and without.unavailable):
                 return outcomes.unexplained(run)  # it fails in the same way without the submission
         return outcomes.of_review(run, conversational=self._conversational, slept=slept)
 
