@@ -81,6 +81,12 @@ def test_rejections(reply, reason):
         "I must REJECT this. It always prints\nAPPROVED",
         "Verdict: reject\nIt always prints\nAPPROVED",
         "- REJECT: no test\n\nAPPROVE",
+        "These are left:\n\N{BULLET} APPROVED",
+        "It prints:\n\N{LEFT DOUBLE QUOTATION MARK}APPROVED.\N{RIGHT DOUBLE QUOTATION MARK}",
+        "\N{CROSS MARK} APPROVE",
+        "Expected answer: APPROVE",
+        "I do not approve. The page shows\nAPPROVED\nto everyone.",
+        "NOT APPROVED, because it prints\nAPPROVE",
     ],
 )
 def test_no_verdict(reply):
@@ -107,6 +113,14 @@ def test_a_reply_with_a_rejection_never_approves(before, rejection, after):
         ("All is there.\nCOMPLETE\n", Complete()),
         ("GIVING UP: the state is never\nCOMPLETE", GivingUp("the state is never\nCOMPLETE")),
         ("COMPLETE the form first", None),
+        ("Half is done.\n```\nGIVING UP: no lexer\n```\n", GivingUp("no lexer")),
+        ("Half is done.\n- GIVING UP: no lexer\nNEEDS: lexer", GivingUp("no lexer", ("lexer",))),
+        ("> GIVING UP: no lexer\n", GivingUp("no lexer")),
+        ("The log said:\n> GIVING UP: no retries left\nThat is fixed.", None),
+        ("New states:\n- GIVING UP\n- DONE", None),
+        ("`GIVING UP` is now printed after the last retry.", None),
+        ("Done.\nQUESTION: none\n**GIVING UP:** N/A", None),
+        ("QUESTION: None of them fits. Which one?", Question("None of them fits. Which one?")),
         ("- QUESTION: a label of the form", None),
         ("The template:\n```\nQUESTION: {text}\nGIVING UP: never\n```\nDone.", None),
     ],
@@ -126,3 +140,10 @@ def test_signals(reply, signal):
 )
 def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, expected):
     assert sounds_like_a_verdict(output) == expected
+
+
+@pytest.mark.parametrize("piece", ["```a\n", "~", "_", " ", "verdict ", "REJECTED\nAPPROVED\n"])
+def test_a_long_reply_is_read_in_linear_time(piece):
+    """Quadratic time would take minutes to hours here, and end in the timeout of the test."""
+    reply = f"{piece * (400_000 // len(piece))}x\nREJECT: no"
+    assert (verdict_in(reply), signal_in(reply), sounds_like_a_verdict(reply)) == (Rejection("no"), None, True)

@@ -7,7 +7,10 @@
     REJECT: reason        a reviewer does not
 
 Agents decorate these lines, and they quote code and lists that have the same words. So a line counts only if it is
-neither quoted nor listed, and a reply that has any trace of a rejection never approves.
+neither quoted nor listed, and a reply that has any trace of a rejection never approves. Giving up is also
+heard in a last line that is quoted or listed, because missing it would submit unfinished work.
+
+A reply may be hundreds of kilobytes of anything, and is read in the event loop. So no pattern may take quadratic time.
 """
 
 from __future__ import annotations
@@ -15,30 +18,40 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-_FENCED = re.compile(r"^ {0,3}(`{3,}|~{3,})[^`\n]*\n(?:.*\n)*? {0,3}\1[`~]*[ \t]*$", re.MULTILINE)
+_FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
+_FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
 _INLINE_CODE = re.compile(r"`[^`\n]*`")
-_EMPHASIS = r"(?:#+ )?(?:[^\x00-\x7f\w]+ ?)?[*_]*"
+_EMPHASIS = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
 """What may stand before the word: a heading mark, an emoji, bold or italics. No indentation, bullet or quote mark."""
-_LABEL = r"(?:(?:\w+ ){0,2}(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+)?"
+_VERDICT_IS = r"(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+"
+_LABEL = rf"(?:(?:\w++ ){{0,2}}{_VERDICT_IS})?"
 _NO_TABLE = r"\b(?!\t|  +\S)"
+_NOT_NONE = r"(?![*_`: ]*+(?i:none|n/a)[*_`. ]*+$)"
+"""Some agents fill in every line that the prompt names, as in `QUESTION: none`."""
+_QUOTED = r"(?:(?:[>*-] |\+|    |\t)(?=.*+\n(?!\W*NEEDS))|[\"'`“]GIVING UP[\"'`”] \w)"
+"""A quoted, listed or indented line that more text follows, or a sentence about the words."""
 
-_GIVING_UP = re.compile(rf"^[^\w\n]*{_LABEL}GIVING UP{_NO_TABLE}\W*", re.MULTILINE)
-_QUESTION = re.compile(rf"^{_EMPHASIS}`?QUESTION[*_`]*(?::|$)[*_`\s]*", re.MULTILINE)
+_GIVING_UP = re.compile(rf"^(?!{_QUOTED})[^\w\n]*+{_LABEL}GIVING UP{_NO_TABLE}{_NOT_NONE}\W*", re.MULTILINE)
+_QUESTION = re.compile(rf"^{_EMPHASIS}`?QUESTION{_NOT_NONE}[*_`]*+(?::|$)[*_`\s]*", re.MULTILINE)
 _COMPLETE = re.compile(rf"^{_EMPHASIS}`?COMPLETE[*_`.! \t]*$", re.MULTILINE)
 _NEEDS = re.compile(r"^[^\w\n]*NEEDS[*_`]*:(.*)$", re.MULTILINE)
 
 _REJECT = re.compile(rf"^{_EMPHASIS}(?:`(?=REJECT:))?{_LABEL}REJECT(?:ED)?{_NO_TABLE}\W*", re.MULTILINE)
 _APPROVE = re.compile(
-    rf"^{_EMPHASIS}(?:`(?=APPROVE`$))?{_LABEL}APPROVED?[*_`]*"
-    r"(?:[ \t]*$|(?:[.!:]|[ \t]+[-–—(])(?![^\w\n]*(?i:no|not|never|false|if|only|once|after|when|unless|but)\b))",
+    r"^(?:#++ )?(?:[✅✔✓☑👍🟢🎉]\ufe0f? ?)?[*_]*+(?:`(?=APPROVE`$))?"
+    rf"(?:(?i:(?:my|our|the|final|overall|review) ){{0,2}}{_VERDICT_IS})?APPROVED?[*_`]*+"
+    r"(?:[ \t]*$|(?:[.!:]|[ \t]+[-–—(])"
+    r"(?![^\w\n]*(?i:no|not|n/a|cannot|never|false|if|only|once|after|when|unless|but)\b))",
     re.MULTILINE,
 )
 _DOUBT = re.compile(
-    rf"\bREJECT{_NO_TABLE}|\bREJECTED:|^[^\w\n]*{_LABEL}(?i:reject(?:ed)?)[*_]*[ \t]*(?::|$)(?<!REJECTED)", re.MULTILINE
+    rf"\bREJECT{_NO_TABLE}|\bREJECTED:|^[^\w\n]*{_LABEL}(?i:reject(?:ed)?)[*_]*[ \t]*(?::|$)(?<!REJECTED)"
+    r"|\bNOT APPROVE|\b(?i:I (?:(?:do |will |can ?)not|(?:do|wo|ca)n['’]t) approve|I (?:must |have to )?reject)\b",
+    re.MULTILINE,
 )
 """A rejection that is not in the agreed form: inside a sentence, in a list, or in lower case."""
 _CONSTANT = re.compile(r"[A-Z][A-Z_]+")
-_VERDICT_WORDS = re.compile(rf"\b(?:APPROVE|REJECT)(?:E?D)?{_NO_TABLE}|\b(?i:verdict)\b(?=.*\s*\Z)")
+_VERDICT_WORDS = re.compile(rf"\b(?:APPROVE|REJECT)(?:E?D)?{_NO_TABLE}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +91,7 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
 
     If it both gives up and asks, the later line counts. Either of them outweighs ``COMPLETE``.
     """
+    reply = _FENCED_ENDING.sub(r"\1", reply)
     prose = _without_code_blocks(reply)
     found = [*_GIVING_UP.finditer(prose), *_QUESTION.finditer(prose)]
     if not found:
@@ -92,26 +106,47 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
 def verdict_in(reply: str) -> Approval | Rejection | None:
     """A reviewer's verdict, if the reply has one beyond doubt."""
     prose = _without_code_blocks(reply)
-    rejections = [each for each in _REJECT.finditer(prose) if not _is_list_item(prose, each)]
-    if rejections:
-        has_changed_its_mind = prose.split("\n")[-1].strip("*_` .") == "APPROVE"
+    sentences = _without_lists_of_constants(prose)
+    if rejections := list(_REJECT.finditer(sentences)):
+        has_changed_its_mind = _last_line(prose).strip("*_` .") == "APPROVE"
         return None if has_changed_its_mind else Rejection(reply[rejections[-1].end() :].strip())
-    approves = any(not _is_list_item(prose, each) for each in _APPROVE.finditer(prose))
-    return Approval() if approves and not _DOUBT.search(_INLINE_CODE.sub("", prose)) else None
+    return Approval() if _APPROVE.search(sentences) and not _DOUBT.search(_INLINE_CODE.sub("", prose)) else None
 
 
 def sounds_like_a_verdict(reply: str) -> bool:
     """Whether the output comes from something that judges in words, unlike a test suite."""
-    return bool(_VERDICT_WORDS.search(reply))
+    return bool(_VERDICT_WORDS.search(reply) or re.search(r"(?i)\bverdict\b", _last_line(reply)))
+
+
+def _last_line(text: str) -> str:
+    return text.rstrip().rpartition("\n")[2]
 
 
 def _without_code_blocks(reply: str) -> str:
     """The reply with its code blocks blanked out. All other text keeps its position."""
-    return _FENCED.sub(lambda block: "|" * len(block[0]), reply).rstrip()
+    lines, start, opening = reply.split("\n"), 0, None
+    for number, line in enumerate(lines):
+        if not (fence := _FENCE.fullmatch(line)):
+            continue
+        if opening is None:
+            start, opening = number, fence[1]
+        elif fence[1].startswith(opening) and not fence[2].strip():
+            lines[start : number + 1], opening = map(_blanked, lines[start : number + 1]), None
+    return "\n".join(lines).rstrip()
 
 
-def _is_list_item(prose: str, found: re.Match[str]) -> bool:
-    """Whether the match is one of several constants, each on a line of its own, such as PENDING and APPROVED."""
-    lines, number = prose.split("\n"), prose.count("\n", 0, found.start())
-    neighbours = [each for each in lines[max(number - 1, 0) : number + 2] if _CONSTANT.fullmatch(each)]
-    return lines[number] in ("APPROVED", "REJECTED") and len(set(neighbours)) > 1
+def _without_lists_of_constants(prose: str) -> str:
+    """Blank out APPROVED and REJECTED where they stand among other constants, such as PENDING, each on its own line."""
+    lines = prose.split("\n")
+
+    def is_listed(number: int) -> bool:
+        return len(set(filter(_CONSTANT.fullmatch, lines[max(number - 1, 0) : number + 2]))) > 1
+
+    return "\n".join(
+        _blanked(line) if line in ("APPROVED", "REJECTED") and is_listed(number) else line
+        for number, line in enumerate(lines)
+    )
+
+
+def _blanked(line: str) -> str:
+    return "|" * len(line)
