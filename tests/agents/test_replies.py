@@ -27,7 +27,8 @@ from cluster.agents.policy.replies import (
         "\N{WHITE HEAVY CHECK MARK} APPROVE",
         "My verdict is **APPROVE**",
         "APPROVE - all tests pass",
-        "Fine.\r\nAPPROVE\r\n",
+        "Fine.\r\nAPPROVE\r\nThank you.\r\n",
+        "\x1b[32mAPPROVE\x1b[0m",
         "It adds these states:\n- PENDING\n- REJECTED\n\nAPPROVE",
         "The code:\n```\nREJECT: 1\n```\nAPPROVE",
         "Bad input is rejected, as `REJECT` in the table says.\nAPPROVE",
@@ -45,6 +46,8 @@ def test_approvals(reply):
         ("`REJECT: no test`", "no test`"),
         ("REJECT\nThere is no test.", "There is no test."),
         ("REJECT \N{EM DASH} no test", "no test"),
+        ("REJECT:\n```\n2 failed\n```\nFix that.", "```\n2 failed\n```\nFix that."),
+        ("\x1b[31mREJECT: no test\x1b[0m", "no test"),
         ("REJECT because there is no test", "because there is no test"),
         ("**Final verdict: REJECT** There is no test.", "There is no test."),
         ("REJECT: these states are left:\n- PENDING\n- APPROVED", "these states are left:\n- PENDING\n- APPROVED"),
@@ -112,6 +115,7 @@ def test_a_reply_with_a_rejection_never_approves(before, rejection, after):
         ("GIVING UP: unclear\nQUESTION: Which one?", Question("Which one?")),
         ("All is there.\nCOMPLETE\n", Complete()),
         ("GIVING UP: the state is never\nCOMPLETE", GivingUp("the state is never\nCOMPLETE")),
+        ("\x1b[1mGIVING UP:\x1b[0m no lexer", GivingUp("no lexer")),
         ("COMPLETE the form first", None),
         ("Half is done.\n```\nGIVING UP: no lexer\n```\n", GivingUp("no lexer")),
         ("Half is done.\n- GIVING UP: no lexer\nNEEDS: lexer", GivingUp("no lexer", ("lexer",))),
@@ -135,6 +139,7 @@ def test_signals(reply, signal):
         ("tests/verdict.py ....\n4 passed", False),
         ("REJECT     tcp\n", False),
         ("I cannot APPROVE this:\n1. There is no test.\n", True),
+        ("\x1b[31mREJECT\x1b[0m: no test", True),
         ("My verdict: it lacks a test.\n", True),
     ],
 )
@@ -142,7 +147,7 @@ def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, e
     assert sounds_like_a_verdict(output) == expected
 
 
-@pytest.mark.parametrize("piece", ["```a\n", "~", "_", " ", "verdict ", "REJECTED\nAPPROVED\n"])
+@pytest.mark.parametrize("piece", ["```a\n", "- \n", "~", "_", " ", "verdict ", "REJECTED\nAPPROVED\n"])
 def test_a_long_reply_is_read_in_linear_time(piece):
     """Quadratic time would take minutes to hours here, and end in the timeout of the test."""
     reply = f"{piece * (400_000 // len(piece))}x\nREJECT: no"

@@ -18,3 +18,7 @@ def test_the_log_accepts_any_cleaned_text():
 def test_a_title_becomes_one_line():
     assert text.one_line("Fix \x1b[31mit\n\nApproved-by: boss\N{LINE SEPARATOR}x") == "Fix it Approved-by: boss x"
     assert text.short_line("begin " + "x" * 500 + " end", 20) == "begin xx … xxxxx end"
+
+
+def test_a_secret_is_found_in_the_form_in_which_it_would_be_sent():
+    assert "Q7ZR" not in text.clean("A\N{KELVIN SIGN}IA" + "Q7ZR4NW2KD5HT3VB")

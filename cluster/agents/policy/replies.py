@@ -18,6 +18,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from cluster.agents.policy.text import without_escapes
+
 _FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
 _FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
 _INLINE_CODE = re.compile(r"`[^`\n]*`")
@@ -26,17 +28,19 @@ _EMPHASIS = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
 _VERDICT_IS = r"(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+"
 _LABEL = rf"(?:(?:\w++ ){{0,2}}{_VERDICT_IS})?"
 _NO_TABLE = r"\b(?!\t|  +\S)"
+_UP_TO_REASON = r"[^\w|]*"
+"""A reason may begin with a code block, which is blanked out with this bar while the patterns are matched."""
 _NOT_NONE = r"(?![*_`: ]*+(?i:none|n/a)[*_`. ]*+$)"
 """Some agents fill in every line that the prompt names, as in `QUESTION: none`."""
-_QUOTED = r"(?:(?:[>*-] |\+|    |\t)(?=.*+\n(?!\W*NEEDS))|[\"'`“]GIVING UP[\"'`”] \w)"
+_QUOTED = r"(?:(?:[>*-] |\+|    |\t)(?=.*+\n(?!\W{0,8}NEEDS))|[\"'`“]GIVING UP[\"'`”] \w)"
 """A quoted, listed or indented line that more text follows, or a sentence about the words."""
 
-_GIVING_UP = re.compile(rf"^(?!{_QUOTED})[^\w\n]*+{_LABEL}GIVING UP{_NO_TABLE}{_NOT_NONE}\W*", re.MULTILINE)
+_GIVING_UP = re.compile(rf"^(?!{_QUOTED})[^\w\n]*+{_LABEL}GIVING UP{_NO_TABLE}{_NOT_NONE}{_UP_TO_REASON}", re.MULTILINE)
 _QUESTION = re.compile(rf"^{_EMPHASIS}`?QUESTION{_NOT_NONE}[*_`]*+(?::|$)[*_`\s]*", re.MULTILINE)
 _COMPLETE = re.compile(rf"^{_EMPHASIS}`?COMPLETE[*_`.! \t]*$", re.MULTILINE)
 _NEEDS = re.compile(r"^[^\w\n]*NEEDS[*_`]*:(.*)$", re.MULTILINE)
 
-_REJECT = re.compile(rf"^{_EMPHASIS}(?:`(?=REJECT:))?{_LABEL}REJECT(?:ED)?{_NO_TABLE}\W*", re.MULTILINE)
+_REJECT = re.compile(rf"^{_EMPHASIS}(?:`(?=REJECT:))?{_LABEL}REJECT(?:ED)?{_NO_TABLE}{_UP_TO_REASON}", re.MULTILINE)
 _APPROVE = re.compile(
     r"^(?:#++ )?(?:[✅✔✓☑👍🟢🎉]\ufe0f? ?)?[*_]*+(?:`(?=APPROVE`$))?"
     rf"(?:(?i:(?:my|our|the|final|overall|review) ){{0,2}}{_VERDICT_IS})?APPROVED?[*_`]*+"
@@ -91,7 +95,7 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
 
     If it both gives up and asks, the later line counts. Either of them outweighs ``COMPLETE``.
     """
-    reply = _FENCED_ENDING.sub(r"\1", reply)
+    reply = _FENCED_ENDING.sub(r"\1", without_escapes(reply))
     prose = _without_code_blocks(reply)
     found = [*_GIVING_UP.finditer(prose), *_QUESTION.finditer(prose)]
     if not found:
@@ -105,6 +109,7 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
 
 def verdict_in(reply: str) -> Approval | Rejection | None:
     """A reviewer's verdict, if the reply has one beyond doubt."""
+    reply = without_escapes(reply)
     prose = _without_code_blocks(reply)
     sentences = _without_lists_of_constants(prose)
     if rejections := list(_REJECT.finditer(sentences)):
@@ -115,6 +120,7 @@ def verdict_in(reply: str) -> Approval | Rejection | None:
 
 def sounds_like_a_verdict(reply: str) -> bool:
     """Whether the output comes from something that judges in words, unlike a test suite."""
+    reply = without_escapes(reply)
     return bool(_VERDICT_WORDS.search(reply) or re.search(r"(?i)\bverdict\b", _last_line(reply)))
 
 
