@@ -202,6 +202,13 @@ def test_a_run_without_any_event_is_an_error(name):
     assert (run.reply, run.unavailable, run.structured) == ("", None, False)
 
 
+def test_an_agent_that_crashes_is_quoted():
+    lines = ["an old warning", {"type": "system", "subtype": "init"}, "FATAL ERROR: out of memory"]
+    run = fed("claude", lines).conclude(BAD, "", NOW)
+    assert run.error == "Claude Code ended with exit code 1: FATAL ERROR: out of memory"
+    assert fed("claude", lines).conclude(GOOD, "", NOW).error is None
+
+
 def places(value, path=()):
     yield path
     members = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()

@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 from abc import ABC, abstractmethod
+from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -19,7 +20,7 @@ from cluster.agents.adapters.errors import KnownMessages, known_error
 from cluster.agents.adapters.events import Error, Event, Message, Printed, ToolCall, Used
 from cluster.agents.interfaces import Job, Shell
 from cluster.agents.policy import text
-from cluster.agents.policy.runs import Exit, Run, Unavailability
+from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 LOGIN_RETRIES = 3
@@ -27,7 +28,7 @@ LOGIN_RETRIES = 3
 WAIT_MS_MAX = 120_000
 """An agent that would wait longer for a limit is stopped, so that its task is free for others."""
 REPLY_CHARS_MAX = 256 << 10
-_ERROR_CHARS = 400
+_ERROR_CHARS, _PRINTED_LINES = 400, 12
 _NUMBER_MAX = 1 << 40
 _SIMPLE = re.compile(
     r"(?!(?:cd|if|for|while|until|case|export|source|exec|eval|set|\.)(?: |$))[\w./-]+( [\w./:@+=-]+)*"
@@ -118,6 +119,8 @@ class EventReader:
     def __init__(self, agent: CodingAgent) -> None:
         self._agent, self._has_events, self._reply = agent, False, ""
         self._error: Error | None = None
+        self._printed: deque[str] = deque(maxlen=_PRINTED_LINES)
+        """The last lines since the last event. A program that crashes says there why."""
         self._repeats = 0
         """How often in a row an error of the same cause has come."""
         self._earlier, self._latest = Usage(), Used(Usage())
@@ -133,7 +136,10 @@ class EventReader:
         else:
             events = list(self._agent.events(record, now_ms))
         for event in events:
-            if not isinstance(event, Printed):
+            if isinstance(event, Printed):
+                self._printed.append(event.text[:_ERROR_CHARS])
+            else:
+                self._printed.clear()
                 self._take(event, now_ms)
         return events
 
@@ -185,6 +191,8 @@ class EventReader:
                 f"{agent.title} {ended} without an event that SWOOSH can read. Check the flags of --agent and its "
                 f"version; SWOOSH knows {agent.package}. " + (f"It printed: {last}" if last else "It printed nothing.")
             )
+        if error is None and ended.stop is Stop.EXITED and ended.code and (last := text.tail("\n".join(self._printed))):
+            error = Error(f"{agent.title} {ended}: {last}")
         said = text.head(error.message[:REPLY_CHARS_MAX]) or "an error without a message" if error else None
         return Run(ended, self._reply, True, said, self._unavailable(error), structured=self._has_events)
 

@@ -154,9 +154,13 @@ def _error(run: Run) -> str:
     """Why a command failed, in its own words if it has any."""
     if run.exit.stop is not Stop.EXITED:
         return f"it {run.exit}; {_last_output(run)}"
-    return text.head(run.error or "") or text.tail(run.reply) or f"it {run.exit} and printed nothing"
+    return text.head(run.error or "") or text.tail(run.reply) or f"it {run.exit} and {_said_nothing(run)}"
 
 
 def _last_output(run: Run) -> str:
     last = text.tail(run.reply, 3)
-    return f"the last output was: {last}" if last else "it printed nothing"
+    return f"the last output was: {last}" if last else f"it {_said_nothing(run)}"
+
+
+def _said_nothing(run: Run) -> str:
+    return "left no final message" if run.structured else "printed nothing"
