@@ -172,3 +172,16 @@ def test_agents_stop_only_if_their_command_has_failed_with_several_tasks_and_suc
     assert availability.only_fails(1) and not availability.only_fails(2)
     availability.ran("d", 0, succeeded=True)
     assert not availability.only_fails(1)
+
+
+def test_a_task_that_always_seems_to_meet_an_outage_lets_others_go_first():
+    availability, outage = Availability(), Unavailability(AttemptCause.OUTAGE, "HTTP 500")
+    availability.could_not_run("bad", outage, 0, 0)
+    assert availability.in_order(["bad", "good"]) == ["bad", "good"]
+    availability.could_not_run("bad", outage, 10_000, 10_000)
+    assert availability.in_order(["bad", "good"]) == ["good", "bad"]
+
+
+def test_an_agent_with_events_is_not_said_to_have_printed_nothing():
+    stopped = run("", 15, 3_600, Stop.TIMEOUT, structured=True)
+    assert of_work(stopped).reason == "it was stopped after 60 minutes; it left no final message"

@@ -1,15 +1,22 @@
 """Agents wait for a cluster that is away, and those that begin together do not all try the same task."""
 
+import asyncio
 from itertools import count
 from types import SimpleNamespace
 
+import pytest
+
 from cluster.agents.interfaces import Identity
+from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.pool import Agent, Options, Pool, Result
 from cluster.agents.runner.sleep import SleepDetector
+from cluster.agents.runner.status import Activity
 from cluster.runtime.clock import ManualClock, SystemClock
+from cluster.runtime.together import end_all
 from swoosh.client import Accepted, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
-from swoosh.state import AttemptRole
+from swoosh.state import AttemptCause, AttemptRole
+from tests.helpers.scripts import until
 from tests.helpers.worker_world import PROJECT, World, sdk
 
 
@@ -38,9 +45,9 @@ class Taker(Agent):
         return Result.SUBMITTED
 
 
-def takers(size, said, shortage=None):
+def takers(size, said, shortage=None, once=True):
     repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
-    pool, world = Pool(None, repository, Options(once=True), Hasty(), no_pauses, said.append), World()
+    pool, world = Pool(None, repository, Options(once=once), Hasty(), no_pauses, said.append), World()
     world.busy = False
     return [Taker(Identity("ada", f"ada-{place}"), sdk(world, "alice"), PROJECT, pool) for place in range(size)]
 
@@ -66,6 +73,20 @@ async def test_no_attempt_starts_while_the_disk_is_full():
     (agent,) = takers(1, said, "only 3 MB are free")
     assert not await agent.run()
     assert (agent.got, said) == (None, ["ada-0 stops: only 3 MB are free"])
+
+
+@pytest.mark.parametrize("shortage", [None, "only 3 MB are free"])
+async def test_a_pool_says_once_why_it_waits(shortage):
+    said, paused = [], {}
+    agents = takers(5, said, shortage, once=False)
+    pool, now_ms = agents[0].pool, agents[0].connection.now_ms
+    pool.observe = lambda status: status.activity is Activity.PAUSED and paused.update({status.agent: status.detail})
+    agents[0].settle("t0", now_ms, Unavailability(AttemptCause.LIMIT, "usage limit", now_ms + 7_200_000))
+    running = [asyncio.ensure_future(agent.run()) for agent in agents]
+    await until(lambda: len(paused) == 5)
+    await end_all(running)
+    assert len(said) == 1 and said[0].endswith(shortage or "as do the others with its command: usage limit")
+    assert paused["ada-4"].startswith(shortage or "until 20")
 
 
 async def test_a_step_is_repeated_with_its_key_until_the_answer_is_final():

@@ -1,15 +1,19 @@
 """A submission is approved only by a clear verdict of somebody who wrote no part of it."""
 
+import asyncio
+
 import pytest
 
-from cluster.agents.interfaces import RepositoryError
+from cluster.agents.interfaces import Identity, RepositoryError
 from cluster.agents.policy import scheduling
 from cluster.agents.runner import reviewer
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.workspace.workspace import GitWorkspace
+from cluster.runtime.randomness import SystemEntropy
 from swoosh.state import TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
+from tests.helpers.worker_world import PROJECT, sdk
 
 
 @pytest.fixture
@@ -80,6 +84,26 @@ async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeyp
     task = board.tasks["parser"]
     assert (task.state, task.failures, len(task.attempts)) == ("DONE", 0, 1 + reviews)
     assert scheduling.needs_a_person(task, board.rules)
+
+
+async def test_reviewers_with_the_same_command_do_not_repeat_a_review_without_a_verdict(story):
+    async with story.agent("bob", "echo 'QUESTION: Is that wanted?'", kind=Reviewer, once=True) as bob:
+        carol = Reviewer(Identity("carol", "carol"), sdk(story.world, "carol", SystemEntropy()), PROJECT, bob.pool)
+        assert carol.wanted(await story.board().read()) == ["parser"]
+        await bob.run()
+        assert carol.wanted(await story.board().read()) == []
+
+
+async def test_workers_stay_until_a_new_reviewer_has_looked_at_what_was_left_to_a_person(story, monkeypatch):
+    monkeypatch.setattr("cluster.agents.runner.pool.IDLE_SECONDS", 0.05)
+    await story.review("bob", "echo 'QUESTION: Is that wanted?'")
+    async with (
+        story.agent("carol", "test -f test.py || echo 'REJECT: no test'", kind=Reviewer, once=True) as carol,
+        story.agent("alice", "echo x > test.py", once=True, until_done=True) as alice,
+    ):
+        alice.pool.running = carol.pool.running
+        await asyncio.gather(carol.run(), alice.run())
+    assert "test.py" in story.files("swoosh/tasks/parser")
 
 
 async def test_a_verdict_that_the_command_has_signed_itself_counts(story, tmp_path):

@@ -56,6 +56,8 @@ class Availability:
         self._first_error_ms: dict[str, int] = {}
         self._errors: Counter[str] = Counter()
         """For each task, its unexplained errors in a row."""
+        self._unavailable: Counter[str] = Counter()
+        """For each task, its runs in a row that did not get going, whatever the cause."""
         self._failed: set[str] = set()
         self._has_worked = self._has_succeeded = False
 
@@ -105,8 +107,11 @@ class Availability:
             self.pause = Pause(why, now_ms, until, number)
 
     def in_order(self, tasks: Sequence[str]) -> list[str]:
-        """The tasks, with those last that the command had trouble with, so that they keep no others waiting."""
-        return sorted(tasks, key=lambda task: (self._errors[task], task in self._failed))
+        """The tasks, with those last that the command had trouble with, so that they keep no others waiting.
+
+        What looks like a limit or an outage may be caused by a task, too, if it comes with that task again.
+        """
+        return sorted(tasks, key=lambda task: (self._errors[task], self._unavailable[task] > 1, task in self._failed))
 
     def only_fails(self, agents: int) -> bool:
         """Whether the command has failed with so many tasks, and succeeded with none, that it is probably wrong."""
@@ -115,3 +120,4 @@ class Availability:
     def _note(self, task: str, began_ms: int | None) -> None:
         self._worked.pop(task, None)
         self._worked[task] = began_ms
+        self._unavailable[task] = self._unavailable[task] + 1 if began_ms is None else 0

@@ -122,8 +122,13 @@ def _outcome(outcome: str, why: str, until_ms: int = 0) -> str:
     """An outcome with its cause, such as ``unavailable (rate or usage limit, until 2026-01-01 17:00 UTC)``."""
     notes = [_CAUSES.get(why, why)] if why else []
     if 0 < until_ms <= LATEST_TIME_MS:
-        notes.append(f"until {time_text(until_ms)[:16].replace('T', ' ')} UTC")
+        notes.append(until_text(until_ms))
     return one_line(f"{outcome} ({', '.join(notes)})" if notes else outcome)
+
+
+def until_text(until_ms: int) -> str:
+    """The end of a wait, such as ``until 2026-01-01 17:00 UTC``."""
+    return f"until {time_text(until_ms)[:16].replace('T', ' ')} UTC"
 
 
 def _with_reason(text: str, reason: str) -> str:
@@ -266,6 +271,7 @@ def sentence(name: str, task: BoardTask) -> str:
             return f"{name} needs you, the agent asks: {short_line(asked)} (`{next_step(name, task)}`)"
         case TaskState.STUCK:
             why = _why_returned(task) or "no reason was given"
-            return f"{name} needs you, it failed {task.failures} times: {why} (`swoosh task show {name}`)"
+            times = "once" if task.failures == 1 else f"{task.failures} times"
+            return f"{name} needs you, it failed {times}: {why} (`swoosh task show {name}`)"
         case _:
             return f"{name} is open again: {_why_returned(task) or 'no reason was given'}"

@@ -19,6 +19,7 @@ from cluster.agents.interfaces import Execution, Identity, Launcher, Repository
 from cluster.agents.policy import outcomes, scheduling
 from cluster.agents.policy.availability import UNEXPLAINED, Availability
 from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.status import Activity, AgentStatus
@@ -40,6 +41,8 @@ SHORTAGE_SECONDS = 15.0
 STATUS_SECONDS = 1.0
 STOP_SECONDS = 10.0
 """How long an agent that is being stopped waits for the cluster and the remote."""
+DETAIL_CHARS = 600
+"""Of an agent's status. The report shows all of it, with the advice in the reason for a pause."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +74,13 @@ Reserve = Callable[[str, int], AbstractContextManager[bool]]
 
 
 class Pool:
-    """What the agents with one command share. ``say`` tells the user what happens; ``observe`` gets each new status."""
+    """What the agents with one command share.
+
+    Args:
+        say: tells the user what happens.
+        observe: gets each new status of an agent.
+        running: the agents that run, if several pools keep one list of them. With ``until_done``, they end together.
+    """
 
     def __init__(
         self,
@@ -83,11 +92,19 @@ class Pool:
         say: Callable[[str], None],
         observe: Callable[[AgentStatus], None] | None = None,
         reserve: Reserve = lambda _task, _places: nullcontext(True),
+        running: list[Agent] | None = None,
     ) -> None:
         self.launcher, self.repository, self.options = launcher, repository, options
         self.clock, self.entropy, self.say, self.observe, self.reserve = clock, entropy, say, observe, reserve
         self.availability = {role: Availability() for role in AttemptRole}
         self.size: Counter[AttemptRole] = Counter()
+        self.running = [] if running is None else running
+        self.undecided: dict[tuple[str, int], tuple[int, float]] = {}
+        """For submissions on which its reviewers came to no verdict: how often, and when they may look again."""
+        self.is_conversational = False
+        """Once the command has reviewed in words, its exit code alone is no verdict."""
+        self.announced: str | None = None
+        """The reason to wait that the user was told last, unless an agent has gone on since."""
         self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Is done when the board has changed, and is then replaced."""
 
@@ -125,6 +142,7 @@ class Agent(ABC):
         """Take one task after the other. If the agent ends by itself, returns whether it did what it was asked to."""
         why = ""
         self.show(Activity.IDLE)
+        self.pool.running.append(self)
         try:
             return await self._run()
         except (_Stops, Rejected) as error:
@@ -132,6 +150,7 @@ class Agent(ABC):
             self.say(f"stops: {why}")
             return False
         finally:
+            self.pool.running.remove(self)
             self.show(Activity.STOPPED, detail=why)
 
     async def _run(self) -> bool:
@@ -140,7 +159,7 @@ class Agent(ABC):
         while not self.availability.only_fails(pool.size[self.role]):
             news, board = pool.news, await self.connection.read()
             tasks = self.availability.in_order(self.wanted(board))
-            if not tasks and options.until_done and scheduling.only_a_person_can_help(board):
+            if options.until_done and self._is_all_done(board):
                 patience = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
                 if not patience or not await done_by(pool.clock, pool.clock.monotonic() + patience, news):
                     return True
@@ -161,21 +180,29 @@ class Agent(ABC):
             await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
         raise _Stops("its command has failed with one task after the other; `swoosh tasks` shows why")
 
+    def _is_all_done(self, board: Seen) -> bool:
+        """Whether only a person can help. New reviewers first look at what earlier ones have left to a person, and the
+        workers stay meanwhile, because a rejection gives them work."""
+        return scheduling.only_a_person_can_help(board) and not any(each.wanted(board) for each in self.pool.running)
+
     def _pause_seconds(self) -> float:
         """For how long the agent must not start an attempt. Tells the user why."""
         options, pause = self.pool.options, self.availability.pause
         if shortage := self.pool.repository.shortage():
             if options.once:
                 raise _Stops(shortage)
-            self.say(f"starts nothing for now: {shortage}")
+            self._announce("shortage", f"starts nothing for now: {shortage}")
             self.show(Activity.PAUSED, detail=shortage)
             return SHORTAGE_SECONDS
         if pause is None or pause.until_ms <= self.connection.now_ms:
+            self.pool.announced = None
             return 0.0
         if options.once or (options.until_done and pause.is_hopeless):
             raise _Stops(pause.why.message)
-        self.say(f"pauses for {duration_text(pause.until_ms - pause.since_ms)}: {pause.why.message}")
-        self.show(Activity.PAUSED, detail=pause.why.message)
+        others = ", as do the others with its command" if self.pool.size.total() > 1 else ""
+        text = f"pauses for {duration_text(pause.until_ms - pause.since_ms)}{others}: {pause.why.message}"
+        self._announce(text, text)
+        self.show(Activity.PAUSED, detail=f"{until_text(pause.until_ms)}: {pause.why.message}")
         return (pause.until_ms - self.connection.now_ms) / 1000
 
     def settle(self, task: str, began_ms: int, result: Ending | Unavailability) -> Ending:
@@ -212,11 +239,17 @@ class Agent(ABC):
             self.pool.say(f"{self.identity.public_name} {text}")
         self._said = text
 
+    def _announce(self, reason: str, text: str) -> None:
+        """Say why the pool waits, unless one of its agents has already given this ``reason``."""
+        if reason != self.pool.announced:
+            self.say(text)
+        self.pool.announced = reason
+
     def show(self, activity: Activity, task: str | None = None, detail: str = "") -> None:
         """Update the agent's row in the live summary."""
         old = self._status
         since = old.since if (old.activity, old.task) == (activity, task) else self.pool.clock.monotonic()
-        self._status = AgentStatus(old.agent, activity, since, task, short_line(detail))
+        self._status = AgentStatus(old.agent, activity, since, task, short_line(detail, DETAIL_CHARS))
         if self.pool.observe is not None:
             self.pool.observe(self._status)
 

@@ -27,7 +27,7 @@ from swoosh.regions.tasks import APPROVE, REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskRules
 
 AGAIN_SECONDS = 60.0
-"""When a reviewer looks again at a submission on which it came to no verdict."""
+"""When the reviewers of a pool look again at a submission on which one of them came to no verdict."""
 
 
 @dataclass(slots=True)
@@ -53,15 +53,14 @@ class Reviewer(Agent):
 
     def __init__(self, identity: Identity, client: Client, project: str, pool: Pool) -> None:
         super().__init__(identity, client, project, pool)
-        self._conversational = False
-        """Once its command has answered in words, an exit code alone is no verdict."""
-        self._undecided: dict[tuple[str, int], tuple[int, float]] = {}
-        """For submissions on which it came to no verdict: how often, and when it may look again."""
+        self._own_work: set[tuple[str, int]] = set()
+        """Submissions with commits that this agent made for another task."""
 
     def wanted(self, board: Seen) -> list[str]:
         """The submissions that await its verdict."""
         now, names = self.pool.clock.monotonic(), scheduling.reviewable(board, self.connection.principal)
-        return [name for name in names if self._undecided.get((name, board.tasks[name].claims), (0, now))[1] <= now]
+        keys = [key for name in names if (key := (name, board.tasks[name].claims)) not in self._own_work]
+        return [key[0] for key in keys if self.pool.undecided.get(key, (0, now))[1] <= now]
 
     async def take(self, task: str, board: Seen) -> Result:
         """Review a submission, unless enough others are at it."""
@@ -85,8 +84,8 @@ class Reviewer(Agent):
         name, task = review.name, review.task
         try:
             change = await self._change(review)
-            if change is not None and self.identity.public_name in change.authors:  # for another task
-                self._undecided[review.key] = (0, inf)
+            if change is not None and self.identity.public_name in change.authors:
+                self._own_work.add(review.key)
                 return Result.NOT_STARTED
             self.say(f"looks at {name}: {text.one_line(task.title)}")
             self.show(Activity.REVIEWING, name, "prepares its workspace")
@@ -111,14 +110,14 @@ class Reviewer(Agent):
         with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
             run = await self._run_command(review, change, review.task.commit or None)
             slept = detector.slept
-        self._conversational |= outcomes.is_conversational(run)
+        self.pool.is_conversational |= outcomes.is_conversational(run)
         is_doubtful = run.unavailable or (outcomes.failed_at_once(run) and text.tail(run.reply))
-        if change is not None and not self._conversational and is_doubtful:
+        if change is not None and not self.pool.is_conversational and is_doubtful:
             without = await self._run_command(review, change, change.since, suffix=".without")
             is_same_error = outcomes.failed_at_once(without) and text.tail(without.reply) == text.tail(run.reply)
             if is_same_error or (run.unavailable and without.unavailable):
                 return outcomes.unexplained(run)  # it fails in the same way without the submission
-        return outcomes.of_review(run, conversational=self._conversational, slept=slept)
+        return outcomes.of_review(run, conversational=self.pool.is_conversational, slept=slept)
 
     async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
         """Run the command in a new workspace with the files of ``commit``."""
@@ -154,7 +153,7 @@ class Reviewer(Agent):
     async def _decided(self, review: _Review, verdict: Approval | Rejection) -> Result:
         word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, Rejection) else (APPROVE, "")
         self.say(f"{word}s {review.name}{why}")
-        self._undecided.pop(review.key, None)
+        self.pool.undecided.pop(review.key, None)
         ending = Ending(AttemptOutcome.SUBMITTED, word)
         await self._record(review, self.settle(review.name, review.began_ms, ending))
         return Result.SUBMITTED
@@ -163,9 +162,9 @@ class Reviewer(Agent):
         """Record a review without a verdict. After a question, or as many failures as a task has tries, the submission
         is left to a person."""
         if ending.outcome in (AttemptOutcome.FAILED, AttemptOutcome.QUESTION):
-            times = self._undecided.get(review.key, (0, 0.0))[0] + 1
+            times = self.pool.undecided.get(review.key, (0, 0.0))[0] + 1
             gives_up = ending.outcome == AttemptOutcome.QUESTION or times >= review.rules.tries
-            self._undecided[review.key] = (times, inf if gives_up else self.pool.clock.monotonic() + AGAIN_SECONDS)
+            self.pool.undecided[review.key] = (times, inf if gives_up else self.pool.clock.monotonic() + AGAIN_SECONDS)
         where = f" (all output: {review.execution.transcript})" if review.execution else ""
         self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
         await self._record(review, ending)

@@ -1,4 +1,4 @@
-"""Starts the agents of one process in a repository that `swoosh up` has taken in, and stops them."""
+"""Starts the agents of one process in a repository for which `swoosh up` runs, and stops them."""
 
 from __future__ import annotations
 
@@ -64,8 +64,9 @@ async def run_agents(
     await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
     repository = GitRepository(Workspaces(home, clock, sandbox))
     reserve = partial(_reserve, home.folder / "reviews")
+    running: list[Agent] = []
     pools = {
-        team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve)
+        team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, running)
         for team in teams
     }
     async with AsyncExitStack() as stack:
