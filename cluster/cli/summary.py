@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -80,8 +81,9 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
         for cell, width in zip(row, widths, strict=False):
             cell.align("left", width)
         lines.append(Text("  ").join(row))
-    if len(agents) > len(shown):
-        lines.append(Text(f"and {len(agents) - len(shown)} more agents", "dim"))
+    if others := Counter(each.activity for each in busy_first if each.agent not in shown):
+        doing = ", ".join(f"{count} {activity}" for activity, count in others.items())
+        lines.append(Text(f"and {others.total()} more agents: {doing}", "dim"))
     lines.append(Text(f"Tasks: {counts_text(counts_of(record.tasks))}", "bold"))
     if not record.rules.check:
         lines.append(Text("Work is merged without a check.", "yellow"))

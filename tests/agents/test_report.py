@@ -86,3 +86,12 @@ def test_an_error_is_the_first_thing_that_it_says():
     assert "error: node-1 ended 3 times." in next(
         report_lines(report(state=RunState.FAILED, error="node-1 ended 3 times"))
     )
+
+
+def test_it_says_why_open_tasks_were_not_done():
+    waiting = {
+        "later": BoardTask("", after=("asked",)),
+        "early": BoardTask("", wait=Wait("blocked", "there is no lexer")),
+    }
+    lines = "\n".join(report_lines(report(tasks=TASKS | waiting))).split("Still open:\n")[1].splitlines()
+    assert lines[0] == "  later: after asked" and lines[1].endswith("there is no lexer") and not lines[2]

@@ -37,7 +37,8 @@ def test_it_shows_who_does_what_as_plain_text():
 def test_of_many_agents_it_shows_the_busy_ones():
     idle = [AgentStatus(f"claude-{number}", Activity.IDLE, 0.0) for number in range(99)]
     lines = drawn([*idle, AgentStatus("last", Activity.WORKING, 0.0, "parser")])
-    assert len(lines) < 16 and "and 91 more agents" in lines and any(line.startswith("last") for line in lines)
+    assert len(lines) < 16 and any(line.startswith("last") for line in lines)
+    assert "and 91 more agents: 91 idle" in lines
 
 
 def test_a_summary_that_fails_leaves_plain_lines(monkeypatch):

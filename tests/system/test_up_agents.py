@@ -199,6 +199,14 @@ def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
     assert done.returncode == 0 and "sandbox: off" in done.stderr
     assert done.stderr.count("No permissions to create new namespace") == 1
     assert done.stderr.count("cannot keep this machine awake (systemd-inhibit: Failed to connect to bus)") == 1
+    assert "Warnings at the start:\n  There is no sandbox" in done.stdout
+    assert "There is no sandbox" in (user.top / ".git" / "swoosh" / "up.log").read_text()
+
+
+def test_a_repository_without_tests_is_reported_as_unchecked(user):
+    user.atlas.commit({"Makefile": "all:\n"})
+    done = user.types("up", "--agent", "claude", "--port", user.up[-1], "--until-done")
+    assert "WITHOUT A CHECK, because SWOOSH found no test command" in done.stdout
 
 
 def test_an_unexpected_error_stops_all_in_order_and_is_in_the_report(user, tmp_path):

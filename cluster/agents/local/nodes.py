@@ -8,7 +8,9 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.exits import ExitCode
 from cluster.runtime.process import end_with_parent
 from cluster.runtime.together import until_one_ends
 
@@ -25,7 +27,10 @@ class NodeFailed(Exception):
 
 
 class LocalNodes:
-    """Runs the nodes of the cluster in ``folder``, and restarts any that ends by itself."""
+    """Runs the nodes of the cluster in ``folder``, and restarts any that ends by itself.
+
+    A node that ends on a full disk is started again only when there is room, however long that takes.
+    """
 
     def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None]) -> None:
         self._folder, self._clock, self._say = folder, clock, say
@@ -54,9 +59,15 @@ class LocalNodes:
                 code = await process.wait()
             finally:
                 await self._stop(process)
+            if code == ExitCode.DISK and (why := shortage([self._folder])):
+                self._say(f"{node} has stopped, and starts again once there is room: {why}")
+                while shortage([self._folder]):
+                    await self._clock.sleep(PAUSE_SECONDS)
+                continue
             quick = quick + 1 if self._clock.monotonic() - began < QUICK_SECONDS else 0
             if quick >= QUICK_ENDS_MAX:
-                raise NodeFailed(f"{node} ended {quick} times with code {code}: {_last_reason(self._log(node))}")
+                log = self._log(node)
+                raise NodeFailed(f"{node} ended {quick} times with code {code}: {_last_reason(log)} (its log: {log})")
             self._say(f"{node} ended with code {code} and starts again")
             await self._clock.sleep(PAUSE_SECONDS)
 

@@ -12,6 +12,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import log_file, nodes_folder, record_file
 from cluster.agents.merging.merger import takeover
 from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
+from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.tasks import Seen
@@ -52,6 +53,8 @@ async def current_report(home: Home, clock: Clock) -> Report:
         record = replace(record, state=RunState.RUNNING, error=None, warnings=(), halted={})
     elif not is_up and record.state is RunState.RUNNING:
         record = replace(record, state=RunState.KILLED)
+    if board is None and (why := shortage([home.folder])):  # on a full disk, the run could not record that
+        record = replace(record, halted={**record.halted, "this machine": why})
     return await report_on(home, record, now_ms, cluster_answers=board is not None)
 
 

@@ -33,16 +33,18 @@ class Agents:
         adapter_for(self.reviewer)
 
     def teams(self, home: Home, approvals: int, clock: Clock) -> list[Team]:
-        """The workers, and the reviewers if tasks need approvals."""
+        """The workers, and the reviewers if tasks need approvals.
 
-        def team(spec: str, role: AttemptRole, count: int) -> Team:
-            logs = home.folder / "logs"
-            launcher = ProcessLauncher(adapter_for(spec), logs, clock, seconds=self.seconds, silence=SILENCE_SECONDS)
-            return Team(launcher, role, count)
-
-        reviewers = reviewers_for(self.count, approvals)
-        workers = team(self.worker, AttemptRole.WORK, self.count)
-        return [workers, team(self.reviewer, AttemptRole.REVIEW, reviewers)] if reviewers else [workers]
+        If both have the same command, they share its launcher, and so pause together at a limit.
+        """
+        logs = home.folder / "logs"
+        launchers = {
+            spec: ProcessLauncher(adapter_for(spec), logs, clock, seconds=self.seconds, silence=SILENCE_SECONDS)
+            for spec in (self.worker, self.reviewer)
+        }
+        workers = Team(launchers[self.worker], AttemptRole.WORK, self.count)
+        reviewers = Team(launchers[self.reviewer], AttemptRole.REVIEW, reviewers_for(self.count, approvals))
+        return [workers, reviewers] if reviewers.count else [workers]
 
     def options(self, sandbox: SandboxMode | None) -> tuple[str, ...]:
         """The options of `swoosh up` that start the same agents again. Defaults are left out."""

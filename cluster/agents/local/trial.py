@@ -24,6 +24,8 @@ from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
 
+_NONE_FOUND = "work is merged WITHOUT A CHECK, because SWOOSH found no test command. Name one with --check 'COMMAND'."
+
 
 @dataclass(frozen=True, slots=True)
 class TriedRules:
@@ -43,10 +45,9 @@ async def try_rules(
         RepositoryError: no workspace can be made.
     """
     home, commit = workspaces.home, await _first_commit(workspaces, rules)
-    tried, found = rules, None
-    if not rules.check and options.check is None and not no_check_file(home).exists():
-        found = await find_check(home, commit)
-        tried = _with_found(rules, found, options, say)
+    needs_check = not rules.check and options.check is None and not no_check_file(home).exists()
+    found = await find_check(home, commit) if needs_check else None
+    tried = _with_found(rules, found, options, say) if found else rules
     commands = " and ".join(f"`{command}`" for command in (tried.setup, tried.check) if command)
     say(f"Trying {commands or 'a workspace'} once before the agents start.")
     try:
@@ -56,7 +57,7 @@ async def try_rules(
             f"{error}\nNo agent was started. Fix the cause, name another command with --setup 'COMMAND', or go without "
             "one: --setup ''"
         ) from None
-    warnings = trial.warnings
+    warnings = (_NONE_FOUND, *trial.warnings) if needs_check and not found else trial.warnings
     if found and not trial.check.passed:
         tried = replace(tried, check="")
         others = (warning for warning in warnings if trial.check.text not in warning)
@@ -98,12 +99,7 @@ async def find_check(home: Home, commit: str) -> UsualCheck | None:
     return usual_check(paths, contents)
 
 
-def _with_found(
-    rules: TaskRules, found: UsualCheck | None, options: RuleOptions, say: Callable[[str], None]
-) -> TaskRules:
-    if found is None:
-        say("Found no test command in this repository, so work is merged unchecked. Name one with --check 'COMMAND'.")
-        return rules
+def _with_found(rules: TaskRules, found: UsualCheck, options: RuleOptions, say: Callable[[str], None]) -> TaskRules:
     say(f"Check: `{found.command}`, found in {found.source}. Change it with --check 'COMMAND', or --check '' for none.")
     if found.setup and not rules.setup and options.setup is None:
         say(f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none.")

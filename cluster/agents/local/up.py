@@ -67,11 +67,16 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     """
     home = await home_of(request.repository)
     refuse_agents(home, "up")
-    entries = entries_of(request.plans, display.say, first_start=not home.file.exists())
+    on_plans, on_sandbox = list[str](), list[str]()
+    entries = entries_of(request.plans, on_plans.append, first_start=not home.file.exists())
     base = await project.default_base(home, request.rules.base)
-    sandbox = await choose(request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, display.say)
+    sandbox = await choose(
+        request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, on_sandbox.append
+    )
     with exclusively(home):
         log, own = Log(home, display, clock), request.cluster
+        for text in (*on_plans, *on_sandbox):
+            log.say(text)
         if isinstance(own, Join):
             await join(home, own)
             own = OwnCluster()
@@ -84,7 +89,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
         try:
             async with home.membership().client(home.key(), Policy(budget=START_SECONDS)) as client:
                 run = _Run(request, home, client, server, sandbox, display, log, clock)
-                preparing = asyncio.ensure_future(run.prepare(nodes, base, entries))
+                preparing = asyncio.ensure_future(run.prepare(nodes, base, entries, on_sandbox))
                 await end_in_order(preparing, *map(asyncio.shield, running))
                 if preparing.cancelled():
                     return None
@@ -112,8 +117,11 @@ class _Run:
     def board(self) -> Board:
         return Board(self.client, self.home.membership().project)
 
-    async def prepare(self, nodes: LocalNodes | None, base: str, entries: Sequence[Entry]) -> RunRecord:
-        """Make the project, store its rules and tasks, and tell the user what comes next."""
+    async def prepare(
+        self, nodes: LocalNodes | None, base: str, entries: Sequence[Entry], warnings: Sequence[str]
+    ) -> RunRecord:
+        """Make the project, store its rules and tasks, and tell the user what comes next. The report repeats
+        ``warnings``, and those of the trial run."""
         home, board, say = self.home, self.board, self.log.say
         options, agents = self.request.rules, self.request.agents
         if nodes:
@@ -139,7 +147,7 @@ class _Run:
             rules=seen.rules,
             tasks=seen.tasks,
             options=agents.options(self.request.sandbox) if agents else (),
-            warnings=tried.warnings,
+            warnings=(*warnings, *tried.warnings),
         )
 
     async def work(

@@ -16,7 +16,8 @@ from swoosh.client.tasks import Seen
 from swoosh.hlc import duration_text
 from swoosh.state import BoardTask, TaskRules, TaskState, Usage
 
-MERGED_LISTED = 20
+LISTED_MAX = 20
+"""How many merged tasks, and how many waiting ones, the report lists for a person."""
 _STATE_WORDS = {
     TaskState.OPEN: "open",
     TaskState.CLAIMED: "in progress",
@@ -47,7 +48,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         error: why it has failed.
         options: the options that start the same agents again.
-        warnings: what the trial run has found.
+        warnings: what was wrong at the start, such as a missing sandbox or a failing check.
         halted: why an agent has paused or has stopped by itself, by its name.
     """
 
@@ -90,6 +91,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         age_ms: how old the facts about the board are. 0 if they were just read from the cluster.
         counts: how many tasks are in each state.
         merged: oldest first.
+        waiting: why open tasks have not been done, by their ids. Those that only await their turn are left out.
         usage: the sum over all attempts on the board, as far as their agents have reported it.
         commits: how many commits of the target the base branch lacks; None if git could not tell.
         take_over: the command that brings them there.
@@ -104,6 +106,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     counts: dict[str, int]
     merged: tuple[MergedTask, ...]
     needs_you: tuple[Need, ...]
+    waiting: dict[str, str]
     warnings: tuple[str, ...]
     usage: Usage
     attempts_without_usage: int
@@ -129,6 +132,7 @@ def report_of(
         counts=counts_of(record.tasks),
         merged=tuple(MergedTask(name, record.tasks[name].title, record.tasks[name].merged) for name in merged),
         needs_you=(*needs_of(record, unattended=not (is_running and record.options)), *_halted(record.halted)),
+        waiting={name: why for name in record.board.in_state(TaskState.OPEN) if (why := cause(name, record.board))},
         warnings=record.warnings,
         usage=_total(usages),
         attempts_without_usage=usages.count(Usage()),
@@ -200,17 +204,22 @@ def _total(usages: list[Usage]) -> Usage:
 
 def report_lines(report: Report) -> Iterator[str]:
     """The report for a person to read."""
-    yield f"{report.project}: {_state_text(report)}"
+    age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
+    yield f"{report.project}: {_state_text(report)}{age}"
     yield f"Tasks: {counts_text(report.counts)}."
     if report.merged:
-        earlier = len(report.merged) - MERGED_LISTED
+        earlier = len(report.merged) - LISTED_MAX
         yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
-        yield from (f"  {each.task}: {one_line(each.title)}" for each in report.merged[-MERGED_LISTED:])
+        yield from (f"  {each.task}: {one_line(each.title)}" for each in report.merged[-LISTED_MAX:])
     if report.needs_you:
         yield "\nNeeds you:"
         for need in report.needs_you:
             yield f"  {one_line(f'{need.subject}: {need.why}')}"
             yield from (f"      {command}" for command in need.commands)
+    if report.waiting:
+        more = len(report.waiting) - LISTED_MAX
+        yield "\nStill open:" if more <= 0 else f"\nStill open, besides {more} more (`swoosh tasks`):"
+        yield from (f"  {name}: {why}" for name, why in list(report.waiting.items())[:LISTED_MAX])
     if report.warnings:
         yield "\nWarnings at the start:"
         yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
@@ -232,15 +241,12 @@ def report_lines(report: Report) -> Iterator[str]:
 def _state_text(report: Report) -> str:
     match report.state:
         case RunState.RUNNING:
-            text = "`swoosh up` is running."
+            return "`swoosh up` is running."
         case RunState.STOPPED:
-            text = "`swoosh up` was stopped."
+            return "`swoosh up` was stopped."
         case RunState.DONE:
-            text = "all tasks are finished." if report.finished else "the agents could do no more without you."
+            return "all tasks are finished." if report.finished else "the agents could do no more without you."
         case RunState.FAILED:
-            text = f"`swoosh up` ended with an error: {one_line(report.error or '').rstrip('.')}."
+            return f"`swoosh up` ended with an error: {one_line(report.error or '').rstrip('.')}."
         case RunState.KILLED:
-            text = "`swoosh up` was killed, or the machine went down. Its next start saves what the agents had written."
-    return text + (
-        f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
-    )
+            return "`swoosh up` was killed, or the machine went down. Its next start saves what the agents had written."
