@@ -314,6 +314,15 @@ async def test_an_agent_that_was_started_for_a_task_claims_and_reviews_no_other(
         await alice.review("parser", "7" * 40, approve=True)
 
 
+async def test_a_review_reason_that_the_board_would_refuse_is_cleaned(team: Team) -> None:
+    alice, bob = await team.tools("alice"), await team.tools("bob")
+    await alice.add_task("parser", "Write the parser")
+    await alice.claim()
+    await alice.done("Written.", evidence="https://docs.example/parser")
+    reason = "cafe\N{COMBINING ACUTE ACCENT} " + "x" * 9_000
+    assert "parser is OPEN now" in await bob.review("parser", "https://docs.example/parser", False, reason)
+
+
 async def test_the_next_agent_goes_on_from_commits_that_lay_there_no_more(team: Team) -> None:
     alice, bob = await team.tools("alice"), await team.tools("bob")
     await alice.add_task("parser", "Write the parser")

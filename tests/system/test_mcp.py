@@ -115,6 +115,18 @@ async def test_when_a_session_ends_its_task_is_open_at_once_and_nothing_is_lost(
     assert atlas.git("show", "swoosh/tasks/lexer:lexer.py") == "half"
 
 
+async def test_a_server_inside_a_workspace_takes_no_other_task(atlas: Atlas) -> None:
+    await atlas.add("scanner")
+    async with server(atlas, "ada") as ada:
+        folder = folder_in(await ask(ada, "claim"))
+        await atlas.add("emitter")
+        async with server(Atlas(folder), "bo") as inside:
+            assert "emitter" in await ask(inside, "tasks")
+            for tool, words in (("claim", {}), ("done", {"summary": "Written."})):
+                answer = await inside.call_tool(tool, words)
+                assert answer.is_error and f"do that in {folder}" in getattr(answer.content[0], "text", "")
+
+
 @asynccontextmanager
 async def listening(atlas: Atlas) -> AsyncIterator[tuple[str, asyncio.subprocess.Process]]:
     """A server for several agents: the start of their addresses, and its process."""

@@ -41,10 +41,15 @@ _EXPECTED = (NotAccepted, ClientError, RepositoryError, OSError)
 
 
 class Session:
-    """One agent's attempts. Calls are made once: the agent reads the error, and decides whether to try again."""
+    """One agent's attempts. Calls are made once: the agent reads the error, and decides whether to try again.
 
-    def __init__(self, agent: Identity, connection: Connection, repository: GitRepository) -> None:
-        self.agent, self.connection, self.repository = agent, connection, repository
+    ``inside`` is the workspace in which the server was started, if it was. That attempt has its task already.
+    """
+
+    def __init__(
+        self, agent: Identity, connection: Connection, repository: GitRepository, inside: Path | None = None
+    ) -> None:
+        self.agent, self.connection, self.repository, self.inside = agent, connection, repository, inside
         self.held: dict[str, Attempt] = {}
         """The tasks that it has, oldest first."""
         self.lost: dict[str, Attempt] = {}
@@ -150,7 +155,7 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
         client = await stack.enter_async_context(member.client(home.key(), POLICY))
         if home.identity is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
             agent = Identity(home.identity, home.identity)
-            yield Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository)
+            yield Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, home.top)
             return
         name = names.exactly(folder, word) if exactly else names.numbered(folder, word, 1)[0]
         stack.callback(os.close, name.lock)

@@ -48,8 +48,8 @@ class Tools:
 
     async def claim(self, task: str = "") -> str:
         """Take a task, or the next open one. The answer has its text and the folder to work in."""
-        _check_unbound("Claim")
         session = await self._session()
+        _check_free_to_choose(session, "Claim")
         attempt = session.held.get(task or next(iter(session.held), ""))
         if attempt is None:
             attempt = await _claim_one(
@@ -103,12 +103,14 @@ class Tools:
 
     async def review(self, task: str, commit: str, approve: bool, reason: str = "") -> str:
         """Judge the work of another agent, after you have read exactly this commit. If you do not approve, say why."""
-        _check_unbound("Review")
-        connection = (await self._session()).connection
+        session = await self._session()
+        _check_free_to_choose(session, "Review")
+        connection = session.connection
         found = _found(task, await connection.read())
         work = found.commit or found.evidence
         named = work if names_result(commit, work) else commit
-        _check(await connection.board.judge(task, named, APPROVE if approve else REJECT, reason))
+        why = text.head(reason, 4 * text.CHARS)
+        _check(await connection.board.judge(task, named, APPROVE if approve else REJECT, why))
         return f"Recorded. {task} is {(await connection.read()).tasks[task].state} now."
 
     async def add_task(self, task: str, title: str, text: str = "", after: Sequence[str] = ()) -> str:
@@ -135,6 +137,7 @@ async def _claim_one(session: Session, names: Sequence[str]) -> Attempt:
 
 async def _mine(session: Session, task: str) -> Attempt:
     """The attempt that the agent means: at the task that it names, or the only one that it has."""
+    _check_free_to_choose(session, "Claim")
     has = list(session.held or session.lost)
     if not task and len(has) > 1:
         raise NotDone(f"you have {', '.join(has)}; say which `task`")
@@ -164,11 +167,15 @@ async def _submission(attempt: Attempt, saved: Saved, summary: str) -> Submissio
     return inspected
 
 
-def _check_unbound(verb: str) -> None:
-    """Refuse what an agent must not do that `swoosh agent` has started for one task."""
-    if given := os.environ.get("SWOOSH_TASK_ID"):
-        where = os.environ.get("SWOOSH_FOLDER", "the folder where you began")
-        raise NotDone(f"you were started for {given}; do that in {where}, and end when it is done. {verb} nothing else")
+def _check_free_to_choose(session: Session, verb: str) -> None:
+    """Refuse an agent that was started for one task. Not every agent passes its variables on to its MCP servers."""
+    given = os.environ.get("SWOOSH_TASK_ID")
+    if given or session.inside:
+        where = session.inside or os.environ.get("SWOOSH_FOLDER", "the folder where you began")
+        raise NotDone(
+            f"you were started for {given or 'one task'}; do that in {where}, and end when it is done. "
+            f"{verb} nothing else"
+        )
 
 
 def _check(outcome: Outcome) -> None:
