@@ -50,17 +50,32 @@ async def test_the_agent_s_commits_are_kept_and_the_rest_is_committed(story, hoo
         "echo 0 > one; commit 'Unfinished\n\nSwoosh-Snapshot: parser'; git branch -f mine",
         "echo 0 > one; commit 'Try\n\nApproved-by: boss'",
         "echo 0 > one; commit \"$(printf 'Try \\033[31m')\"",
-        "git checkout -q HEAD~1; echo 0 > one; commit Try",
         "git switch -q --orphan other; commit Root; git switch -q --detach main; git branch -qm other swoosh/kept/x/y; "
         "git merge -q --allow-unrelated-histories -m Join swoosh/kept/x/y",
     ],
 )
 async def test_a_history_that_is_at_fault_becomes_one_commit(story, script):
-    story.base = story.atlas.commit({})
     saved = story.work(f"{script}; echo 1 > one")
     result = await story.passed(saved)
     assert story.atlas.git("log", "-1", "--format=%P %T", result.commit) == f"{story.base} {saved.tree}"
     assert result.holds == ()
+
+
+@pytest.mark.parametrize("ending", ["", "commit One", "commit 'One\n\nApproved-by: boss'"])
+async def test_work_on_an_older_commit_undoes_nothing_that_was_merged_since(story, ending):
+    older, story.base = story.base, story.atlas.commit({"lexer.py": "merged\n"})
+    result = await story.passed(f"git checkout -q {older}; echo 1 > one; {ending}")
+    assert story.atlas.git("diff", "--name-only", f"{story.base}...{result.commit}") == "one"
+    assert result.size == "1 file changed, 1 insertion(+)"
+
+
+async def test_work_on_an_older_commit_meets_the_hooks_of_the_base(story):
+    older = story.base
+    story.sh(f'mkdir hooks; echo "{NO_UNTIDY}" > hooks/pre-commit; chmod +x hooks/*', story.atlas.path)
+    story.base = story.sh("commit Hooks; git config core.hooksPath hooks; git rev-parse HEAD", story.atlas.path).strip()
+    assert "pre-commit hook" in await story.refused(f"git checkout -q {older}; echo untidy > one")
+    result = await story.passed(f"git checkout -q {older}; echo 1 > one")
+    assert story.atlas.git("diff", "--name-only", f"{story.base}...{result.commit}") == "one"
 
 
 async def test_what_cannot_be_submitted_is_refused(story):

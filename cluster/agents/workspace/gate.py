@@ -6,21 +6,25 @@
 
 So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. The rules
 are in ``policy/submission.py``. Nothing here reads the agent's workspace.
+
+If the agent went back to an older commit and worked there, as after `git switch main`, that commit takes the place of
+the base. On the base itself, the same files would undo all that was merged in between.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from cluster.agents.git.command import git, signing_as, succeeds
+from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import submission
 from cluster.agents.policy.submission import Project
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Commit, Inspector
 from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, Installed, installed_hooks
+from cluster.agents.workspace.snapshot import TRAILER
 from cluster.agents.workspace.transfer import saved_ref
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
@@ -40,24 +44,30 @@ async def gate(
     """
     if saved.problems:
         return Refusal(submission.notes(saved.problems))
-    if not await succeeds(workspaces.home.git_folder, "merge-base", saved.base, saved.head):
+    try:
+        fork = await git(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
+    except GitError:
         return Refusal((submission.NO_COMMON_HISTORY,))
     installed = await installed_hooks(workspaces.home, saved.base)
     project = Project(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
-    inspector = Inspector(workspaces.home, workspaces.clock, saved.base, project)
+    inspector = Inspector(workspaces.home, workspaces.clock, fork, project)
+    work = replace(saved, base=fork)
     try:
-        return await _Gate(workspaces, inspector, installed, agent.public_name, task, saved, title, rules).run()
+        return await _Gate(
+            workspaces, inspector, installed, saved.base, agent.public_name, task, work, title, rules
+        ).run()
     except OSError as error:
         raise RepositoryError(f"the work on {task} is saved, but cannot be inspected: {error}") from None
 
 
 @dataclass(frozen=True, slots=True)
 class _Gate:
-    """The inspection of one attempt's work."""
+    """The inspection of one attempt's work. Hooks and setup are those of the commit ``hooks_from``."""
 
     workspaces: Workspaces
     inspector: Inspector
     installed: Installed
+    hooks_from: str
     author: str
     task: str
     saved: Saved
@@ -133,9 +143,9 @@ class _Gate:
         base, head = self.saved.base, self.saved.head
         if head == base:
             return True
-        if len(own) > COMMITS_MAX or await self._git("merge-base", base, head) != base:
+        if len(own) > COMMITS_MAX:
             return False
-        if await self._git("rev-list", "--max-count=1", "--grep=^Swoosh-Snapshot:", f"{base}..{head}"):
+        if await self._git("rev-list", "--max-count=1", f"--grep=^{TRAILER}:", f"{base}..{head}"):
             return False
         for commit in own:
             is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
@@ -153,7 +163,7 @@ class _Gate:
 
     @asynccontextmanager
     async def _clean_workspace(self) -> AsyncIterator[GitWorkspace]:
-        workspace = await self.workspaces.open_clean("gate", self.saved.base, self.rules)
+        workspace = await self.workspaces.open_clean("gate", self.hooks_from, self.rules)
         try:
             yield workspace
         finally:
