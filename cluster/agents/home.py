@@ -282,5 +282,5 @@ def config_folder() -> Path:
 
 def _cached(path: str, name: str) -> Path:
     """A repository's folder in the cache. Digits from its path keep repositories of the same name apart."""
-    digits = digest_hex("folder", path.encode())[:8]
+    digits = digest_hex("folder", os.fsencode(path))[:8]
     return cache_folder() / f"{name.removesuffix('.git') or 'repository'}-{digits}"

@@ -33,6 +33,13 @@ async def test_a_worktree_that_another_process_is_just_making_does_no_harm(
         await git(tmp_path, "worktree", "list")
 
 
+async def test_a_full_disk_is_named_although_git_cannot_write_its_message(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", f"{stand_in(tmp_path, 'exit 128')}:/bin")
+    monkeypatch.setattr(os, "fstatvfs", lambda _: os.statvfs_result([0] * 10))
+    with pytest.raises(GitError, match=r"git status: the disk of /.* is full; free some disk space"):
+        await git(tmp_path, "status")
+
+
 async def test_git_takes_no_repository_around_the_folder_and_none_of_a_hook(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

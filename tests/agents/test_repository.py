@@ -45,6 +45,16 @@ async def test_conflicts_are_listed_until_they_are_solved(user):
     assert (await user.open()).resumed.conflicts == ("logo.other-version", "parser.py")
 
 
+async def test_conflicts_are_recognised_whatever_the_attributes_and_the_kinds_of_files(user):
+    user.sh(f"printf '%s\\n' 'readme -diff' 'parser.py conflict-marker-size=32' > .gitattributes; {COMMIT} rules")
+    await user.attempt("echo mine | tee readme parser.py > docs; mkdir lib; echo mine > lib/a")
+    user.sh(f"echo theirs | tee readme parser.py > lib; mkdir docs; echo theirs > docs/a; {COMMIT} theirs")
+    workspace = await user.open()
+    assert " ".join(workspace.resumed.conflicts) == "docs docs.other-version lib lib.other-version parser.py readme"
+    listed = inside(workspace, "git add -A; git ls-files '*~*'; cat *.other-version; grep -l '^<<<<<<<' readme *.py")
+    assert listed.split() == ["mine", "theirs", "readme", "parser.py"]
+
+
 async def test_work_without_a_common_history_is_resumed(user):
     user.sh(f"git switch -q --orphan {OWN}; echo x > page; {COMMIT} page; git switch -q main")
     assert inside(await user.open(), "ls").split() == ["page", "parser.py", "readme"]
@@ -144,6 +154,17 @@ async def test_what_a_killed_agent_has_left_is_saved_and_removed(user):
     assert await (await user.repository(root=user.folder / "elsewhere")).recover([]) == []
     assert list(left.folder.parent.iterdir()) == []
     assert [user.files(commit) for commit in user.branches().values()] == [["half", "parser.py", "readme"]]
+
+
+async def test_a_copy_of_the_repository_leaves_the_originals_workspaces_alone_and_a_moved_one_saves_them(user):
+    workspace, original = await user.open(), user.top
+    inside(workspace, "echo x > half")
+    user.top = shutil.copytree(original, user.folder / "copy")
+    assert await (await user.repository()).recover([ADA]) == []
+    assert (workspace.folder / "half").exists()
+    user.top = original.rename(user.folder / "moved")
+    assert await (await user.repository()).recover([ADA]) == []
+    assert [user.files(commit)[0] for commit in user.branches().values()] == ["half"]
 
 
 async def test_an_attempt_starts_whatever_became_of_an_earlier_folder(user):

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import socket
+import venv
 
 import pytest
 from click import command, echo
@@ -108,6 +109,37 @@ async def test_only_ignored_files_are_included_and_they_stay_ignored(user):
         "hello",
     ]
     assert not (await workspace.save()).changed
+
+
+async def test_included_files_stay_out_of_the_work_if_the_agent_rewrites_gitignore(user):
+    user.sh(f"echo '.env*' | tee .gitignore > .worktreeinclude; {COMMIT} ignore")
+    user.sh("echo secret | tee .env > ../shared; ln -s ../shared .env.shared")
+    saved = await user.attempt(f"grep secret .env.shared; echo dist > .gitignore; {COMMIT} scaffold")
+    assert user.changed(saved) == [".gitignore"]
+
+
+@pytest.mark.parametrize("way", ["path file", "import hook", "variable"])
+async def test_python_imports_the_project_from_the_workspace(user, monkeypatch, way):
+    user.sh(f"mkdir src; echo 'print(__file__)' > src/atlas.py; echo .venv > .gitignore; {COMMIT} atlas")
+    venv.create(user.top / ".venv", symlinks=True)
+    (packages,) = user.top.glob(".venv/lib/*/site-packages")
+    monkeypatch.setenv("PATH", f"{user.top}/.venv/bin", prepend=os.pathsep)
+    monkeypatch.setenv("PYTHONPATH", f"{user.top}/src" if way == "variable" else "")
+    if way == "path file":
+        (packages / "atlas.pth").write_text(f"import os\n{user.top}/src\n")
+    if way == "import hook":
+        (packages / "__editable___atlas_finder.py").write_text(f"MAPPING = {{'atlas': '{user.top}/src/atlas'}}\n")
+    workspace = await user.open()
+    assert inside(workspace, "python3 -c 'import atlas'") == f"{workspace.folder}/src/atlas.py"
+
+
+async def test_a_ref_that_is_locked_for_a_moment_is_waited_for(user):
+    workspace = await user.open()
+    lock = user.top / ".git" / "packed-refs.lock"
+    lock.touch()
+    asyncio.get_running_loop().call_later(1.2, lock.unlink)  # git alone gives up after a second
+    await workspace.remove()
+    assert user.sh("git for-each-ref refs/swoosh") == ""
 
 
 async def test_included_files_do_not_follow_a_link_out_of_the_workspace(user):

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from tempfile import TemporaryFile
+from tempfile import TemporaryFile, gettempdir
 from typing import IO
 
 from cluster.agents.interfaces import RepositoryError
@@ -32,8 +32,10 @@ _ELSEWHERE = re.compile(
 )
 """Variables with which git tells its hooks and aliases where they run. Passed on, they would name the wrong place."""
 _SETTINGS = {
+    "core.filesRefLockTimeout": "10000",  # in milliseconds; many agents and the user's `git gc` change refs at once
     "core.fsmonitor": "false",  # it would leave a daemon for each workspace
     "core.logAllRefUpdates": "true",  # workspace/strays.py reads the reflog
+    "core.packedRefsTimeout": "10000",
     "core.safecrlf": "false",
     "fetch.recurseSubmodules": "false",
     "gc.worktreePruneExpire": "never",  # the disk with a person's worktree may be away
@@ -194,6 +196,8 @@ async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGTERM)
                 await ended
+        if ended.result() > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
+            raise GitError(f"git {_name(words)}: the disk of {gettempdir()} is full; free some disk space")
         return ended.result(), _text(printed, "surrogateescape"), _text(said)
 
 

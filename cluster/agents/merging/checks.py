@@ -51,7 +51,7 @@ class CheckResult:
 
     @property
     def passed(self) -> bool:
-        """Whether both succeeded. So they do if the project has neither."""
+        """Whether setup and check succeeded. One that the project does not have counts as a success."""
         return self.status is CheckStatus.PASSED
 
 
@@ -187,7 +187,7 @@ async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, secon
         warnings = [] if result.passed else [await _check_warning(workspaces.home, workspace, result)]
         left = {"setup command": after_setup - at_first, "check": await _unignored(workspace) - after_setup - at_first}
         warnings += [
-            f"the {what} writes files that git does not ignore, so they would become part of each agent's work: "
+            f"the {what} writes files that git does not ignore, so agents may hand them in as their work: "
             f"{_named(sorted(paths))}. Add them to .gitignore and commit that, or keep the {what} from changing them"
             for what, paths in left.items()
             if paths

@@ -14,6 +14,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.agents.forges.pull_requests import TITLE_CHARS_MAX, Forge, Request
+from cluster.agents.git.branches import task_branch
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
@@ -47,7 +48,7 @@ class Requester(Merger):
     async def _merge(self, name: str, task: BoardTask, target: Target) -> bool:
         if not target.rules.base:
             raise GitError("the board's rules name no base branch; a pull request needs one")
-        branch = f"swoosh/tasks/{name}"
+        branch = task_branch(name)
         found = await self._forge.find(branch, target.rules.base)
         if found and found.state != "open" and not await self._covers(found, task.commit):
             found = None  # it was about earlier work

@@ -109,7 +109,7 @@ class Workspaces:
         except OSError as error:
             raise RepositoryError(f"no workspace can be made in {self.root}: {error}") from None
         owner, author = (agent.name, agent.public_name) if agent else (None, _AUTHOR)
-        record = Record(str(folder), commit, self.sandbox, owner, author)
+        record = Record(str(folder), str(self.home.git_folder), commit, self.sandbox, owner, author)
         workspace = self._made[folder] = GitWorkspace(self.home, self.clock, source, record, agent)
         workspace.held.callback(self._made.pop, folder, None)
         if lock is not None:

@@ -15,12 +15,12 @@ _FICLONE = 0x40049409
 """The request with which Linux shares the blocks of a file instead of copying them: ioctl_ficlone(2)."""
 
 
-def copy_into(folder: Path, name: str, origin: Path) -> bool:
-    """Copy a file or a link to ``folder/name``, by reflink if possible. Returns whether it was copied.
+def copy_into(folder: Path, name: str, checkout: Path) -> bool:
+    """Copy the file or link ``checkout/name`` to ``folder/name``, by reflink if possible.
 
-    It is not if something is there already, or if a link in the workspace would lead the copy elsewhere.
+    Returns False if something is there already, or if a link in the workspace would lead the copy elsewhere.
     """
-    target = folder / name
+    origin, target = checkout / name, folder / name
     if os.path.lexists(target) or target.resolve() != target or not (origin.is_symlink() or origin.is_file()):
         return False
     try:
@@ -28,7 +28,8 @@ def copy_into(folder: Path, name: str, origin: Path) -> bool:
     except (FileExistsError, NotADirectoryError):  # the commit has a file in the place of a folder
         return False
     if origin.is_symlink():
-        target.symlink_to(origin.readlink())
+        place = Path(os.path.normpath(origin.parent / origin.readlink()))  # ../shared/.env is not beside a workspace
+        target.symlink_to(origin.readlink() if place.is_relative_to(checkout) else place)
         return True
     try:
         with origin.open("rb") as source, target.open("wb") as copy:

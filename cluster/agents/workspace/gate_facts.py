@@ -20,6 +20,7 @@ from cluster.agents.git.command import Git, GitError, zero_ended
 from cluster.agents.home import Home
 from cluster.agents.policy import submission
 from cluster.agents.policy.submission import FileChange, Findings, Kind, Lines, Project
+from cluster.agents.workspace.includes import ignored_among
 from cluster.runtime.clock import Clock
 
 _KINDS = {"000000": None, "120000": Kind.LINK, "160000": Kind.GITLINK}
@@ -261,14 +262,7 @@ def _is_file(path: Path) -> bool:
 
 async def _ignored(git: Git, paths: Collection[str]) -> list[str]:
     """Those of the paths that are not tracked, and that a rule ignores."""
-    if not paths:
+    if not (listed := await ignored_among(git, paths)):
         return []
-    try:
-        words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
-        listed = await git.entries(*words, send=zero_ended(f"./{path}" for path in paths))
-    except GitError as error:
-        if str(error).endswith("ended with 1"):  # none is ignored
-            return []
-        raise
     tracked = set(await git.entries("ls-files", "-z", "--cached", "--ignored", "--exclude-standard"))
-    return [path for each in listed if (path := each.removeprefix("./")) not in tracked]
+    return [path for path in listed if path not in tracked]

@@ -20,6 +20,7 @@ from cluster.agents.policy.paths import matches
 from cluster.agents.policy.runs import Stop
 from cluster.agents.process import Output, run
 from cluster.agents.workspace.gate_facts import Commit, Entry, parse_entries
+from cluster.agents.workspace.includes import hook_command
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.clock import Clock
 from swoosh.state import TaskRules
@@ -194,9 +195,7 @@ class Hooks:
     async def _run(self, name: str, *arguments: str) -> None:
         if name not in await self.present():
             return
-        # Through an alias, the hook gets the PATH that git gives it, and needs no #! line.
-        words = ("git", "-c", "alias.swoosh-hook=!:; exec", "swoosh-hook", str(await self._hooks_folder() / name))
-        command = self._workspace.command((*words, *arguments))
+        command = self._workspace.command(hook_command(await self._hooks_folder() / name, *arguments))
         variables = {name: value for name, value in self._signed.items() if not name.startswith("GIT_CONFIG")}
         variables |= {"GIT_EDITOR": ":", "GIT_INDEX_FILE": ".git/index"}
         command = replace(command, environment={**command.environment, **variables})

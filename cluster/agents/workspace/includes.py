@@ -6,7 +6,7 @@ import os
 import re
 import shlex
 import shutil
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError, zero_ended
@@ -17,6 +17,8 @@ from cluster.agents.workspace.source import Source
 from cluster.runtime.clock import SystemClock
 
 INCLUDE_FILE = ".worktreeinclude"
+_EXCLUDED_MAX = 1_000
+"""How many copied files get a rule of their own although another rule ignores them. Each rule slows git down."""
 
 
 async def copy_hooks(git: Git, source: Source) -> None:
@@ -49,32 +51,44 @@ def _copy_hook(hook: Path, copy: Path, workspace: Path, source: Source, is_share
         shutil.copy(hook, copy)
 
 
+def hook_command(hook: Path, *arguments: str) -> tuple[str, ...]:
+    """The words that run a hook. Through an alias, it gets the PATH that git gives it, and needs no #! line."""
+    return "git", "-c", "alias.swoosh-hook=!:; exec", "swoosh-hook", str(hook), *arguments
+
+
 async def copy_included(git: Git, source: Source) -> None:
     """Copy the ignored files of the user's checkout that match a pattern in its ``.worktreeinclude``."""
     if not (source.top / INCLUDE_FILE).is_file():
         return
     words = ("--others", "--ignored", f"--exclude-from={INCLUDE_FILE}", "--", f":(exclude){IN_CHECKOUT}")
     named = await source.git.entries("ls-files", "-z", *words)
-    await _copy_as_ignored(git, source, await _ignored(source.git, named))
+    await _copy_as_ignored(git, source, await ignored_among(source.git, named))
 
 
 async def _copy_as_ignored(git: Git, source: Source, names: Sequence[str]) -> None:
-    """Copy files of the user's checkout. Git ignores them in the workspace, whatever its ``.gitignore`` says."""
+    """Copy files of the user's checkout. Git ignores them in the workspace, also if the agent rewrites .gitignore."""
     copied, clock = [], SystemClock()
     for name in names:
-        if copy_into(git.folder, name, source.top / name):
+        if copy_into(git.folder, name, source.top):
             copied.append(name)
         await clock.sleep(0)  # there may be very many, and heartbeats must go on
-    visible = sorted(set(copied) - set(await _ignored(git, copied)))
-    patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in visible)
+    copied.sort(key=lambda name: name.count("/"))  # secrets lie near the top, and packages deep down
+    deep = copied[_EXCLUDED_MAX:]
+    excluded = sorted(set(copied) - set(await ignored_among(git, deep)))
+    patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in excluded)
     with (git.folder / ".git" / "info" / "exclude").open("ab") as exclude:
         exclude.writelines(os.fsencode(f"\n/{pattern}\n") for pattern in patterns)
 
 
-async def _ignored(git: Git, names: Sequence[str]) -> list[str]:
-    if not names:
+async def ignored_among(git: Git, paths: Collection[str]) -> list[str]:
+    """Those of the paths that a rule ignores, whether they are tracked or not."""
+    if not paths:
         return []
     try:
-        return await git.entries("check-ignore", "-z", "--stdin", send=zero_ended(names))
-    except GitError:  # it fails if none is ignored
-        return []
+        words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
+        listed = await git.entries(*words, send=zero_ended(f"./{path}" for path in paths))
+    except GitError as error:
+        if str(error).endswith("ended with 1"):  # none is ignored
+            return []
+        raise
+    return [path.removeprefix("./") for path in listed]

@@ -47,12 +47,14 @@ class Record:
     """One workspace.
 
     Attributes:
+        git_folder: that of the user's repository, when the workspace was made.
         agent: the name of its agent on this machine. None for a check.
         author: the name in the commits that are made there.
         start: None unless it is that of an attempt and is ready. Without it, there is nothing to save.
     """
 
     path: str
+    git_folder: str
     base: str
     sandbox: SandboxMode
     agent: str | None
@@ -85,7 +87,7 @@ class Records:
     """The records of one repository."""
 
     def __init__(self, home: Home) -> None:
-        self.folder = home.folder / "workspaces"
+        self._git_folder, self.folder = home.git_folder, home.folder / "workspaces"
 
     def lock_file(self, workspace: Path) -> Path:
         """The file that the owner of a workspace without an agent keeps locked."""
@@ -120,13 +122,18 @@ class Records:
         self._file(workspace, _REMOVING).unlink(missing_ok=True)
 
     def __iter__(self) -> Iterator[Record]:
-        """All records. A damaged one is skipped, and so its workspace is never deleted."""
+        """All records. A damaged one is skipped, and so its workspace is never deleted.
+
+        So is one that came with a copy of the repository: its workspace belongs to the original, and may be in use.
+        """
         for path in sorted([*self.folder.glob(f"*{_LIVE}"), *self.folder.glob(f"*{_REMOVING}")]):
             try:
                 record = msgspec.convert(json.loads(path.read_bytes()), Record)
             except (OSError, ValueError):
                 continue
-            yield record
+            original = Path(record.git_folder) / path.relative_to(self._git_folder)
+            if not original.exists() or original.parent.samefile(self.folder):
+                yield record
 
     def _file(self, workspace: Path, suffix: str) -> Path:
         return self.folder / f"{_key(workspace)}{suffix}"

@@ -6,6 +6,7 @@ the earlier work again as part of the new change.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -17,8 +18,8 @@ from cluster.agents.workspace.private import NO_HOOKS
 from cluster.agents.workspace.snapshot import GITLINK, TRAILER
 from swoosh.text import legible
 
-_MARKER = "^>>>>>>> [0-9a-f]{40}"
-"""The last line of a conflict, after a merge of a commit that was named in full."""
+_MARKER = "^>{3,} [0-9a-f]{40}"
+"""The last line of a conflict, after a merge of a commit that was named in full. An attribute may set its length."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,9 +62,13 @@ async def resume(git: Git, earlier: Earlier) -> Resumed:
             raise
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)
-    marked = await git.entries("diff", "-z", "--name-only", "--no-textconv", f"-G{_MARKER}", "HEAD", "--")
-    for name, modes in unmerged.items():
-        if name not in marked and {"2", "3"} <= set(modes) and GITLINK not in modes.values():
+    marked = await git.entries("diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_MARKER}", "HEAD", "--")
+    for name, modes in list(unmerged.items()):
+        original, _, side = name.rpartition("~")
+        if side in ("HEAD", earlier.commit) and os.path.lexists(git.folder / name):
+            await _rename_to_other_version(git, name, original)
+            unmerged[original] = unmerged.pop(name)
+        elif name not in marked and {"2", "3"} <= set(modes) and GITLINK not in modes.values():
             await _write_both_versions(git, name)
     beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
     conflicts = sorted({*marked, *unmerged, *beside})
@@ -78,6 +83,12 @@ async def _unmerged(git: Git) -> dict[str, dict[str, str]]:
         mode, _, stage = about.split()
         found.setdefault(name, {})[stage] = mode
     return found
+
+
+async def _rename_to_other_version(git: Git, name: str, original: str) -> None:
+    """If one side has a folder or a link, git moves the other to ``FILE~HEAD``. The gate would let that name pass."""
+    (git.folder / name).replace(git.folder / f"{original}{OTHER_VERSION}")
+    await git("update-index", "--force-remove", "--", name)
 
 
 async def _write_both_versions(git: Git, name: str) -> None:

@@ -19,6 +19,7 @@ from cluster.agents.interfaces import Command, Identity, RepositoryError, Resume
 from cluster.agents.process import Output, run
 from cluster.agents.workspace import includes, ports, private
 from cluster.agents.workspace.folders import delete
+from cluster.agents.workspace.python_path import python_path
 from cluster.agents.workspace.records import Record, Records, Start
 from cluster.agents.workspace.resume import Earlier, resume
 from cluster.agents.workspace.sandbox import Sandbox
@@ -73,6 +74,7 @@ class GitWorkspace:
             **{name: value for name, value in inherited().items() if name not in removed},
             **signing_as(self.record.author),
             **self._port_variables,
+            **python_path(self._source.top, self.folder),
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
             "GIT_CEILING_DIRECTORIES": str(self.folder.parent),
         }
@@ -155,16 +157,8 @@ class GitWorkspace:
     async def prepare(self, rules: TaskRules) -> None:
         """Run the user's post-checkout hook, as `git worktree add` would, and then the setup command."""
         if hook := self._post_checkout_hook():
-            words = (
-                "git",
-                "-c",
-                "alias.hook-of-user=!env",
-                "hook-of-user",
-                str(hook),
-                "0" * len(self.base),
-                self.base,
-            )
-            await self._run_step("the repository's post-checkout hook", (*words, "1"))
+            words = includes.hook_command(hook, "0" * len(self.base), self.base, "1")
+            await self._run_step("the repository's post-checkout hook", words)
         await self.run_setup(rules)
 
     async def start_attempt(self, task: str, earlier: Earlier | None, rules: TaskRules) -> None:
@@ -225,5 +219,5 @@ class GitWorkspace:
         try:
             yield
         except (OSError, ValueError) as error:
-            advice = "; free some disk space" if getattr(error, "errno", None) in _FULL else ""
-            raise RepositoryError(f"the workspace {self.folder} {what}: {error}{advice}") from None
+            why = "the disk is full; free some disk space" if getattr(error, "errno", None) in _FULL else error
+            raise RepositoryError(f"the workspace {self.folder} {what}: {why}") from None
