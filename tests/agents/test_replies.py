@@ -28,6 +28,7 @@ from cluster.agents.policy.replies import (
         "My verdict is **APPROVE**",
         "APPROVE - all tests pass",
         "Fine.\r\nAPPROVE\r\nThank you.\r\n",
+        "reading 50%\rAPPROVE",
         "\x1b[32mAPPROVE\x1b[0m",
         "It adds these states:\n- PENDING\n- REJECTED\n\nAPPROVE",
         "The code:\n```\nREJECT: 1\n```\nAPPROVE",

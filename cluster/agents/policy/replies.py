@@ -18,7 +18,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from cluster.agents.policy.text import without_escapes
+from cluster.agents.policy.text import as_shown
 
 _FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
 _FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
@@ -95,7 +95,7 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
 
     If it both gives up and asks, the later line counts. Either of them outweighs ``COMPLETE``.
     """
-    reply = _FENCED_ENDING.sub(r"\1", without_escapes(reply))
+    reply = _FENCED_ENDING.sub(r"\1", as_shown(reply))
     prose = _without_code_blocks(reply)
     found = [*_GIVING_UP.finditer(prose), *_QUESTION.finditer(prose)]
     if not found:
@@ -109,7 +109,7 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
 
 def verdict_in(reply: str) -> Approval | Rejection | None:
     """A reviewer's verdict, if the reply has one beyond doubt."""
-    reply = without_escapes(reply)
+    reply = as_shown(reply)
     prose = _without_code_blocks(reply)
     sentences = _without_lists_of_constants(prose)
     if rejections := list(_REJECT.finditer(sentences)):
@@ -120,7 +120,7 @@ def verdict_in(reply: str) -> Approval | Rejection | None:
 
 def sounds_like_a_verdict(reply: str) -> bool:
     """Whether the output comes from something that judges in words, unlike a test suite."""
-    reply = without_escapes(reply)
+    reply = as_shown(reply)
     return bool(_VERDICT_WORDS.search(reply) or re.search(r"(?i)\bverdict\b", _last_line(reply)))
 
 

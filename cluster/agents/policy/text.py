@@ -29,14 +29,14 @@ def scanner() -> Scanner:
     return Scanner(BUILT_IN)
 
 
-def without_escapes(text: str) -> str:
-    """The text without colours, cursor movements and window titles, and with plain line ends."""
-    return _ESCAPES.sub("", text).replace("\r\n", "\n")
+def as_shown(text: str) -> str:
+    """The text as a terminal would show it: without colours, and without what a carriage return has overwritten."""
+    return "\n".join(line.rstrip("\r").rpartition("\r")[2].rstrip() for line in _ESCAPES.sub("", text).split("\n"))
 
 
 def clean(text: str) -> str:
     """The text as a terminal would show it, without blank lines, control characters and secrets. The log accepts it."""
-    shown = (line.rstrip("\r").rpartition("\r")[2].rstrip() for line in _ESCAPES.sub("", text).split("\n"))
+    shown = as_shown(text).split("\n")
     return scanner().redact_text(unicodedata.normalize("NFC", legible("\n".join(filter(None, shown)))))
 
 

@@ -103,8 +103,8 @@ class Pool:
         """For submissions on which its reviewers came to no verdict: how often, and when they may look again."""
         self.is_conversational = False
         """Once the command has reviewed in words, its exit code alone is no verdict."""
-        self.announced: str | None = None
-        """The reason to wait that the user was told last, unless an agent has gone on since."""
+        self.announced: dict[AttemptRole, str] = {}
+        """For each role, the reason to wait that the user was told last, unless one of its agents has gone on since."""
         self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Is done when the board has changed, and is then replaced."""
 
@@ -195,11 +195,11 @@ class Agent(ABC):
             self.show(Activity.PAUSED, detail=shortage)
             return SHORTAGE_SECONDS
         if pause is None or pause.until_ms <= self.connection.now_ms:
-            self.pool.announced = None
+            self.pool.announced.pop(self.role, None)
             return 0.0
         if options.once or (options.until_done and pause.is_hopeless):
             raise _Stops(pause.why.message)
-        others = ", as do the others with its command" if self.pool.size.total() > 1 else ""
+        others = ", as do the others with its command" if self.pool.size[self.role] > 1 else ""
         text = f"pauses for {duration_text(pause.until_ms - pause.since_ms)}{others}: {pause.why.message}"
         self._announce(text, text)
         self.show(Activity.PAUSED, detail=f"{until_text(pause.until_ms)}: {pause.why.message}")
@@ -240,10 +240,10 @@ class Agent(ABC):
         self._said = text
 
     def _announce(self, reason: str, text: str) -> None:
-        """Say why the pool waits, unless one of its agents has already given this ``reason``."""
-        if reason != self.pool.announced:
+        """Say why the agent waits, unless another one in its pool and role has already given this ``reason``."""
+        if reason != self.pool.announced.get(self.role):
             self.say(text)
-        self.pool.announced = reason
+        self.pool.announced[self.role] = reason
 
     def show(self, activity: Activity, task: str | None = None, detail: str = "") -> None:
         """Update the agent's row in the live summary."""
