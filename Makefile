@@ -66,7 +66,7 @@ AGENTS ?= claude codex gemini opencode
 REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(BIN)/python -m pytest -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'
 
 .PHONY: agent-tools
-agent-tools: $(STAMP) test-tools
+agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGENTS=)
 	@for name in $(filter-out codex,$(AGENTS)); do $(NPM_INSTALL) $(TOOLS)/$$name $$($(BIN)/python -c \
 	  "from cluster.agents.adapters.registry import AGENTS; print(AGENTS['$$name'].package)") || exit 1; done
 
