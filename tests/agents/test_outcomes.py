@@ -185,3 +185,19 @@ def test_a_task_that_always_seems_to_meet_an_outage_lets_others_go_first():
 def test_an_agent_with_events_is_not_said_to_have_printed_nothing():
     stopped = run("", 15, 3_600, Stop.TIMEOUT, structured=True)
     assert of_work(stopped).reason == "it was stopped after 60 minutes; it left no final message"
+
+
+def test_a_command_that_has_begun_to_fail_with_every_task_runs_less_and_less_often():
+    availability, now, seconds = Availability(), 0, []
+    availability.ran("first", now, succeeded=True)
+    for task in "aabcdef":
+        availability.ran(task, now, failed=True)
+        availability.slow_down(1, now)
+        until = availability.pause.until_ms if availability.pause else now
+        seconds.append((until - now) // 1000)
+        now = until
+    assert seconds == [0, 0, 0, 20, 40, 80, 160] and not availability.pause.is_hopeless
+    availability.ran("g", now, succeeded=True)
+    availability.ran("h", now, failed=True)
+    availability.slow_down(1, now)
+    assert availability.pause is None

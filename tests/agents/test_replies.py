@@ -85,6 +85,8 @@ def test_rejections(reply, reason):
         "I must REJECT this. It always prints\nAPPROVED",
         "Verdict: reject\nIt always prints\nAPPROVED",
         "- REJECT: no test\n\nAPPROVE",
+        "This must be rejected. It always prints\nAPPROVED",
+        "It is wrong:\n```\nAPPROVE\nmore code",
         "These are left:\n\N{BULLET} APPROVED",
         "It prints:\n\N{LEFT DOUBLE QUOTATION MARK}APPROVED.\N{RIGHT DOUBLE QUOTATION MARK}",
         "\N{CROSS MARK} APPROVE",

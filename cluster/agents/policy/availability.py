@@ -5,6 +5,9 @@ otherwise for twice as long each time. An error without a known cause may be the
 try at first, and other tasks go ahead. If the command works with those and fails again with this one, the fault is the
 task's.
 
+A command that fails with one task after the other is probably broken. If it has never succeeded, its agents stop.
+Otherwise they pause after each further failure, so that a night is too short to use up the tries of a whole board.
+
 A restart forgets all this, which costs one more run to find out again.
 """
 
@@ -27,6 +30,7 @@ ERRORS_UNTIL_BLAMED = 10
 FAILED_TASKS_MAX = 3
 PAUSES_UNTIL_HOPELESS = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
 """After so many pauses in a row, only a person can help. Limits and outages end by themselves."""
+ONLY_FAILS = "its command has failed with one task after the other; `swoosh tasks` shows why"
 UNEXPLAINED = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
 
 
@@ -59,6 +63,9 @@ class Availability:
         self._unavailable: Counter[str] = Counter()
         """For each task, its runs in a row that did not get going, whatever the cause."""
         self._failed: set[str] = set()
+        """The tasks whose latest run has failed."""
+        self._failures: list[str] = []
+        """The task of each run that has failed since the last success."""
         self._has_worked = self._has_succeeded = False
 
     def ran(
@@ -67,9 +74,11 @@ class Availability:
         """Note a run that got going, whatever came of it, or one whose error was ``blamed`` on its task."""
         self._note(task, began_ms)
         self._has_worked = True
-        self._has_succeeded |= succeeded
+        if succeeded:
+            self._has_succeeded, self._failures = True, []
         if failed:
             self._failed.add(task)
+            self._failures.append(task)
         else:
             self._failed.discard(task)
         if not blamed:
@@ -100,7 +109,7 @@ class Availability:
         last = self.pause
         number = 1 if last is None else last.number + (began_ms >= last.since_ms)
         doublings = number - 1 - (why.cause is AttemptCause.UNKNOWN)  # the first time, another task is tried at once
-        until = now_ms + (0 if doublings < 0 else min(PAUSE_MS_FIRST << min(doublings, 20), PAUSE_MS_MAX))
+        until = now_ms + (0 if doublings < 0 else _pause_ms(doublings))
         if why.until_ms is not None and now_ms < why.until_ms <= now_ms + RESET_MS_MAX:
             until = why.until_ms + RESET_MARGIN_MS
         if last is None or number > last.number or until > last.until_ms:
@@ -117,7 +126,18 @@ class Availability:
         """Whether the command has failed with so many tasks, and succeeded with none, that it is probably wrong."""
         return not self._has_succeeded and len(self._failed) >= FAILED_TASKS_MAX + agents - 1
 
+    def slow_down(self, agents: int, now_ms: int) -> None:
+        """After a failure, pause if the command has failed with many tasks since its last success."""
+        most = FAILED_TASKS_MAX + agents - 1
+        if self._has_succeeded and self.pause is None and len(set(self._failures)) >= most:
+            rounds = (len(self._failures) - most) // agents
+            self.pause = Pause(Unavailability(AttemptCause.UNKNOWN, ONLY_FAILS), now_ms, now_ms + _pause_ms(rounds), 0)
+
     def _note(self, task: str, began_ms: int | None) -> None:
         self._worked.pop(task, None)
         self._worked[task] = began_ms
         self._unavailable[task] = self._unavailable[task] + 1 if began_ms is None else 0
+
+
+def _pause_ms(doublings: int) -> int:
+    return min(PAUSE_MS_FIRST << min(doublings, 20), PAUSE_MS_MAX)

@@ -22,7 +22,7 @@ from cluster.agents.policy.text import as_shown
 
 _FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
 _FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
-_INLINE_CODE = re.compile(r"`[^`\n]*`")
+_INLINE_CODE = re.compile(r"`[^`\n]+`")
 _EMPHASIS = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
 """What may stand before the word: a heading mark, an emoji, bold or italics. No indentation, bullet or quote mark."""
 _VERDICT_IS = r"(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+"
@@ -54,6 +54,8 @@ _DOUBT = re.compile(
     re.MULTILINE,
 )
 """A rejection that is not in the agreed form: inside a sentence, in a list, or in lower case."""
+_UNCLEAR = re.compile(r"(?i)\breject|^ {0,3}(?:```|~~~)", re.MULTILINE)
+"""The word "reject" in any sense, or a code block without an end. Then only a last line APPROVE approves."""
 _CONSTANT = re.compile(r"[A-Z][A-Z_]+")
 _VERDICT_WORDS = re.compile(rf"\b(?:APPROVE|REJECT)(?:E?D)?{_NO_TABLE}")
 
@@ -112,10 +114,13 @@ def verdict_in(reply: str) -> Approval | Rejection | None:
     reply = as_shown(reply)
     prose = _without_code_blocks(reply)
     sentences = _without_lists_of_constants(prose)
+    ends_as_agreed = _last_line(prose).strip("*_` .") == "APPROVE"
     if rejections := list(_REJECT.finditer(sentences)):
-        has_changed_its_mind = _last_line(prose).strip("*_` .") == "APPROVE"
-        return None if has_changed_its_mind else Rejection(reply[rejections[-1].end() :].strip())
-    return Approval() if _APPROVE.search(sentences) and not _DOUBT.search(_INLINE_CODE.sub("", prose)) else None
+        return None if ends_as_agreed else Rejection(reply[rejections[-1].end() :].strip())
+    words = _INLINE_CODE.sub("", prose)
+    if _DOUBT.search(words) or (_UNCLEAR.search(words) and not ends_as_agreed):
+        return None
+    return Approval() if _APPROVE.search(sentences) else None
 
 
 def sounds_like_a_verdict(reply: str) -> bool:

@@ -17,7 +17,7 @@ from enum import Enum, auto
 
 from cluster.agents.interfaces import Execution, Identity, Launcher, Repository
 from cluster.agents.policy import outcomes, scheduling
-from cluster.agents.policy.availability import UNEXPLAINED, Availability
+from cluster.agents.policy.availability import ONLY_FAILS, UNEXPLAINED, Availability
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
@@ -178,7 +178,7 @@ class Agent(ABC):
                 turn, missed = int(pool.entropy.random() * len(tasks)), missed + 1
                 seconds = pool.entropy.random() * min(RETRY_SECONDS * 2 ** min(missed, 20), IDLE_SECONDS)
             await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
-        raise _Stops("its command has failed with one task after the other; `swoosh tasks` shows why")
+        raise _Stops(ONLY_FAILS)
 
     def _is_all_done(self, board: Seen) -> bool:
         """Whether only a person can help. New reviewers first look at what earlier ones have left to a person, and the
@@ -214,6 +214,8 @@ class Agent(ABC):
             failed, succeeded = result.outcome == AttemptOutcome.FAILED, result.outcome == AttemptOutcome.SUBMITTED
             if result.outcome != AttemptOutcome.INTERRUPTED:
                 self.availability.ran(task, began_ms, failed=failed, succeeded=succeeded)
+            if failed:
+                self.availability.slow_down(self.pool.size[self.role], self.connection.now_ms)
             return result
         self.availability.could_not_run(task, result, began_ms, self.connection.now_ms)
         for role, other in self.pool.availability.items():
