@@ -12,6 +12,7 @@ from cluster.agents.policy.replies import (
     Rejection,
     signal_in,
     sounds_like_a_verdict,
+    subject_in,
     verdict_in,
 )
 
@@ -155,3 +156,16 @@ def test_a_long_reply_is_read_in_linear_time(piece):
     """Quadratic time would take minutes to hours here, and end in the timeout of the test."""
     reply = f"{piece * (400_000 // len(piece))}x\nREJECT: no"
     assert (verdict_in(reply), signal_in(reply), sounds_like_a_verdict(reply)) == (Rejection("no"), None, True)
+
+
+@pytest.mark.parametrize(
+    ("reply", "subject"),
+    [
+        ("Done.\nSUBJECT: fix(parser): read TOML\n", "fix(parser): read TOML"),
+        ("SUBJECT: none", None),
+        ("SUBJECT:\nDone.", None),
+        ("The mail has\n```\nSUBJECT: Hello\n```", None),
+    ],
+)
+def test_a_commit_subject(reply, subject):
+    assert subject_in(reply) == subject

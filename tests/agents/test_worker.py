@@ -74,6 +74,14 @@ async def test_a_change_to_a_protected_path_awaits_a_person_also_if_no_approval_
     assert story.has_said("it needs your approval")
 
 
+async def test_an_agent_that_may_not_run_git_can_give_the_subject_that_a_hook_wants(story):
+    await story.add("parser")
+    story.atlas.hook("grep -q '^feat: ' $1 || { echo no type; exit 1; }", "commit-msg")
+    assert not await story.run("alice", "echo x > parser.py")
+    assert await story.run("bob", "grep -q 'no type' && echo '**SUBJECT:** `feat: parser`' && echo COMPLETE")
+    assert story.atlas.git("show", "-s", "--format=%s", (await story.task("parser")).commit) == "feat: parser"
+
+
 async def test_agents_that_a_git_alias_starts_keep_to_their_folder(story, monkeypatch):
     await story.add("parser")
     monkeypatch.setenv("GIT_DIR", str(story.atlas.path / ".git"))

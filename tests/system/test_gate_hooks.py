@@ -42,7 +42,7 @@ async def test_a_hook_that_mends_files_is_asked_again_and_its_work_inspected(sto
 async def test_an_agent_can_write_the_message_that_a_hook_wants(story):
     story.atlas.hook("grep -q '^feat: ' $1 || { echo no type >&2; exit 1; }", "commit-msg")
     story.atlas.hook("! grep -q ^Task: $1 || echo 'Change-Id: 7' >> $1", "prepare-commit-msg")
-    assert "no type\nCommit the work yourself" in await story.refused("touch new")
+    assert "no type\nGive a commit subject" in await story.refused("touch new")
     result = await story.passed("touch new; commit wip; commit 'feat: parser'")
     message = story.atlas.git("log", "--format=%B", f"main..{result.commit}")
     assert message == "feat: parser\n\nTask: parser\nChange-Id: 7"

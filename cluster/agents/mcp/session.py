@@ -110,9 +110,9 @@ class Session:
         try:
             await attempt.heartbeat()
         except ClaimLost:
-            if self.held.get(attempt.name) is not attempt:
-                return  # it has just ended
             await attempt.report_late(slept=slept)
+            if self.held.get(attempt.name) is not attempt:
+                return  # the agent itself has just ended it
             try:
                 await attempt.claim_again()
             except ClaimLost:

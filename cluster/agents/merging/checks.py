@@ -251,8 +251,8 @@ async def _hook_warnings(workspaces: Workspaces, workspace: GitWorkspace, rules:
         await hooks.ask_about_message(submission.title_message("Try the commit hooks", "trial"))
     except HookRefused as refusal:
         warnings.append(
-            f"with a task's title as the commit message, {refusal}\nIf it wants a certain form, write the titles in "
-            f"that form, or tell the agents to commit in it. If it cannot run, install what it needs {remedy}."
+            f"with a task's title as the commit message, {refusal}\nIf it wants a certain form, agents must propose a "
+            f"subject, so describe the form in their instructions. If it cannot run, install what it needs {remedy}."
         )
     return warnings
 

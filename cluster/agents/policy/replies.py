@@ -3,6 +3,7 @@
     GIVING UP: reason     it cannot do the task, and may add `NEEDS: task-1, task-2`
     QUESTION: text        it needs an answer from a person
     COMPLETE              the earlier work needs no further change
+    SUBJECT: text         the subject of the commit that SWOOSH makes of its work
     APPROVE               a reviewer accepts the submission
     REJECT: reason        a reviewer does not
 
@@ -20,6 +21,7 @@ from dataclasses import dataclass
 
 from cluster.agents.policy.text import as_shown
 
+SUBJECT_CHARS_MAX = 200
 _FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
 _FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
 _INLINE_CODE = re.compile(r"`[^`\n]+`")
@@ -38,6 +40,7 @@ _QUOTED = r"(?:(?:[>*-] |\+|    |\t)(?=.*+\n(?!\W{0,8}NEEDS))|[\"'`“]GIVING UP
 _GIVING_UP = re.compile(rf"^(?!{_QUOTED})[^\w\n]*+{_LABEL}GIVING UP{_NO_TABLE}{_NOT_NONE}{_UP_TO_REASON}", re.MULTILINE)
 _QUESTION = re.compile(rf"^{_EMPHASIS}`?QUESTION{_NOT_NONE}[*_`]*+(?::|$)[*_`\s]*", re.MULTILINE)
 _COMPLETE = re.compile(rf"^{_EMPHASIS}`?COMPLETE[*_`.! \t]*$", re.MULTILINE)
+_SUBJECT = re.compile(rf"^{_EMPHASIS}`?SUBJECT{_NOT_NONE}[*_`]*+:(.*)$", re.MULTILINE)
 _NEEDS = re.compile(r"^[^\w\n]*NEEDS[*_`]*:(.*)$", re.MULTILINE)
 
 _REJECT = re.compile(rf"^{_EMPHASIS}(?:`(?=REJECT:))?{_LABEL}REJECT(?:ED)?{_NO_TABLE}{_UP_TO_REASON}", re.MULTILINE)
@@ -107,6 +110,12 @@ def signal_in(reply: str) -> GivingUp | Question | Complete | None:
         return Question(reply[last.end() :].strip())
     needs = (name for line in _NEEDS.findall(prose) for name in re.findall(r"[a-z0-9][a-z0-9-]*", line))
     return GivingUp(_NEEDS.sub("", reply[last.end() :]).strip(), tuple(dict.fromkeys(needs)))
+
+
+def subject_in(reply: str) -> str | None:
+    """The commit subject that an agent proposes. Most agents may not run git, and a hook may refuse a task's title."""
+    subjects = [line.strip("*` \t") for line in _SUBJECT.findall(_without_code_blocks(as_shown(reply)))]
+    return subjects[-1][:SUBJECT_CHARS_MAX] if subjects and subjects[-1] else None
 
 
 def verdict_in(reply: str) -> Approval | Rejection | None:

@@ -28,6 +28,7 @@ _IN_THIS_FOLDER = """\
 This folder is a git repository of your own. Leave your work in it, committed or not, and do not push.
 Somebody else will review the work, and then it is merged."""
 _ENDINGS = """\
+If the project has rules for commit messages, add the line `SUBJECT: ` and a commit subject that follows them.
 If you cannot do the task, end with the line `GIVING UP: ` and the reason.
 If you cannot go on without a decision that only a person can make, end with the line `QUESTION: ` and your question."""
 _IN_A_SESSION = """\

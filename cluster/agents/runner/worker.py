@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import outcomes, scheduling, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
+from cluster.agents.policy.replies import subject_in
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
@@ -131,7 +132,7 @@ class Worker(Agent):
         if not isinstance(result, Finished):
             await attempt.publish(saved)
             return result
-        inspected = await attempt.inspect(saved, title)
+        inspected = await attempt.inspect(saved, subject_in(run.reply) or title)
         if isinstance(inspected, Refusal):
             await attempt.publish(saved)
             return outcomes.failure("\n".join(inspected.reasons))

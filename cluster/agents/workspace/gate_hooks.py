@@ -151,7 +151,7 @@ class Hooks:
                 raise
             if messages[1:]:
                 return await self._first_accepted(messages[1:])
-            advice = "Commit the work yourself, with a message that the hook accepts."
+            advice = "Give a commit subject that the hook accepts, or commit the work yourself with such a message."
             raise HookRefused(f"{refusal}\n{advice}") from None
 
     async def _stage(self, before: str, after: str) -> str:
