@@ -56,7 +56,8 @@ case $SWOOSH_TASK_ID in
   chapter-*) echo "Chapter: $SWOOSH_TASK_TITLE" > "chapters/${SWOOSH_TASK_ID#chapter-}" ;;
   contents)  cat chapters/* > contents ;;
   count)     wc -l < contents > count ;;
-  *)         grep -q "^$SWOOSH_TASK_TITLE" cover || sed -i "s/^To be written$/$SWOOSH_TASK_TITLE/" cover ;;
+  *)         grep -q "^$SWOOSH_TASK_TITLE" cover && echo COMPLETE ||
+             sed -i "s/^To be written$/$SWOOSH_TASK_TITLE/" cover ;;
 esac
 """
 

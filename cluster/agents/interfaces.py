@@ -92,6 +92,8 @@ class Saved:
         strays: commits of the agent that ``snapshot`` does not contain: on another branch, in its stash, or left by a
             checkout.
         problems: why this cannot be submitted as it is, such as an unfinished rebase. Each says how to mend it.
+        rewritten: the agent has written files of the resumed work again, perhaps with the same content. A script that
+            repeats an interrupted attempt does that.
     """
 
     base: str
@@ -101,6 +103,7 @@ class Saved:
     changed: bool
     strays: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
+    rewritten: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -151,6 +151,15 @@ async def test_earlier_work_is_submitted_unchanged_only_if_the_agent_says_that_i
     assert "half" in story.files((await story.task("parser")).commit)
 
 
+async def test_a_script_that_repeats_an_interrupted_attempt_submits_its_work(story):
+    await story.add("parser")
+    async with story.running("alice", "echo whole > whole; echo written; sleep 60"):
+        await until(has_printed(story))
+    assert await story.run("bob", "echo whole > whole")
+    task = await story.task("parser")
+    assert task.failures == 0 and "whole" in story.files(task.commit)
+
+
 async def test_rejected_work_is_not_submitted_again_as_it_was(story):
     await story.add("parser")
     await story.run("alice", "echo x > parser.py")

@@ -45,7 +45,7 @@ class Circumstances:
     Attributes:
         board: as it is after the run.
         merges: how many tasks were finished when the attempt began.
-        changed: the attempt changed files or made commits.
+        changed: the attempt changed files, wrote resumed ones again, or made commits.
         slept: the machine slept during the attempt.
     """
 

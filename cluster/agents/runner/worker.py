@@ -127,7 +127,8 @@ class Worker(Agent):
         self.show(Activity.WORKING, name, "hands in its work")
         saved = await attempt.save()
         assert saved is not None, "the workspace is open"
-        about = Circumstances(name, await self.connection.read(), attempt.merges, attempt.wrote, detector.slept)
+        changed = attempt.wrote or saved.rewritten
+        about = Circumstances(name, await self.connection.read(), attempt.merges, changed, detector.slept)
         result = outcomes.of_work(run, about)
         if not isinstance(result, Finished):
             await attempt.publish(saved)

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -44,6 +44,8 @@ class GitWorkspace:
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
         self._is_removed = False
+        self._resumed_files: dict[str, int | None] = {}
+        """When each file of the resumed work was last written before the agent started."""
         self.held = ExitStack()
         """Its ports and locks. They are released when it is removed."""
 
@@ -116,7 +118,7 @@ class GitWorkspace:
             saved = await Saver(self._git(), self._source, self.record, self.record.start).save()
         if not self._records.is_live(self.folder):  # some of its files may have been deleted before they were read
             raise RepositoryError(f"the workspace {self.folder} has been removed")
-        return saved
+        return replace(saved, rewritten=self._times_written(self._resumed_files) != self._resumed_files)
 
     async def remove(self) -> None:
         """Delete the workspace; see ``Workspace.remove``."""
@@ -179,6 +181,8 @@ class GitWorkspace:
             if rules.setup or self._post_checkout_hook():
                 git = self._git()
                 set_up = await differences(git, tree, await files_as_tree(git, self.scratch, self.base))
+            if resumed:
+                self._resumed_files = self._times_written(await differences(self._git(), self.base, tree))
             known = tuple(sorted(set(self._source.refs.values())))
             start = Start(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000)
             self.record = replace(self.record, start=start)
@@ -191,6 +195,14 @@ class GitWorkspace:
         resumed = await resume(git, earlier)
         await check_out_submodules(git, self._source)
         return resumed, await files_as_tree(git, self.scratch, self.base)
+
+    def _times_written(self, paths: Iterable[str]) -> dict[str, int | None]:
+        """The modification time of each file; None for one that does not exist."""
+        times: dict[str, int | None] = dict.fromkeys(paths)
+        for path in times:
+            with suppress(OSError):
+                times[path] = (self.folder / path).lstat().st_mtime_ns
+        return times
 
     def _post_checkout_hook(self) -> Path | None:
         hook = self.folder / (private.hooks_in_checkout(self._source) or ".git/hooks") / "post-checkout"
