@@ -67,7 +67,9 @@ def atlas(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Atlas]:
     folder = tmp_path_factory.mktemp("agents")
     repository = Repository(folder / "atlas")
     repository.commit({"readme": "hello\n"})
-    with closing(Program(folder / "log", SWOOSH, "up", repository.path, "--port", free_port())) as up:
+    program = Program(folder / "log", SWOOSH, "up", repository.path, "--port", free_port())
+    with pytest.MonkeyPatch.context() as patched, closing(program) as up:
+        patched.setenv("XDG_CACHE_HOME", str(folder / "cache"))  # workspaces stay out of the real home folder
         up.start()
         up.until_said("is ready")
         yield Atlas(repository.path)
@@ -76,7 +78,8 @@ def atlas(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Atlas]:
 
 def server(atlas: Atlas, name: str) -> Client:
     """The official client, with a server of its own."""
-    return Client(StdioServerParameters(command=SWOOSH, args=["mcp", "--name", name], cwd=atlas.path))
+    cache = {"XDG_CACHE_HOME": os.environ["XDG_CACHE_HOME"]}
+    return Client(StdioServerParameters(command=SWOOSH, args=["mcp", "--name", name], cwd=atlas.path, env=cache))
 
 
 async def ask(client: Client, tool: str, **words: object) -> str:
