@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from cluster.agents.policy.text import SHORT, one_line, short_line
+from swoosh import limits
 from swoosh.hlc import duration_text, time_text
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState, Usage
 
@@ -19,8 +20,6 @@ if TYPE_CHECKING:
 
 MANY = 10
 """Of more new tasks than this, only the number is told."""
-LATEST_TIME_MS = 253_402_300_799_999
-"""The end of the year 9999. An agent may report a later time, but no date can be written for it."""
 _CAUSES: Mapping[str, str] = {
     AttemptCause.LOGIN: "not logged in",
     AttemptCause.LIMIT: "rate or usage limit",
@@ -121,7 +120,7 @@ def _review_trouble(review: Attempt) -> str:
 def _outcome(outcome: str, why: str, until_ms: int = 0) -> str:
     """An outcome with its cause, such as ``unavailable (rate or usage limit, until 2026-01-01 17:00 UTC)``."""
     notes = [_CAUSES.get(why, why)] if why else []
-    if 0 < until_ms <= LATEST_TIME_MS:
+    if 0 < until_ms <= limits.HLC_MS_MAX:  # an agent may report a time for which no date can be written
         notes.append(until_text(until_ms))
     return one_line(f"{outcome} ({', '.join(notes)})" if notes else outcome)
 

@@ -34,7 +34,6 @@ class NotAccepted(Exception):
     def __init__(self, outcome: Refused | Unknown) -> None:
         unknown = "the cluster did not answer in time, so this may or may not have happened"
         super().__init__("; ".join(outcome.reasons) or outcome.code if isinstance(outcome, Refused) else unknown)
-        self.outcome = outcome
 
 
 class ClaimLost(NotAccepted):
@@ -156,22 +155,21 @@ class Attempt:
         """Hand in a published submission, or the address of a result that is not in the repository."""
         work = submission or Submission(commit="", size="")
         holds = work.holds
-        as_released = partial(
+        task_done = partial(
             self._connection.board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence
         )
 
         def done(text: str, key: str | None) -> Awaitable[Outcome]:
-            shown = ([FORBIDDEN] * bool(holds), ()) if text is FORBIDDEN else (holds, work.remarks)
-            return as_released(note=text, holds=shown[0], remarks=shown[1], report=self._report(), idem_key=key)
+            if text is FORBIDDEN:  # the forbidden text may be in a hold or a remark, but a held submission stays held
+                return task_done(note=text, holds=[FORBIDDEN] if holds else [], report=self._report(), idem_key=key)
+            return task_done(note=text, holds=holds, remarks=work.remarks, report=self._report(), idem_key=key)
 
         outcome = await self._connection.step_with_text(done, note)
         if is_from_older_chart(outcome) and holds:
             await self.end(outcomes.failure(f"{holds[0]}; {_OLD_CHART}"))
             raise NotAccepted(Refused(Code.INPUTS_INVALID, (_OLD_CHART,)))
         if is_from_older_chart(outcome):
-            outcome = await self._connection.step_with_text(
-                lambda text, key: as_released(note=text, idem_key=key), note
-            )
+            outcome = await self._connection.step_with_text(lambda text, key: task_done(note=text, idem_key=key), note)
         _check(outcome)
 
     async def end(self, ending: Ending) -> None:
@@ -182,7 +180,7 @@ class Attempt:
             ending.reason,
         )
         if is_from_older_chart(outcome):  # it has no waits, so only a failure keeps the task from being tried for ever
-            failed = ending.outcome not in (AttemptOutcome.UNAVAILABLE, AttemptOutcome.INTERRUPTED)
+            failed = ending.outcome not in scheduling.INCONCLUSIVE
             outcome = await take(
                 lambda text, key: board.give_back(self.name, text, failed=failed, idem_key=key), ending.reason
             )
