@@ -524,7 +524,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, agent, operator]
-      guards: [tasks_fit]
+      guards: [tasks_fit_v2]
       inputs: NewTasks
       unseen: true
       effect: add_tasks
@@ -557,7 +557,7 @@ project:
       inputs: RuleChanges
       unseen: true
       effect: change_task_rules
-      why: An operator sets the setup command or the protected paths. Rules that are not named stay.
+      why: An operator sets the setup command, the protected paths or the caches. Rules that are not named stay.
     TASK_CLAIMED:
       region: tasks
       from: [OPEN]
@@ -630,7 +630,7 @@ project:
       to: OPEN
       by: [agent, operator]
       guards: [verdict_awaited, judged_by_another, judged_by_no_author]
-      inputs: TaskVerdict
+      inputs: SignedVerdict
       entry: entries.task
       unseen: true
       effect: judge_task_v3
@@ -649,12 +649,12 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_accepted]
-      inputs: TaskMerge
+      guards: [task_accepted, check_passed]
+      inputs: CheckedMerge
       entry: entries.task
       unseen: true
-      effect: record_merge
-      why: The accepted commit is part of the target branch.
+      effect: record_merge_v2
+      why: The accepted commit is part of the target branch. It counts as checked if a check that it passed is named.
     TASK_REOPENED:
       region: tasks
       from: [OPEN]
@@ -677,6 +677,45 @@ project:
       unseen: true
       effect: drop_task
       why: The task is not wanted any more.
+    CHECK_STARTED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      inputs: CheckStart
+      unseen: true
+      effect: start_check
+      why: A merger begins a check, and everybody can see what the merge queue waits for.
+    CHECK_FINISHED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [check_current]
+      inputs: CheckReport
+      unseen: true
+      effect: record_check
+      why: The project's check has passed or failed on a tree.
+    TARGET_MOVED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [target_unchanged]
+      inputs: TargetMove
+      unseen: true
+      effect: record_target
+      why: The target branch has a new commit. If it later loses merged work, a merger restores it.
+    TARGET_RESET:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [target_unchanged]
+      inputs: TargetReset
+      unseen: true
+      effect: reset_target
+      why: A person moves the target back. The merged tasks that it loses are opened again or dropped.
 
     EXECUTION_QUORUM_LOST:
       region: recovery

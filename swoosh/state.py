@@ -194,10 +194,11 @@ class Environment(Region, frozen=True):
 
 
 class Verdict(Item, frozen=True):
-    """A member's latest verdict on a task: ``approve`` or ``reject``."""
+    """A member's latest verdict on a task: ``approve`` or ``reject``. statements.py explains ``signature``."""
 
     verdict: str
     reason: str = ""
+    signature: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Task(Item, frozen=True):
@@ -363,6 +364,84 @@ class AnsweredQuestion(Item, frozen=True):
     answer: str
 
 
+class CheckPurpose(StrEnum):
+    """What a check was run on."""
+
+    BATCH = "batch"
+    """The target with one or more submissions merged into it."""
+    TARGET = "target"
+    """The target by itself, to learn whether a failure is a submission's fault."""
+    COMMITS = "commits"
+    """The target with commits that are no submissions: the user's newest ones, or merged work that is restored."""
+    DIAGNOSIS = "diagnosis"
+    """A failing submission on an older target, to find the task together with which it fails."""
+
+
+class CheckOutcome(StrEnum):
+    """How a check ended. A project without a check passes it."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    SETUP_FAILED = "setup_failed"
+
+
+class Check(Item, frozen=True):
+    """One run of the setup command and the check on a git tree. A project's checks are numbered from 1.
+
+    ``purpose`` and ``outcome`` hold values of ``CheckPurpose`` and ``CheckOutcome``. ``rules`` is the
+    ``TaskRules.check_hash`` of the commands; the log entry has their text. ``tasks`` counts the submissions that were
+    checked together. ``output`` is the hash of what was printed, which stays on the machine that ran the check.
+    ``flaky`` says that it passed on a tree on which the check before had failed.
+    """
+
+    number: int
+    purpose: str
+    tree: str
+    rules: str
+    outcome: str
+    tasks: int = 0
+    ended_ms: int = 0
+    duration_ms: int = 0
+    output: str = ""
+    flaky: bool = False
+
+    @property
+    def passed(self) -> bool:
+        """Whether setup and check succeeded."""
+        return self.outcome == CheckOutcome.PASSED
+
+
+class RunningCheck(Item, frozen=True):
+    """The check that was started last, until one ends. If its merger has died, it is over at ``until_ms``."""
+
+    purpose: str
+    tasks: tuple[str, ...]
+    since_ms: int
+    until_ms: int
+
+
+class MergeQueue(Item, frozen=True):
+    """What the log knows of the target and its checks. The queue itself consists of the accepted tasks.
+
+    ``commit`` is where the target ``branch`` belongs; both are empty until a merger has recorded them. ``checks`` are
+    the latest ones, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of the output while
+    the target fails the check by itself. ``foreign`` are the latest commits that others have put on the target.
+
+    ``discarded`` are the latest tips that a person has given up by resetting the target. ``resetting`` is true until a
+    merger has confirmed that the branch has followed.
+    """
+
+    branch: str = ""
+    commit: str = ""
+    checks: tuple[Check, ...] = ()
+    running: RunningCheck | None = None
+    flaky: int = 0
+    target_failure: str = ""
+    foreign: tuple[str, ...] = ()
+    discarded: tuple[str, ...] = ()
+    resetting: bool = False
+
+
 class BoardTask(Item, frozen=True):
     """One task on the board of a project. Tasks are numbered in the order in which they were added.
 
@@ -373,7 +452,12 @@ class BoardTask(Item, frozen=True):
 
     Statechart 5 adds the rest. ``attempts`` are the latest ones, newest last. ``authors`` maps each principal that may
     have written part of the work to its first claim. ``holds`` says why only a person may approve the submission, and
-    ``remarks`` what its reviewer should look at.
+    ``remarks`` what its reviewer should look at. statements.py explains the submission's ``signature``.
+
+    ``checks`` are the latest ones that included the submission. A merged task keeps only the one that passed, and has
+    none if another program reported the merge. ``check_failure`` is the end of the output of its last failed check.
+    ``conflicts`` are the files in which its work conflicted last, and ``fails_with`` the tasks together with which it
+    has failed the check, although each passed alone.
     """
 
     title: str
@@ -403,6 +487,11 @@ class BoardTask(Item, frozen=True):
     answers: tuple[AnsweredQuestion, ...] | msgspec.UnsetType = msgspec.UNSET
     holds: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     remarks: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    signature: str | msgspec.UnsetType = msgspec.UNSET
+    checks: tuple[Check, ...] | msgspec.UnsetType = msgspec.UNSET
+    check_failure: str | msgspec.UnsetType = msgspec.UNSET
+    conflicts: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    fails_with: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
 
     def is_written_by(self, principal: str) -> bool:
         """Whether this principal may have written part of the work."""
@@ -424,8 +513,8 @@ class TaskRules(Item, frozen=True):
     Agents begin on branch ``base``. Accepted work is merged into ``target`` after the command ``check`` has succeeded;
     an empty one checks nothing. ``approvals`` are needed for each task, and after ``tries`` failures a person decides.
 
-    Statechart 5 adds ``setup``, a command that prepares each workspace, and ``protected``, patterns of paths whose
-    change needs a person's approval.
+    Statechart 5 adds ``setup``, a command that prepares each workspace; ``protected``, patterns of paths whose change
+    needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next.
     """
 
     base: str = ""
@@ -435,6 +524,12 @@ class TaskRules(Item, frozen=True):
     tries: int = 3
     setup: str | msgspec.UnsetType = msgspec.UNSET
     protected: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    caches: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def check_hash(self) -> str:
+        """A short hash of the setup command and the check. The result of a check counts only while it is the same."""
+        return digest_hex("check", canonical.encode([self.setup or "", self.check]))[:16]
 
 
 class Tasks(Region, frozen=True):
@@ -443,6 +538,7 @@ class Tasks(Region, frozen=True):
     phase: str = "OPEN"
     rules: TaskRules = TaskRules()
     entries: MerkleMap[BoardTask] = field(default_factory=MerkleMap)
+    queue: MergeQueue | msgspec.UnsetType = msgspec.UNSET
 
 
 class License(Region, frozen=True):

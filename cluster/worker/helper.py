@@ -15,11 +15,13 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 from cluster.agents.forges.pull_requests import forge_of
+from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import git
 from cluster.agents.home import Home, clone_of, home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.pull_requests import Requester
+from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.network.repositories import repository_of
 from cluster.runtime.clock import Clock
@@ -158,13 +160,15 @@ class Helper:
     async def _merge(self, board: _SharedStreamBoard, home: Home) -> None:
         """Merge accepted work, or open pull requests for it."""
         board.tell(f"merges in {home.top}")
-        access, seconds, sandbox = self.settings.forge, self.settings.check_seconds, self.settings.sandbox
+        access, seconds = self.settings.forge, self.settings.check_seconds
+        repository = GitMergeRepository(home, self.clock, self.settings.sandbox)
         if access is None:
-            await Merger(board, home, self.clock, board.tell, check_seconds=seconds, sandbox=sandbox).run()
+            await Merger(board, repository, self.clock, board.tell, check_seconds=seconds).run()
             return
         address = await git(home.git_folder, "remote", "get-url", home.remote or "origin")
         forge = forge_of(access.kind, address, access.token, api=access.api)
-        await Requester(board, home, self.clock, board.tell, forge, check_seconds=seconds, sandbox=sandbox).run()
+        branches = Branches(home.git_folder, home.remote)
+        await Requester(board, repository, branches, forge, self.clock, board.tell, check_seconds=seconds).run()
 
 
 def _needed(phases: Mapping[str, str]) -> list[Service]:

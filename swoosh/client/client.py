@@ -170,6 +170,10 @@ class Client:
         """The principal that signs."""
         return self._signer().principal
 
+    def sign_statement(self, statement: bytes) -> str:
+        """The signature of a statement for a receipt; see ``swoosh.statements``. Nothing is sent."""
+        return self._signer().sign_statement(statement)
+
     # --- proposals ----------------------------------------------------------------------------------------------------
 
     async def propose(

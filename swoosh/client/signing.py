@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from swoosh import principal, signing
+from swoosh import principal, signing, statements
 from swoosh.client.answers import Invalid
 
 
@@ -96,6 +96,10 @@ class Key:
     ) -> str:
         """An elector's vote on exactly this member set of this election."""
         return self._sign(signing.vote_preimage(cluster_id, project, election, member_set_hash, vote))
+
+    def sign_statement(self, statement: bytes) -> str:
+        """The signature of a statement for a receipt; see ``swoosh.statements``."""
+        return statements.sign(self._private, statement)
 
     def _sign(self, data: bytes) -> str:
         return signing.sign(self._private, data)

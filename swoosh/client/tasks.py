@@ -16,13 +16,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from swoosh.client.answers import Outcome, Rejected, State
+from swoosh import statements
+from swoosh.client.answers import Outcome, Refused, Rejected, State
 from swoosh.client.client import AT_ONCE, Client
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import BoardTask, TaskRules, Usage
+from swoosh.state import BoardTask, MergeQueue, TaskRules, Usage
 
-QUIET = ("TASK_CLAIMED", "TASK_RENEWED")
+QUIET = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED")
 """Changes of the board that give nobody anything to do."""
 HOLDS = ("Lifecycle", "Policy", "Control")
 """The regions that ``held`` needs."""
@@ -95,6 +96,28 @@ class Ending(NamedTuple):
     until_ms: int = 0
 
 
+class FinishedCheck(NamedTuple):
+    """What a merger says about a check; ``swoosh.state.Check`` explains the members. It needs statechart 5.
+
+    ``submissions`` has the commit of each task that was checked. ``failure`` is the end of a failed command's output.
+    """
+
+    purpose: str
+    tree: str
+    outcome: str
+    command: str
+    setup: str
+    submissions: Mapping[str, str]
+    duration_ms: int = 0
+    output: str = ""
+    failure: str = ""
+
+    def inputs(self) -> dict[str, Any]:
+        """The check as it is sent."""
+        submissions = [{"task": task, "commit": commit} for task, commit in self.submissions.items()]
+        return {**self._asdict(), "submissions": submissions}
+
+
 def _given(**inputs: Any) -> dict[str, Any]:
     """The inputs that have a value. Those of a newer statechart are sent only then, since an older one refuses them."""
     return {name: value for name, value in inputs.items() if value}
@@ -104,7 +127,7 @@ class Board:
     """The tasks of one project. The client's key signs every step."""
 
     def __init__(self, client: Client, project: str) -> None:
-        self._client, self.project = client, project
+        self.client, self.project = client, project
 
     async def read(self) -> Seen:
         """The rules and all tasks.
@@ -113,13 +136,18 @@ class Board:
             Rejected: there is no such project.
             Unavailable: no node answered in time.
         """
-        state = await self._client.state(self.project, projection=["Tasks"])
+        return (await self.read_with_queue())[0]
+
+    async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
+        """As ``read``, together with what the log knows of the target and its checks at the same moment."""
+        state = await self.client.state(self.project, projection=["Tasks"])
         if state is None:
             raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {self.project}",))
         region = state.projection["Tasks"]
         tasks = msgspec.convert(region["Entries"], dict[str, BoardTask])
         rules = msgspec.convert(region["Rules"], TaskRules)
-        return Seen(rules, dict(sorted(tasks.items(), key=lambda item: item[1].number)))
+        queue = msgspec.convert(region.get("Queue", {}), MergeQueue)
+        return Seen(rules, dict(sorted(tasks.items(), key=lambda item: item[1].number))), queue
 
     async def hold(self) -> str:
         """Why the project takes no step on its tasks now; empty if it does.
@@ -127,7 +155,7 @@ class Board:
         Raises:
             Unavailable: no node answered in time.
         """
-        why, who = held(await self._client.state(self.project, projection=HOLDS))
+        why, who = held(await self.client.state(self.project, projection=HOLDS))
         return f"{why}; only {who} can change that" if who else why
 
     async def changes(self, *but: str) -> AsyncIterator[None]:
@@ -136,13 +164,13 @@ class Board:
         Read the board each time, and you miss nothing. ``but`` names transitions that do not matter to you, such as
         TASK_RENEWED: each agent at work takes one every few seconds.
         """
-        async for event in self._client.watch(self.project, after=AT_ONCE):
+        async for event in self.client.watch(self.project, after=AT_ONCE):
             if event.transition not in but:
                 yield
 
     async def names(self) -> dict[str, str]:
         """Under which names the keys are registered that sign the steps: {principal: name}."""
-        state = await self._client.state(CLUSTER, projection=["Identities"])
+        state = await self.client.state(CLUSTER, projection=["Identities"])
         entries = {} if state is None else state.projection["Identities"]["Entries"]
         return {principal: identity["Name"] for principal, identity in entries.items()}
 
@@ -160,11 +188,18 @@ class Board:
         return await self._step("TASKS_CONFIGURED", idem_key, **inputs)
 
     async def change_rules(
-        self, *, setup: str | None = None, protected: Sequence[str] | None = None, idem_key: str | None = None
+        self,
+        *,
+        setup: str | None = None,
+        protected: Sequence[str] | None = None,
+        caches: Sequence[str] | None = None,
+        idem_key: str | None = None,
     ) -> Outcome:
-        """Set the setup command or the protected paths. A rule that is not given stays; an empty one is removed."""
-        inputs = {"setup": setup, "protected": None if protected is None else list(protected)}
-        given = {name: value for name, value in inputs.items() if value is not None}
+        """Set the setup command, protected paths or caches. A rule that is not given stays; an empty one is removed."""
+        lists = {"protected": protected, "caches": caches}
+        given: dict[str, Any] = {name: list(value) for name, value in lists.items() if value is not None}
+        if setup is not None:
+            given["setup"] = setup
         return await self._step("TASK_RULES_CHANGED", idem_key, **given)
 
     async def claim(self, task: str, *, agent: str, seconds: float, idem_key: str | None = None) -> Outcome:
@@ -193,9 +228,8 @@ class Board:
         With ``holds``, only a person can approve it, for these reasons. ``remarks`` are shown to its reviewer.
         """
         more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
-        return await self._step(
-            "TASK_DONE", idem_key, task=task, commit=commit, branch=branch, evidence=evidence, note=note, **more
-        )
+        inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
+        return await self._signed_step("TASK_DONE", idem_key, statements.submission(self.project, task, commit), inputs)
 
     async def give_back(self, task: str, reason: str, *, failed: bool = False, idem_key: str | None = None) -> Outcome:
         """Open a claimed task for others. After several failures it waits for a person."""
@@ -230,15 +264,22 @@ class Board:
         self, task: str, commit: str, verdict: str, reason: str = "", *, idem_key: str | None = None
     ) -> Outcome:
         """``approve`` or ``reject`` the work of somebody else."""
-        return await self._step("TASK_JUDGED", idem_key, task=task, commit=commit, verdict=verdict, reason=reason)
+        inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason}
+        statement = statements.verdict(self.project, task, commit, verdict, statements.text_hash(reason))
+        return await self._signed_step("TASK_JUDGED", idem_key, statement, inputs)
 
     async def delay(self, task: str, commit: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Say why the accepted commit is not merged yet; nothing if it can be merged now."""
         return await self._step("TASK_DELAYED", idem_key, task=task, commit=commit, reason=reason)
 
-    async def merged(self, task: str, commit: str, merged: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that the accepted commit is part of the target branch, in the commit ``merged``."""
-        return await self._step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged)
+    async def merged(
+        self, task: str, commit: str, merged: str, *, check: int = 0, idem_key: str | None = None
+    ) -> Outcome:
+        """Report that the accepted commit is part of the target branch, in the commit ``merged``.
+
+        ``check`` is the number of a recorded check that it has passed. Without one, the task shows as unchecked.
+        """
+        return await self._step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged, **_given(check=check))
 
     async def reopen(
         self,
@@ -248,21 +289,73 @@ class Board:
         failed: bool = False,
         commit: str = "",
         conflict: bool = False,
+        files: Sequence[str] = (),
+        fails_with: str = "",
         idem_key: str | None = None,
     ) -> Outcome:
         """Open a task that was done, accepted, stuck, merged or dropped.
 
         With ``commit``, only while that commit is accepted and awaits its merge. ``conflict`` says that it no longer
-        merges, which costs the task no try and puts it ahead of new tasks.
+        merges, which costs the task no try and puts it ahead of new tasks; ``files`` says where. ``fails_with`` is a
+        merged task together with which it fails the check.
         """
         inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
-        return await self._step("TASK_REOPENED", idem_key, **inputs, **_given(conflict=conflict))
+        more = _given(conflict=conflict, files=list(files), fails_with=fails_with)
+        return await self._step("TASK_REOPENED", idem_key, **inputs, **more)
 
     async def drop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Take a task off the board."""
         return await self._step("TASK_DROPPED", idem_key, task=task, reason=reason)
 
+    # --- the merge queue; these steps need statechart 5 ---------------------------------------------------------------
+
+    async def start_check(self, purpose: str, tasks: Sequence[str], *, seconds: float) -> Outcome:
+        """Say that a check begins, and how long it may take. ``purpose`` is a value of ``CheckPurpose``."""
+        inputs = {"purpose": purpose, "tasks": list(tasks), "timeout_ms": int(seconds * 1000)}
+        return await self._step("CHECK_STARTED", None, **inputs)
+
+    async def finish_check(self, check: FinishedCheck, *, idem_key: str | None = None) -> Outcome:
+        """Record how a check has ended. It is refused if the rules name other commands by now."""
+        return await self._step("CHECK_FINISHED", idem_key, **check.inputs())
+
+    async def target_moved(
+        self, branch: str, commit: str, *, previous: str, foreign: Sequence[str] = (), idem_key: str | None = None
+    ) -> Outcome:
+        """Record the target's commit in place of ``previous``. No merger made the ``foreign`` commits."""
+        inputs = {"branch": branch, "commit": commit, "previous": previous, "foreign": list(foreign)}
+        return await self._step("TARGET_MOVED", idem_key, **inputs)
+
+    async def reset_target(
+        self,
+        branch: str,
+        commit: str,
+        *,
+        previous: str,
+        discarded: str,
+        tasks: Sequence[str],
+        reason: str,
+        drop: bool = False,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Move the target back to ``commit``, and give up its tip ``discarded``. ``previous`` is its recorded commit.
+
+        The merged ``tasks`` that it loses are opened again, or dropped. A running merger moves the branch.
+        """
+        move = {"branch": branch, "commit": commit, "previous": previous, "discarded": discarded}
+        return await self._step("TARGET_RESET", idem_key, **move, tasks=list(tasks), reason=reason, drop=drop)
+
+    async def _signed_step(
+        self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]
+    ) -> Outcome:
+        """A step with a signed statement for the receipt. Statecharts before 5 know none, so it is then sent without,
+        as is the repetition of a step that was first sent without.
+        """
+        outcome = await self._step(transition, idem_key, **inputs, signature=self.client.sign_statement(statement))
+        if isinstance(outcome, Refused) and outcome.code in (Code.INPUTS_INVALID, Code.IDEM_KEY_REUSED):
+            return await self._step(transition, idem_key, **inputs)
+        return outcome
+
     async def _step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
-        return await self._client.propose(
+        return await self.client.propose(
             transition, project=self.project, inputs=inputs, idem_key=idem_key, on_stale="resubmit"
         )

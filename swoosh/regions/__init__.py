@@ -1,7 +1,7 @@
 """The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code. The board is one region in two files, tasks.py and attempts.py.
+one's state, not its code. The board is one region in three files: tasks.py, attempts.py and merges.py.
 """
 
 from swoosh.regions import (
@@ -14,6 +14,7 @@ from swoosh.regions import (
     ingestion,
     license,
     lifecycle,
+    merges,
     policy,
     registry,
     tasks,
@@ -29,6 +30,7 @@ __all__ = [
     "ingestion",
     "license",
     "lifecycle",
+    "merges",
     "policy",
     "registry",
     "tasks",

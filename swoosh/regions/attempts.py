@@ -41,6 +41,7 @@ LOST_LEASES_FREE = 2
 
 Amount = Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
+Signature = Annotated[str, Meta(pattern="^([0-9a-f]{128})?$")]
 _RETURNS = ("failed", "blocked", "question", "unavailable", "interrupted")
 _WAITS = ("blocked", "question", "unavailable")
 
@@ -77,12 +78,24 @@ class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class TaskSubmission(tasks.TaskWork, frozen=True):
     """A commit and its branch, or else the address of a result that is not in the repository.
 
-    ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at.
+    ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at. ``signature`` goes
+    into the receipt of its merge.
     """
 
     holds: Notes = ()
     remarks: Notes = ()
     attempt: AttemptReport | None = None
+    signature: Signature = ""
+
+
+@inputs
+class SignedVerdict(tasks.TaskVerdict, frozen=True):
+    """``approve`` or ``reject`` for exactly this commit (or evidence); a rejection says why.
+
+    ``signature`` goes into the receipt of the merge.
+    """
+
+    signature: Signature = ""
 
 
 @inputs
@@ -133,15 +146,20 @@ class PastAttempt(Inputs, frozen=True):
 class TaskSetback(tasks.TaskReopening, frozen=True):
     """Why a task is open again. With ``commit``, only while that commit is accepted and not merged.
 
-    ``failed`` counts it among the failures. ``conflict`` says that the commit no longer merges, which is no failure.
+    ``failed`` counts it among the failures. ``conflict`` says that the commit no longer merges, which is no failure,
+    and ``files`` where. ``fails_with`` is a merged task together with which it fails, although it passes alone.
     """
 
     conflict: bool = False
+    files: Annotated[tuple[Text, ...], Meta(max_length=limits.CONFLICTS_KEPT)] = ()
+    fails_with: str = ""
 
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.conflict and (self.failed or not self.commit):
             raise ValueError("conflict: name the commit that conflicts, and leave out failed")
+        if self.fails_with:
+            tasks.check_ids("fails_with", self.fails_with)
 
 
 @inputs
@@ -158,6 +176,12 @@ class RuleChanges(Inputs, frozen=True):
 
     setup: OptionalText | UnsetType = UNSET
     protected: Annotated[tuple[Text, ...], Meta(max_length=limits.PROTECTED_PATHS_MAX)] | UnsetType = UNSET
+    caches: Annotated[tuple[Text, ...], Meta(max_length=limits.CACHES_MAX)] | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        for path in self.caches or ():
+            if {"", ".", "..", ".git"} & set(path.lower().split("/")):
+                raise ValueError(f"caches: expected a folder inside the repository, such as .cache, got {path[:80]!r}")
 
 
 def _check_member(what: str, text: str, kind: type[StrEnum]) -> None:
@@ -181,6 +205,30 @@ def change_task_rules(c: Context) -> Mapping[str, Any]:
     board, sent = c.regions.tasks, msgspec.structs.asdict(c.inputs)
     changes = {name: value or UNSET for name, value in sent.items() if value is not UNSET}
     return {"tasks": replace(board, rules=replace(board.rules, **changes))}
+
+
+@guard
+def tasks_fit_v2(c: Context) -> Verdict:
+    """Reads the board and the new tasks; refuses an id that is taken, an unknown dependency, a circle, or too many
+    unfinished tasks."""
+    held, new = c.regions.tasks.entries, {task.id: task.after for task in c.inputs.tasks}
+    faults = [f"there already is a task {name}; choose another id" for name in new if name in held]
+    faults += [
+        f"task {name} waits for {other}, which is not on the board"
+        for name, after in new.items()
+        for other in after
+        if other not in held and other not in new
+    ]
+    if circle := tasks._circle(new):
+        faults.append(f"tasks wait for each other: {', '.join(circle)}")
+    if len(held) + len(new) > limits.TASKS_MAX:
+        unfinished = sum(not task.is_finished for _, task in held.entries())
+        if unfinished + len(new) > limits.TASKS_MAX:
+            faults.append(
+                f"the board has {unfinished} unfinished tasks and may have {limits.TASKS_MAX}; "
+                f"add these {len(new)} when some are merged or dropped"
+            )
+    return refused(*faults) if faults else passed(f"{len(new)} new tasks")
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -212,8 +260,8 @@ def finish_task_v2(c: Context) -> Mapping[str, Any]:
     sent = c.inputs
     held = {"state": "DONE"} if sent.holds else {}
     attempts = _appended(_task(c), _present_attempt(c, "submitted", "", ""))
-    notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET}
-    return _amended(c, tasks.finish_task(c), attempts=attempts, **notes, **held)
+    notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET, "signature": sent.signature or UNSET}
+    return _amended(c, tasks.finish_task(c), attempts=attempts, checks=UNSET, check_failure=UNSET, **notes, **held)
 
 
 @effect
@@ -343,21 +391,33 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     task, judged = _task(c), tasks.judge_task_v2(c)
     if c.inputs.verdict == tasks.REJECT:
         return _amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=_with_owner(task))
-    if task.holds and not signed_by_operator(c):
-        return _amended(c, judged, state="DONE", since_ms=task.since_ms)
-    return judged
+    verdicts = dict(judged["tasks"].entries[c.inputs.task].verdicts)
+    verdicts[c.principal] = replace(verdicts[c.principal], signature=c.inputs.signature or UNSET)
+    held = {"state": "DONE", "since_ms": task.since_ms} if task.holds and not signed_by_operator(c) else {}
+    return _amended(c, judged, verdicts=verdicts, **held)
 
 
 @effect
 def reopen_task_v2(c: Context) -> Mapping[str, Any]:
-    """Open the task again. A conflict leaves its failures as they are."""
+    """Open the task again. A conflict leaves its failures as they are. Tasks that fail together name each other."""
     task, sent = _task(c), c.inputs
     authors = _with_owner(task) or UNSET
     if sent.conflict:
         attempts, wait = _set_back(task, "conflict", sent.reason), Wait("conflict", sent.reason)
-        return _amended(c, tasks._reopened(c, failed=False), attempts=attempts, authors=authors, wait=wait)
+        opened = tasks._reopened(c, failed=False)
+        return _amended(c, opened, attempts=attempts, authors=authors, wait=wait, conflicts=sent.files or UNSET)
     attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
-    return _amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET)
+    opened = _amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET)
+    board = opened["tasks"].entries
+    if sent.fails_with not in board or sent.fails_with == sent.task:
+        return opened
+    pairs = (sent.task, sent.fails_with), (sent.fails_with, sent.task)
+    return tasks._put(c, [(name, _failing_with(board[name], other)) for name, other in pairs])
+
+
+def _failing_with(task: BoardTask, other: str) -> BoardTask:
+    earlier = (each for each in task.fails_with or () if each != other)
+    return replace(task, fails_with=(*earlier, other)[-limits.REJECTIONS_KEPT :])
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------

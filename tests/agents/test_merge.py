@@ -9,7 +9,10 @@ import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
-from cluster.agents.merging.merger import AGAIN_SECONDS, TARGET, Merger, takeover
+from cluster.agents.merging.batches import AGAIN_SECONDS
+from cluster.agents.merging.merger import Merger
+from cluster.agents.merging.takeover import takeover
+from cluster.agents.policy.target import TARGET
 from swoosh.client import Board, Refused
 from swoosh.outcome import Code
 from tests.helpers.merging import Story, sure

@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.forges.pull_requests import KINDS, ForgeError, forge_of
+from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
 from cluster.agents.merging.pull_requests import Requester
+from cluster.agents.merging.repository import GitMergeRepository
 from swoosh.client.transport import HttpTransport, Reply
 from tests.helpers.forge import TOKEN, Forge
 from tests.helpers.gits import Repository
@@ -29,7 +31,9 @@ class Asked(Story):
     async def ask(self) -> None:
         """What a helper does that has just started."""
         forge = forge_of(self.forge.kind, ADDRESS, TOKEN, api=self.api, transport=self.transport)
-        helper = Requester(self.board("pam"), await home_of(self.place), self.clock, self.said.append, forge)
+        home = await home_of(self.place)
+        repository, branches = GitMergeRepository(home, self.clock), Branches(home.git_folder, home.remote)
+        helper = Requester(self.board("pam"), repository, branches, forge, self.clock, self.said.append)
         await helper.catch_up()
 
 

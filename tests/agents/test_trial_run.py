@@ -4,7 +4,8 @@ import pytest
 
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode, SetupFailed
-from cluster.agents.merging.checks import CheckStatus, trial_run
+from cluster.agents.merging.checks import trial_run
+from cluster.agents.merging.interfaces import CheckStatus
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules

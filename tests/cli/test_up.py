@@ -16,10 +16,10 @@ from cluster.agents.local.membership import Join, OwnCluster, choose_base_port, 
 from cluster.agents.local.monitor import Log, Monitor
 from cluster.agents.local.project import check_new_base
 from cluster.agents.local.trial import find_check
-from cluster.agents.merging.merger import TARGET
 from cluster.agents.names import hold
 from cluster.agents.plans.files import entries_of
 from cluster.agents.policy.report import RunRecord
+from cluster.agents.policy.target import TARGET
 from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import end_in_order

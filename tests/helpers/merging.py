@@ -11,7 +11,9 @@ from pathlib import Path
 from chaos.workload import steer
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.merger import TARGET, Merger
+from cluster.agents.merging.merger import Merger
+from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.policy.target import TARGET
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.client.transport import SystemEntropy
@@ -82,7 +84,7 @@ class Story:
 
     async def merger(self, where: Path | None = None, sandbox: SandboxMode = SandboxMode.OFF) -> Merger:
         home = await home_of(where or self.atlas.path)
-        return Merger(self.board("pam"), home, self.clock, self.said.append, sandbox=sandbox)
+        return Merger(self.board("pam"), GitMergeRepository(home, self.clock, sandbox), self.clock, self.said.append)
 
     def clone(self, name: str, how: str = "--bare") -> Path:
         """A repository on another machine, where agents and mergers share the branches of the first one."""

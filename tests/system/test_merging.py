@@ -10,7 +10,8 @@ import pytest
 
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.merger import TARGET, takeover
+from cluster.agents.merging.takeover import takeover
+from cluster.agents.policy.target import TARGET
 from cluster.agents.workspace.sandbox import choose
 from swoosh.state import TaskRules
 from tests.helpers.merging import Story

@@ -8,7 +8,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import log_file
 from cluster.agents.local.teams import Agents
-from cluster.agents.merging.merger import takeover
+from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.rules import reviewers_for
 from swoosh.client.tasks import Seen
 

@@ -12,10 +12,11 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
-from cluster.agents.merging.merger import LOWERED, TARGET, people_made
+from cluster.agents.merging.takeover import people_made
 from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.rules import approved_enough
+from cluster.agents.policy.rules import LOWERED, approved_enough
+from cluster.agents.policy.target import TARGET
 from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused
 from swoosh.outcome import Code

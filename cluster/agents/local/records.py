@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import log_file, nodes_folder, record_file
-from cluster.agents.merging.merger import takeover
+from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock

@@ -7,7 +7,6 @@ refuse all their work, for a command that the user never chose. A check that the
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -17,7 +16,8 @@ from cluster.agents.git.command import git
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local.files import no_check_file
-from cluster.agents.merging.checks import Checker, Conflict, trial_run
+from cluster.agents.merging.checks import Checker, trial_run
+from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.policy.rules import CHECK_SECONDS, RuleOptions
 from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
 from cluster.agents.workspace.factory import Workspaces
@@ -84,10 +84,9 @@ async def _first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
     tip, newest = await GitRepository(workspaces).base(rules), await missing_commit(workspaces.home, rules)
     if newest is None:
         return tip
-    async with Checker(workspaces, CHECK_SECONDS) as checker:
-        with suppress(Conflict):
-            return await checker.merge(tip, newest, "Trial run", rules)
-    return newest
+    async with Checker(workspaces) as checker:
+        merged = await checker.merge(tip, newest, rules)
+    return newest if isinstance(merged, Conflict) else merged
 
 
 async def find_check(home: Home, commit: str) -> UsualCheck | None:

@@ -26,11 +26,13 @@ from cluster.agents.local.records import report_on
 from cluster.agents.local.server import Server
 from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import TriedRules, missing_commit, try_rules
-from cluster.agents.merging.merger import TARGET, Merger
+from cluster.agents.merging.merger import Merger
+from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.plans.checklist import Entry
 from cluster.agents.plans.files import entries_of
 from cluster.agents.policy.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import RuleOptions, rules_with
+from cluster.agents.policy.target import TARGET
 from cluster.agents.runner.pool import Options
 from cluster.agents.runner.start import run_agents
 from cluster.agents.workspace.factory import Workspaces
@@ -157,7 +159,7 @@ class _Run:
         home, board, agents = self.home, self.board, self.request.agents
         monitor = Monitor(home, board, record, self.log, self.clock)
         parts: list[Awaitable[object]] = [
-            Merger(board, home, self.clock, self._say_for_merger, sandbox=self.sandbox).run(),
+            Merger(board, GitMergeRepository(home, self.clock, self.sandbox), self.clock, self._say_for_merger).run(),
             self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             monitor.follow_board(),
             monitor.refresh(self.display),

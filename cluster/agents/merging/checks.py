@@ -10,12 +10,12 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from enum import Enum, auto
 from typing import Self
 
 from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError, SetupFailed
+from cluster.agents.merging.interfaces import CheckResult, CheckStatus, Conflict
 from cluster.agents.policy import submission
 from cluster.agents.policy.text import listed, short_line
 from cluster.agents.process import Output, run
@@ -33,41 +33,11 @@ _NOT_FOUND = 127
 """The shell's exit code for a program that does not exist."""
 
 
-class CheckStatus(Enum):
-    """How a check has ended."""
-
-    PASSED = auto()
-    FAILED = auto()
-    PROGRAM_MISSING = auto()
-    SETUP_FAILED = auto()
-
-
-@dataclass(frozen=True, slots=True)
-class CheckResult:
-    """The result of setup and check on one commit. ``text`` says how a failed command ended, with its last lines."""
-
-    status: CheckStatus = CheckStatus.PASSED
-    text: str = ""
-
-    @property
-    def passed(self) -> bool:
-        """Whether setup and check succeeded. One that the project does not have counts as a success."""
-        return self.status is CheckStatus.PASSED
-
-
-class Conflict(Exception):
-    """Two commits cannot be merged without a decision about these files; none if they have no common history."""
-
-    def __init__(self, files: tuple[str, ...]) -> None:
-        super().__init__(", ".join(files))
-        self.files = files
-
-
 class Checker:
     """Merges and checks in one workspace, which it opens when it is needed and deletes at the end of ``async with``."""
 
-    def __init__(self, workspaces: Workspaces, seconds: float) -> None:
-        self._workspaces, self._seconds = workspaces, seconds
+    def __init__(self, workspaces: Workspaces) -> None:
+        self._workspaces = workspaces
         self._workspace: GitWorkspace | None = None
 
     async def __aenter__(self) -> Self:
@@ -76,27 +46,17 @@ class Checker:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def merge(self, tip: str, commit: str, message: str, rules: TaskRules) -> str:
+    async def merge(self, tip: str, commit: str, rules: TaskRules) -> str | Conflict:
         """Merge ``commit`` into ``tip``. Returns the merge commit, which is then in the user's repository, on no ref.
 
         Raises:
-            Conflict: that needs a decision.
             RepositoryError: git failed for another reason.
         """
         try:
-            return await self._merge(await self._checkout(tip, rules), commit, message)
+            return await self._merge(await self._checkout(tip, rules), commit, "Trial merge")
         except RepositoryError:
             await self.close()  # the cause may be something that an earlier check has left there
             raise
-
-    async def check(self, commit: str, rules: TaskRules) -> CheckResult:
-        """Run the setup command and the check on a commit. A failure counts only if it happens again in a new
-        workspace: that is cheaper than another run of an agent.
-        """
-        if not (rules.check or rules.setup):
-            return CheckResult()
-        first = await self._check_once(commit, rules)
-        return first if first.passed else await self._check_once(commit, rules)
 
     async def close(self) -> None:
         """Delete the workspace."""
@@ -104,14 +64,14 @@ class Checker:
         if workspace is not None:
             await _remove(workspace)
 
-    async def _merge(self, workspace: GitWorkspace, commit: str, message: str) -> str:
+    async def _merge(self, workspace: GitWorkspace, commit: str, message: str) -> str | Conflict:
         words = ("merge", "--quiet", "--no-ff", "--no-log", "--no-autostash", "--cleanup=whitespace", "-m", message)
         try:
             await workspace.git(*words, commit, **signing_as(NAME, **{"core.hooksPath": os.devnull}))
         except GitError as error:
             files = _paths(await workspace.git("diff", "--name-only", "--diff-filter=U", "-z"))
             if files or "unrelated histories" in str(error):
-                raise Conflict(tuple(files)) from None
+                return Conflict(tuple(files))
             raise
         merged = await workspace.git("rev-parse", "HEAD")
         ref = f"refs/swoosh/merging/{workspace.folder.name}-{merged}"
@@ -119,15 +79,16 @@ class Checker:
         await git(self._workspaces.home.git_folder, "update-ref", "-d", ref)
         return merged
 
-    async def _check_once(self, commit: str, rules: TaskRules) -> CheckResult:
+    async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
+        """Run the setup command and the check on a commit."""
+        await self.close()
         workspace = await self._checkout(commit, rules)
         try:
             await workspace.run_setup(rules)
-            result = await _run_check(workspace, rules.check, self._seconds, self._workspaces.clock)
+            result = await _run_check(workspace, rules.check, seconds, self._workspaces.clock)
         except SetupFailed as failure:
             result = CheckResult(CheckStatus.SETUP_FAILED, str(failure))
-        if not result.passed:
-            await self.close()
+        await self.close()
         return result
 
     async def _checkout(self, commit: str, rules: TaskRules) -> GitWorkspace:

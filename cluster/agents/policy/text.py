@@ -65,3 +65,8 @@ def listed(names: Sequence[str], most: int = 30) -> str:
     """The names with commas between them. Of a long list, the first ones and how many more there are."""
     more = len(names) - most
     return ", ".join(names[:most]) + (f" and {more} more" if more > 0 else "")
+
+
+def named_files(paths: Sequence[str], most: int = 10) -> str:
+    """The first of these paths, each on one line and shortened, for a message."""
+    return listed([short_line(path) for path in paths], most)

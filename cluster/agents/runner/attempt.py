@@ -18,7 +18,7 @@ from functools import partial
 from cluster.agents.interfaces import Execution, Identity, Refusal, Repository, Saved, Submission, Workspace
 from cluster.agents.policy import outcomes, scheduling
 from cluster.agents.runner.connection import Connection
-from cluster.agents.steps import FORBIDDEN, refused_by
+from cluster.agents.steps import FORBIDDEN, is_from_older_chart, refused_by
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.outcome import Code
@@ -215,12 +215,6 @@ async def record(
         ),
         ending.reason,
     )  # fmt: skip
-
-
-def is_from_older_chart(outcome: Outcome) -> bool:
-    """Whether a step was refused because the cluster has not taken up statechart 5 yet."""
-    is_invalid = isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID
-    return is_invalid and "unknown field" in str(outcome)
 
 
 async def _claim(agent: Identity, connection: Connection, name: str) -> Seen:

@@ -1,0 +1,197 @@
+"""Carries out the decisions of the merge queue (policy/queue.py), up to a batch that is ready to land."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
+from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.messages import Landing
+from cluster.agents.merging.notes import ALL, Notes
+from cluster.agents.merging.reasons import Reasons
+from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.merging.target import Progress
+from cluster.agents.policy import queue
+from cluster.agents.policy.queue import Candidate, Results
+from cluster.agents.policy.target import Target
+from cluster.runtime.clock import Clock
+from swoosh.state import Check, CheckPurpose
+
+AGAIN_SECONDS = 600.0
+"""How soon a target that fails its own check is checked again. The cause may lie outside the repository."""
+_MERGES_KEPT = 4_096
+
+
+class Passed(NamedTuple):
+    """Tasks that have passed ``check`` together. ``trial`` is the trial merge that was checked."""
+
+    batch: list[Landing]
+    check: Check
+    trial: str
+
+
+class Batches:
+    """Tries submissions on the target for one merger, and sends back those that conflict or fail.
+
+    What it remembers only saves time: the results of trial merges, and when to check a broken target again.
+    """
+
+    def __init__(
+        self, repository: MergeRepository, log: QueueLog, checks: RecordedChecks, notes: Notes, clock: Clock
+    ) -> None:
+        self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
+        self._reasons = Reasons(repository, checks)
+        self._merges: OrderedDict[tuple[str, str], Merged | Conflict] = OrderedDict()
+        self._landed = ("", "")
+        """The last commit that has landed, and the trial merge with the same files and submissions."""
+        self._usable: set[tuple[str, tuple[str, ...]]] = set()
+        """Submissions that are in this repository, and have no work of these discarded tips."""
+        self._retest_at = 0.0
+        self._largest = queue.BATCH_MAX
+        self._unusable: dict[str, str] = {}
+        """Submissions for which git has failed, with its error."""
+
+    def start_over(self) -> None:
+        """Try again what git has failed at."""
+        self._largest, self._unusable = queue.BATCH_MAX, {}
+
+    def has_landed(self, passed: Passed, commit: str) -> None:
+        """Note that a batch is on the target as ``commit``, so that the trial merges behind it stay valid."""
+        self._landed = commit, passed.trial
+
+    async def advance(self, snapshot: Snapshot, target: Target, names: Sequence[str]) -> Passed | Progress:
+        """Take the next step with these waiting tasks: run one check, send tasks back, or return a batch."""
+        tip = Merged(target.tip, await self._repository.tree(target.tip))
+        results = snapshot.results(tip.tree)
+        row = await self._row(snapshot, target, names, results)
+        if isinstance(row, Progress):
+            return row
+        if not row and not results.is_target_broken:
+            return Progress.NOTHING
+        candidates = [Candidate(name, each.tree, snapshot.waiting[name].checks or ()) for name, each in row.items()]
+        match queue.decide(candidates, results, retest=self._clock.monotonic() >= self._retest_at):
+            case queue.Land(size, check):
+                batch = [Landing(each.task, snapshot.waiting[each.task], each.tree) for each in candidates[:size]]
+                return Passed(batch, check, row[batch[-1].name].commit)
+            case queue.CheckBatch(size):
+                tasks = list(row)[: min(size, self._largest)]
+                await self._check_batch(snapshot, tasks, row[tasks[-1]])
+            case queue.CheckTarget():
+                await self._checks.run(snapshot, CheckPurpose.TARGET, tip, retest=results.is_target_broken)
+                self._retest_at = self._clock.monotonic() + AGAIN_SECONDS
+            case queue.Blame(check):
+                name = candidates[0].task
+                failure = await self._reasons.failure(snapshot, target, name, check)
+                await self._log.failed(name, snapshot.waiting[name], *failure)
+            case queue.TargetBroken():
+                why = f"because it fails by itself: {snapshot.queue.target_failure}"
+                self._notes.note(ALL, f"only work that mends {target.branch} is merged now, {why}")
+                return Progress.BLOCKED
+        return Progress.CHANGED
+
+    async def fits(self, snapshot: Snapshot, target: Target, name: str) -> Merged | Progress:
+        """The merge of one submission into the target. If there is none, the task was sent back or has to wait."""
+        task = snapshot.waiting[name]
+        if task.commit in self._unusable:
+            return self._waits(name, self._unusable[task.commit])
+        if not await self._is_here(snapshot, name):
+            return self._waits(name, f"{self._repository.place} lacks its commit {task.commit}")
+        if await self._has_discarded_work(snapshot, target, task.commit):
+            reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
+            await self._log.conflicts(name, task, reason)
+            return Progress.CHANGED
+        merged = await self._merge(self._start(target), task.commit, snapshot)
+        if isinstance(merged, Merged):
+            return merged
+        if merged.files:
+            reason = await self._reasons.conflict(task.commit, merged.files, target)
+            await self._log.conflicts(name, task, reason, merged.files)
+        else:
+            await self._log.failed(name, task, f"the work has no common history with {target.branch}; begin it there")
+        return Progress.CHANGED
+
+    async def _row(
+        self, snapshot: Snapshot, target: Target, names: Sequence[str], results: Results
+    ) -> dict[str, Merged] | Progress:
+        """The trial merge of each submission on top of those before it, or CHANGED if any were sent back.
+
+        One that conflicts only with another submission waits for a later batch, since the other one may be bad.
+        """
+        row: dict[str, Merged] = {}
+        last: Merged | None = None
+        sent_back = False
+        for name in names:
+            if len(row) == (1 if results.is_target_broken else queue.BATCH_MAX):
+                break
+            try:
+                merged = await self._on_top(snapshot, target, name, last)
+            except (RepositoryError, OSError) as error:
+                self._unusable[snapshot.waiting[name].commit] = str(error)
+                merged = self._waits(name, str(error))
+            sent_back |= merged is Progress.CHANGED
+            if isinstance(merged, Merged) and not results.is_no_repair(merged.tree):
+                row[name] = last = merged
+        return Progress.CHANGED if sent_back else row
+
+    async def _on_top(self, snapshot: Snapshot, target: Target, name: str, last: Merged | None) -> Merged | Progress:
+        commit = snapshot.waiting[name].commit
+        if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
+            merged = await self._merge(last.commit, commit, snapshot)
+            if isinstance(merged, Merged):
+                return merged
+        alone = await self.fits(snapshot, target, name)
+        return Progress.NOTHING if last is not None and isinstance(alone, Merged) else alone
+
+    async def _check_batch(self, snapshot: Snapshot, tasks: list[str], merged: Merged) -> None:
+        """Check a batch. If no workspace can be made for it, smaller ones follow, so one task holds up no other."""
+        try:
+            await self._checks.run(snapshot, CheckPurpose.BATCH, merged, tasks)
+        except (RepositoryError, OSError) as error:
+            self._merges.clear()  # git may have pruned them
+            self._landed, self._largest = ("", ""), max(1, len(tasks) // 2)
+            if len(tasks) == 1:
+                self._unusable[snapshot.waiting[tasks[0]].commit] = str(error)
+
+    async def _is_usable(self, snapshot: Snapshot, target: Target, name: str) -> bool:
+        commit = snapshot.waiting[name].commit
+        return await self._is_here(snapshot, name) and not await self._has_discarded_work(snapshot, target, commit)
+
+    async def _is_here(self, snapshot: Snapshot, name: str) -> bool:
+        task = snapshot.waiting[name]
+        return (task.commit, snapshot.queue.discarded) in self._usable or await self._repository.has(
+            task.commit, task.branch
+        )
+
+    async def _has_discarded_work(self, snapshot: Snapshot, target: Target, commit: str) -> bool:
+        """Whether merging a submission would bring back work that the user has discarded."""
+        if (commit, snapshot.queue.discarded) in self._usable:
+            return False
+        for tip in snapshot.queue.discarded:
+            if await self._repository.has(tip) and await self._repository.shares_beyond(commit, tip, target.tip):
+                return True
+        waiting = {task.commit for task in snapshot.waiting.values()}
+        self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
+        return False
+
+    def _start(self, target: Target) -> str:
+        commit, trial = self._landed
+        return trial if commit == target.tip else target.tip
+
+    async def _merge(self, onto: str, commit: str, snapshot: Snapshot) -> Merged | Conflict:
+        if (onto, commit) not in self._merges:
+            try:
+                self._merges[onto, commit] = await self._repository.merge(onto, commit, snapshot.rules)
+            except RepositoryError:
+                self._merges.clear()  # git may have pruned them
+                self._landed = "", ""
+                raise
+            if len(self._merges) > _MERGES_KEPT:
+                self._merges.popitem(last=False)
+        return self._merges[onto, commit]
+
+    def _waits(self, name: str, why: str) -> Progress:
+        self._notes.note(name, f"{name} cannot be merged yet: {why}")
+        return Progress.NOTHING

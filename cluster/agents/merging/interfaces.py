@@ -1,0 +1,157 @@
+"""What a merger needs from a repository. repository.py implements it with git, and the simulation has a fake."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import NamedTuple, Protocol
+
+from cluster.agents.policy.target import Commit
+from swoosh.state import TaskRules
+
+
+class Merged(NamedTuple):
+    """A trial merge. Its commit can be checked and merged further, but never goes onto the target."""
+
+    commit: str
+    tree: str
+
+
+class Conflict(NamedTuple):
+    """Two commits cannot be merged without a decision about these files; none if they have no common history."""
+
+    files: tuple[str, ...]
+
+
+class CheckStatus(Enum):
+    """How a check has ended."""
+
+    PASSED = auto()
+    FAILED = auto()
+    PROGRAM_MISSING = auto()
+    SETUP_FAILED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    """The result of setup and check on one commit.
+
+    ``text`` says how a failed command ended, with its last lines. ``output`` is the hash of all that was printed,
+    ``sha256-…``, under which that is kept; it is empty if nothing ran.
+    """
+
+    status: CheckStatus = CheckStatus.PASSED
+    text: str = ""
+    output: str = ""
+
+    @property
+    def passed(self) -> bool:
+        """Whether setup and check succeeded. One that the project does not have counts as a success."""
+        return self.status is CheckStatus.PASSED
+
+
+class MergeRepository(Protocol):
+    """The user's repository, with the remote that machines share if there is one.
+
+    Every method may raise ``RepositoryError`` or ``OSError``. Neither is ever a task's fault.
+    """
+
+    @property
+    def place(self) -> str:
+        """Where the branches are, for messages: a folder, or the name of the remote."""
+        ...
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether the branches are those of a remote, so that reading them costs a call."""
+        ...
+
+    def reserved(self) -> AbstractAsyncContextManager[bool]:
+        """Keeps the other mergers of this machine out, and yields False if one of them is here already. It removes
+        what earlier mergers have left behind, and at its end what this one has.
+        """
+        ...
+
+    # --- branches -----------------------------------------------------------------------------------------------------
+
+    async def tips(self, *branches: str) -> Mapping[str, str]:
+        """The newest commit of each of these branches that exists. Commits of a remote are fetched."""
+        ...
+
+    async def main(self) -> str:
+        """The branch that is checked out, or the remote's default branch; empty if there is none."""
+        ...
+
+    async def checked_out(self, branch: str) -> str:
+        """The folder in which a branch is checked out; empty if there is none."""
+        ...
+
+    async def move(self, branch: str, commit: str, old: str) -> bool:
+        """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Returns whether it moved.
+
+        An empty ``old`` creates the branch.
+        """
+        ...
+
+    async def pin(self, commit: str) -> None:
+        """Keep the target's recorded commit from being pruned, wherever the branch goes."""
+        ...
+
+    async def forget(self, tasks: Sequence[str], tip: str) -> None:
+        """Delete those branches of these tasks that ``tip`` contains. Errors are ignored."""
+        ...
+
+    async def former_commits(self, branch: str) -> set[str]:
+        """The commits that a branch has had, and has lost by an amend, a rebase or a reset. None for a remote."""
+        ...
+
+    # --- commits ------------------------------------------------------------------------------------------------------
+
+    async def has(self, commit: str, branch: str = "") -> bool:
+        """Whether this repository has a commit, if need be after fetching it or the ``branch`` that it is on."""
+        ...
+
+    async def contains(self, tip: str, commit: str) -> bool:
+        """Whether ``commit`` is ``tip`` or one of its ancestors."""
+        ...
+
+    async def shares_beyond(self, one: str, other: str, tip: str) -> bool:
+        """Whether two commits have a common ancestor that ``tip`` does not contain."""
+        ...
+
+    async def tree(self, commit: str) -> str:
+        """The tree of a commit."""
+        ...
+
+    async def history(
+        self,
+        tip: str,
+        *,
+        without: Sequence[str] = (),
+        first_parent: bool = True,
+        paths: Sequence[str] = (),
+        most: int = 0,
+    ) -> list[Commit]:
+        """``tip`` and its ancestors, oldest first, except those that a commit in ``without`` contains.
+
+        With ``paths``, only those that change one of these files against their first parent. With ``most``, only so
+        many of the newest ones.
+        """
+        ...
+
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+        """Merge ``commit`` into ``onto``, and move no branch. If ``onto`` contains it already, the tree stays the same.
+
+        Entries that both sides have added to a changelog are all kept.
+        """
+        ...
+
+    async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
+        """Write a commit in the merger's name, on no branch. The message is kept exactly."""
+        ...
+
+    async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
+        """Run the setup command and the check once, in a new workspace with the files of ``commit``."""
+        ...

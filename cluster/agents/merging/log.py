@@ -1,0 +1,188 @@
+"""A merger's reads and steps on the board.
+
+A cluster that has not taken up statechart 5 cannot record checks or the target. The merger then keeps both in memory,
+so it works as usual, but a restart forgets them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.agents.merging.notes import Notes
+from cluster.agents.policy.queue import Results
+from cluster.agents.policy.text import head, short_line, tail
+from cluster.agents.steps import is_from_older_chart, refused_by, with_text
+from cluster.runtime.clock import Clock
+from swoosh import limits
+from swoosh.client import Accepted, Board, Outcome, Refused
+from swoosh.client.tasks import FinishedCheck, Seen
+from swoosh.merkle import MerkleMap
+from swoosh.outcome import Code
+from swoosh.regions.merges import CheckReport, with_check
+from swoosh.state import BoardTask, CheckPurpose, MergeQueue, TaskRules, Tasks, TaskState
+
+_OVERTAKEN = ("task_accepted", "task_reopenable", "check_passed", "check_current", "target_unchanged")
+"""Guards that refuse a step because another merger or a person was faster."""
+
+
+class NotRecorded(Exception):
+    """The cluster has not accepted a step. The merger tries again later."""
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """The board at one moment. ``waiting`` are the accepted tasks that have a commit, longest waiting first."""
+
+    board: Seen
+    queue: MergeQueue
+    waiting: dict[str, BoardTask]
+
+    @property
+    def rules(self) -> TaskRules:
+        """The project's rules."""
+        return self.board.rules
+
+    def results(self, target_tree: str) -> Results:
+        """What is known of checks, for a target with this tree."""
+        checks = chain(self.queue.checks, *(task.checks or () for task in self.waiting.values()))
+        return Results(checks, self.rules.check_hash, target_tree)
+
+
+class QueueLog:
+    """Takes one merger's steps. A step that returns has been taken, or is no longer needed: read the board again.
+
+    Every method may raise ``Unavailable``, and each step ``NotRecorded``.
+    """
+
+    def __init__(self, board: Board, clock: Clock, notes: Notes) -> None:
+        self._board, self._clock, self._notes = board, clock, notes
+        self._memory: Tasks | None = None
+        """Stands in for the log of a cluster with an older statechart."""
+        self._unrecorded: tuple[FinishedCheck, str] | None = None
+        """A check that the cluster has not taken yet, with its idempotency key. It may have run for long."""
+        self._latest: Snapshot | None = None
+        self._explained: dict[tuple[str, str], str] = {}
+        """The last reason that this merger has put on the board, by task and commit."""
+
+    @property
+    def records_checks(self) -> bool:
+        """Whether other mergers' checks are in the log, too."""
+        return self._memory is None
+
+    async def read(self) -> Snapshot:
+        """The board, after a check that could not be recorded earlier has been recorded."""
+        await self._record_check()
+        board, queue = await self._board.read_with_queue()
+        accepted = ((name, board.tasks[name]) for name in board.in_state(TaskState.ACCEPTED))
+        waiting = {name: task for name, task in sorted(accepted, key=lambda item: item[1].since_ms) if task.commit}
+        if self._memory is not None:
+            queue = self._memory.queue or MergeQueue()
+            for name, known in self._memory.entries.entries():
+                if name in waiting and waiting[name].since_ms == known.since_ms:
+                    waiting[name] = replace(waiting[name], checks=known.checks, check_failure=known.check_failure)
+        self._latest = Snapshot(board, queue, waiting)
+        return self._latest
+
+    async def still_holds(self, snapshot: Snapshot, tasks: Sequence[str] = ()) -> bool:
+        """Whether the project takes steps, and its rules, its recorded target and these tasks are unchanged."""
+        if await self._board.hold():
+            return False
+        now = await self.read()
+        same_tasks = all(
+            name in now.waiting and now.waiting[name].commit == snapshot.waiting[name].commit for name in tasks
+        )
+        same_target = (now.queue.commit, now.queue.discarded) == (snapshot.queue.commit, snapshot.queue.discarded)
+        return same_tasks and same_target and now.rules == snapshot.rules
+
+    # --- checks and the target ----------------------------------------------------------------------------------------
+
+    async def start_check(self, purpose: CheckPurpose, tasks: Sequence[str], seconds: float) -> None:
+        """Show what is being checked."""
+        self._is_in_log(await self._board.start_check(purpose, tasks, seconds=seconds))
+
+    async def finish_check(self, check: FinishedCheck) -> None:
+        """Record a check. If that fails, the next ``read`` tries again."""
+        check = check._replace(failure=head(check.failure, limits.TEXT_CHARS_MAX))
+        self._unrecorded = check, self._board.client.new_key(self._board.project, "CHECK_FINISHED")
+        await self._record_check()
+
+    async def _record_check(self) -> None:
+        if self._unrecorded is None:
+            return
+        check, key = self._unrecorded
+
+        def step(failure: str) -> Awaitable[Outcome]:
+            return self._board.finish_check(check._replace(failure=failure), idem_key=key)
+
+        outcome = await with_text(step, check.failure)
+        if isinstance(outcome, Refused) and (outcome.findings or outcome.code == Code.INPUTS_INVALID):
+            self._unrecorded = None  # it would never be accepted
+        if not self._is_in_log(outcome) and self._latest:
+            board = Tasks("OPEN", self._latest.rules, MerkleMap(self._latest.waiting), self._latest.queue)
+            report = msgspec.convert(check.inputs(), CheckReport)
+            self._memory = with_check(board, report, self._clock.wall_us() // 1000)
+        self._unrecorded = None
+
+    async def target_moved(self, snapshot: Snapshot, branch: str, commit: str, foreign: Sequence[str] = ()) -> bool:
+        """Record the target's commit. Returns False if somebody else has recorded one since the snapshot."""
+        latest = foreign[-limits.TARGET_COMMITS_KEPT :]
+        outcome = await self._board.target_moved(branch, commit, previous=snapshot.queue.commit, foreign=latest)
+        if self._is_in_log(outcome):
+            return isinstance(outcome, Accepted)
+        self._memory = replace(self._memory or Tasks(), queue=replace(snapshot.queue, branch=branch, commit=commit))
+        return True
+
+    def _is_in_log(self, outcome: Outcome) -> bool:
+        """Whether the cluster knows the step. From then on, or else until then, its log is used instead of memory."""
+        if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
+            self._memory = self._memory or Tasks()
+            return False
+        _require(outcome)
+        self._memory = None
+        return True
+
+    # --- tasks --------------------------------------------------------------------------------------------------------
+
+    async def merged(self, name: str, task: BoardTask, commit: str, check: int = 0) -> None:
+        """Report that a task is merged in ``commit``, after the check with this number."""
+        _require(await self._board.merged(name, task.commit, commit, check=check if self.records_checks else 0))
+
+    async def failed(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
+        """Open a task again, at the cost of a try."""
+        await self._reopen(name, task, reason, partial(self._board.reopen, failed=True, fails_with=fails_with))
+
+    async def conflicts(self, name: str, task: BoardTask, reason: str, files: Sequence[str] = ()) -> None:
+        """Open a task again because its work no longer fits. That costs no try, except before statechart 5."""
+        named = [cleaned for path in files[: limits.CONFLICTS_KEPT] if (cleaned := head(short_line(path)))]
+        await self._reopen(name, task, reason, partial(self._board.reopen, conflict=True, files=named))
+
+    async def _reopen(self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]) -> None:
+        reason = head(reason, limits.TEXT_CHARS_MAX)
+        outcome = await with_text(partial(step, name, commit=task.commit), reason)
+        if isinstance(outcome, Refused) and outcome.findings:  # in the name of a file
+            outcome = await with_text(partial(step, name, commit=task.commit, files=()), reason)
+        if is_from_older_chart(outcome):
+            outcome = await with_text(partial(self._board.reopen, name, commit=task.commit, failed=True), reason)
+        _require(outcome)
+
+    async def explain(self) -> None:
+        """Put on the board why each accepted task waits. Mergers that disagree each write their reason only once."""
+        explained = {}
+        for name, task in self._latest.waiting.items() if self._latest else ():
+            why = tail(self._notes.why(name), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX)
+            if why not in (task.delay, self._explained.get((name, task.commit))):
+                _require(await with_text(partial(self._board.delay, name, task.commit), why))
+            explained[name, task.commit] = why
+        self._explained = explained
+
+
+def _require(outcome: Outcome) -> None:
+    if not isinstance(outcome, Accepted) and not refused_by(outcome, *_OVERTAKEN):
+        why = outcome if isinstance(outcome, Refused) else outcome.reason
+        raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {why}")

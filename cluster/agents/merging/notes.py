@@ -1,0 +1,36 @@
+"""Tells the user why a merger waits, without repeating itself."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+ALL, BASE, TAKEN_BACK = "all tasks", "the base branch", "commits taken back"
+"""What a note can be about, besides one task. No task id has a space."""
+
+
+class Notes:
+    """The reasons to wait that a merger has found in its present pass. ``say`` tells the user of a single event."""
+
+    def __init__(self, say: Callable[[str], None]) -> None:
+        self.say = say
+        self._present: dict[str, str] = {}
+        self._said: dict[str, str] = {}
+
+    def begin_pass(self) -> None:
+        """Forget the reasons of the last pass. Those that still hold will be found again."""
+        self._present = {}
+
+    def note(self, about: str, text: str) -> None:
+        """Say why something waits, unless that was the last thing said about it."""
+        self._present[about] = text
+        if self._said.get(about) != text:
+            self._said[about] = text
+            self.say(text)
+
+    def why(self, task: str) -> str:
+        """Why a task waits; empty if nothing is in its way."""
+        return self._present.get(task) or self._present.get(ALL, "")
+
+    def all_done(self) -> None:
+        """Nothing waits any more, so a reason that comes back later is said again."""
+        self._said = dict(self._present)

@@ -1,0 +1,61 @@
+"""Runs a check for a merger, and records its start and its result in the log."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from cluster.agents.merging.interfaces import CheckResult, CheckStatus, Merged, MergeRepository
+from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.notes import Notes
+from cluster.agents.policy.text import listed
+from cluster.runtime.clock import Clock
+from swoosh.client.tasks import FinishedCheck
+from swoosh.state import CheckOutcome, CheckPurpose
+
+_OUTCOMES = {CheckStatus.PASSED: CheckOutcome.PASSED, CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED}
+_TASKS_NAMED = 5
+
+
+class RecordedChecks:
+    """The checks of one merger. Each may take ``seconds``."""
+
+    def __init__(self, repository: MergeRepository, log: QueueLog, notes: Notes, clock: Clock, seconds: float) -> None:
+        self._repository, self._log, self._notes, self._clock, self._seconds = repository, log, notes, clock, seconds
+
+    async def run(
+        self,
+        snapshot: Snapshot,
+        purpose: CheckPurpose,
+        merged: Merged,
+        tasks: Sequence[str] = (),
+        *,
+        retest: bool = False,
+    ) -> CheckResult:
+        """Check a commit into which these tasks were merged.
+
+        The board first gets the present reasons why tasks wait: with an outdated one, it would seem during a long check
+        that only a person can help. A ``retest`` of a broken target leaves them as they are.
+        """
+        rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
+        if rules.check or rules.setup:
+            if not retest:
+                await self._log.explain()
+            await self._log.start_check(purpose, tasks, self._seconds)
+            result = await self._repository.check(merged.commit, rules, self._seconds)
+        counted = tasks if purpose is CheckPurpose.BATCH else ()
+        check = FinishedCheck(
+            purpose=purpose,
+            tree=merged.tree,
+            outcome=_OUTCOMES.get(result.status, CheckOutcome.FAILED),
+            command=rules.check,
+            setup=rules.setup or "",
+            submissions={name: snapshot.waiting[name].commit for name in counted},
+            duration_ms=round((self._clock.monotonic() - began) * 1000),
+            output=result.output,
+            failure=result.text,
+        )
+        await self._log.finish_check(check)
+        if result.passed and snapshot.results(merged.tree).failures(merged.tree):
+            blameless = f", so {listed(tasks, _TASKS_NAMED)} is not to blame" if len(tasks) == 1 else ""
+            self._notes.say(f"the check is flaky: it failed and then passed on the same files{blameless}")
+        return result

@@ -1,0 +1,46 @@
+"""Signed statements for receipts: "I submit this commit" and "this is my verdict on it".
+
+A proposal's own signature covers the free text that agents write, so it cannot be checked without that text. A
+statement has only its hash. The SDK sends the statement's signature with the step, the board keeps it, and the merger
+copies it into the merge commit, where anybody can verify it. The reducer does not verify it.
+
+A statement names no cluster, so it stays valid when a cluster is restored from a backup. Signatures are written in hex,
+which no rule for secrets mistakes for a token.
+"""
+
+from __future__ import annotations
+
+import base64
+import unicodedata
+
+from swoosh import canonical, principal, signing
+from swoosh.hashing import digest, is_hex, preimage
+
+
+def submission(project: str, task: str, commit: str) -> bytes:
+    """The bytes that whoever submits a commit signs."""
+    return preimage("task-submission", canonical.encode({"project": project, "task": task, "commit": commit}))
+
+
+def verdict(project: str, task: str, commit: str, verdict: str, reason_hash: str) -> bytes:
+    """The bytes that whoever approves or rejects a commit signs."""
+    members = {"project": project, "task": task, "commit": commit, "verdict": verdict, "reason": reason_hash}
+    return preimage("task-verdict", canonical.encode(members))
+
+
+def text_hash(text: str) -> str:
+    """The hash that stands for free text. It is that of the composed form (NFC), in which the SDK sends all text."""
+    return digest("text", unicodedata.normalize("NFC", text))
+
+
+def sign(key: signing.Signer, statement: bytes) -> str:
+    """The signature, as 128 hex digits."""
+    return key.sign(statement).hex()
+
+
+def verify(signer: str, statement: bytes, signature: str) -> bool:
+    """Whether the principal ``signer`` has signed this statement."""
+    key = principal.key_of(signer)
+    if key is None or not is_hex(signature, 2 * signing.SIGNATURE_BYTES):
+        return False
+    return signing.verify(key, statement, base64.b64encode(bytes.fromhex(signature)).decode())
