@@ -175,6 +175,11 @@ def bind(chart: Chart) -> None:
     for what, table in (("guard", GUARDS), ("effect", EFFECTS), ("choice", CHOICES), ("inputs", INPUTS)):
         faults += [f"the chart names {what} {name}, which no code defines" for name in sorted(used[what] - set(table))]
     for transition in () if faults else chart.transitions():
+        faults += [
+            f"{transition.name}: {transition.inputs} has no {path}"
+            for path in transition.logged
+            if path.partition(".")[0] not in INPUTS[transition.inputs].__struct_fields__
+        ]
         if transition.entry is not None:
             places = (REGIONS[ProjectRegions][transition.region], INPUTS[transition.inputs])
             faults += [

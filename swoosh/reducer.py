@@ -275,7 +275,22 @@ def _accept(
     record = _record(transition, project, place, proposal, outcomes, after_regions.epoch, post_hash)
     if part != WHOLE:
         record = msgspec.structs.replace(record, decided_on={part.name: part.hash})
+    if transition.logged:
+        record = msgspec.structs.replace(record, logged_inputs=_logged(transition, context.inputs))
     return step(project, record, after_regions, hashes, context.registry.setting("redactions"))
+
+
+def _logged(transition: Transition, inputs: object) -> dict[str, Any]:
+    """The inputs that the record shows, so that the history can be read without the proposals."""
+    found = {}
+    for path in transition.logged:
+        name, _, member = path.partition(".")
+        value = getattr(inputs, name)
+        if isinstance(value, tuple):
+            value = [getattr(each, member) if member else each for each in value]
+        if value:
+            found[name] = value
+    return found
 
 
 def step(

@@ -18,6 +18,7 @@ class WalRecord(msgspec.Struct, frozen=True):
     """One accepted transition. ``timestamp`` is the leader stamp in microseconds; ``seq`` counts per project from 1.
 
     ``decided_on`` is there if the proposal named a part of the project in place of HEAD: {its path: the hash named}.
+    ``logged_inputs`` has those inputs that the chart lists under ``logged``, unless they are empty.
     """
 
     index: int
@@ -40,6 +41,7 @@ class WalRecord(msgspec.Struct, frozen=True):
     state_post_hash: str
     prev_record_hash: str
     decided_on: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
+    logged_inputs: dict[str, str | int | bool | list[str]] | msgspec.UnsetType = msgspec.UNSET
 
 
 def encode(record: WalRecord) -> bytes:
