@@ -11,7 +11,7 @@ from typing import Any
 
 from chaos.simulation.plan import Plan
 from chaos.simulation.run import Result
-from cluster.runtime.process import end_with_parent
+from cluster.runtime.system import end_with_parent
 
 SEEDS_PER_PROCESS = 50
 

@@ -2,7 +2,8 @@
 
 The output goes straight to a file, so it is complete whatever happens to this process, and a command never waits for a
 reader. The command has a session of its own: Ctrl-C in a terminal does not reach it, and it cannot ask questions there.
-It ends together with everything that it has started in its folder, also servers in sessions of their own.
+It ends together with everything that it has started in its folder, also servers in sessions of their own. If this
+process is killed, a watchdog ends them.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ from pathlib import Path
 from cluster.agents.interfaces import Command
 from cluster.agents.policy.runs import Exit, Stop
 from cluster.agents.policy.text import CHARS, LINES, tail
+from cluster.runtime import system
 from cluster.runtime.clock import Clock, done_by
-from cluster.runtime.process import end_with_parent, working_in
+from cluster.runtime.watchdog import GRACE_SECONDS, MARK, ProcessTree, stopping
 
 LOOK_SECONDS, BUSY_LOOK_SECONDS = 0.2, 0.005
 """How often the output is read: usually, and while more arrives than one read takes."""
 FROZEN_SECONDS = 2.0
 """A longer gap between two looks means that the machine slept or this process was frozen. It is not counted."""
-GRACE_SECONDS = 4.0
 LOG_BYTES_MAX = 32 << 20
 """Of a longer output, the file keeps the first ``HEAD_BYTES`` and the last ``END_BYTES``."""
 HEAD_BYTES, END_BYTES = 1 << 20, 4 << 20
@@ -34,7 +35,7 @@ LINE_BYTES_MAX = 1 << 20
 GAP = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
 _READ_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 16 << 10, 64 << 10
 _FOLDER = "SWOOSH_FOLDER"
-"""The variable by which the processes of a command are recognized."""
+"""The variable that tells a command its workspace."""
 
 
 class Output:
@@ -131,11 +132,9 @@ class _Follower:
         """Punch a hole into the file. Unlike shortening it, that cannot lose what the command appends meanwhile."""
         until = self._size - END_BYTES
         until -= until % mmap.ALLOCATIONGRANULARITY
-        try:
-            with mmap.mmap(self._file, until - self._freed, offset=self._freed) as middle:
-                middle.madvise(mmap.MADV_REMOVE)
+        if system.punch_hole(self._file, self._freed, until):
             self._freed = until
-        except (AttributeError, OSError, ValueError):  # not Linux, or a file system without holes
+        else:
             self._shorten()
 
     def _shorten(self) -> None:
@@ -166,18 +165,24 @@ async def run(
     Raises:
         OSError: it could not be started, or the disk is full.
     """
-    with (stdin or Path(os.devnull)).open("rb") as source, output.path.open("a+b", buffering=0) as log:
+    with (
+        (stdin or Path(os.devnull)).open("rb") as source,
+        output.path.open("a+b", buffering=0) as log,
+        stopping(command.folder, held) as watchdog,
+    ):
         follower = _Follower(output, log.fileno())
         follower.check_room()
+        environment = {**command.environment, _FOLDER: str(command.folder), MARK: watchdog.mark}
         process = await asyncio.create_subprocess_exec(
-            *command.words, cwd=command.folder, env={**command.environment, _FOLDER: str(command.folder)},
-            start_new_session=True, pass_fds=held, stdin=source, stdout=log, stderr=log, preexec_fn=_end_with_us,
+            *command.words, cwd=command.folder, env=environment, start_new_session=True, pass_fds=held,
+            stdin=source, stdout=log, stderr=log,
         )  # fmt: skip
         ended = asyncio.ensure_future(process.wait())
         try:
+            watchdog.watch(process.pid)
             result = await _watch(ended, follower, clock, seconds, silence, is_hopeless)
         finally:
-            await _stop(process.pid, command.folder, ended, clock)
+            await _stop(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
             follower.look()
             while follower.is_behind:
                 await clock.sleep(0)
@@ -216,24 +221,11 @@ async def _watch(
             return Exit(Stop.SILENCE, signal.SIGTERM, ran)
 
 
-async def _stop(group: int, folder: Path, ended: asyncio.Future[int], clock: Clock) -> None:
+async def _stop(tree: ProcessTree, ended: asyncio.Future[int], clock: Clock) -> None:
     """End what is left of a command: politely at first, then by force."""
-    _signal(group, folder, signal.SIGTERM)
-    try:
-        await done_by(clock, clock.monotonic() + GRACE_SECONDS, ended)
-    finally:
-        _signal(group, folder, signal.SIGKILL)
+    if tree.send(signal.SIGTERM):
+        try:
+            await done_by(clock, clock.monotonic() + GRACE_SECONDS, ended)
+        finally:
+            tree.send(signal.SIGKILL)
     await ended
-
-
-def _end_with_us() -> None:
-    """Runs in the child: if this process is killed, nobody else would end the command."""
-    end_with_parent(signal.SIGTERM)
-
-
-def _signal(group: int, folder: Path, number: signal.Signals) -> None:
-    with suppress(ProcessLookupError, PermissionError):  # all of them have ended
-        os.killpg(group, number)
-    for process in working_in(folder, f"{_FOLDER}={folder}"):
-        with suppress(ProcessLookupError, PermissionError):
-            os.kill(process, number)

@@ -38,7 +38,7 @@ def mcp(ctx: click.Context, name: str, listen: str | None) -> None:
         check_ids("--name", name)
         run(until_stopped(_over_http(listen) if listen else _over_stdio(name)))
     except ModuleNotFoundError as error:
-        fail(f"`swoosh mcp` needs the package {error.name}: `make install` in the folder of SWOOSH brings it")
+        fail(f"the package {error.name} is missing from this installation; install SWOOSH again with pip, pipx or uv")
     except (OSError, ValueError) as error:
         fail(str(error))
 

@@ -288,7 +288,7 @@ def _tracing() -> ModuleType:
         from cluster.telemetry import traces
     except ImportError:
         raise Misconfigured(
-            "traces.url needs the extra `otel`: `make install` in the folder of SWOOSH brings it"
+            "traces.url needs the extra `otel`; install SWOOSH again as `swoosh[otel]`, with pip, pipx or uv tool"
         ) from None
     return traces
 

@@ -19,7 +19,7 @@ from cluster.integrity.keep_history import keep
 from cluster.integrity.verify import Report, examine_projects, examine_replay, examine_state
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.process import end_with_parent
+from cluster.runtime.system import end_with_parent
 from cluster.storage.charts import packaged_chart
 from cluster.storage.history import LIMITS, Limits
 from cluster.storage.kv import KeyValue, StoreMissing

@@ -22,7 +22,7 @@ from typing import IO, Any
 import msgspec
 
 from cluster.integrity.replay import Replay
-from cluster.runtime.process import end_with_parent
+from cluster.runtime.system import end_with_parent
 from cluster.storage import history
 from cluster.storage.charts import packaged_chart
 from cluster.storage.history import Entry, History, Mark, Part

@@ -6,6 +6,8 @@ import errno
 import socket
 from ipaddress import ip_address
 
+from cluster.runtime import system
+
 
 def is_taken(address: tuple[str, int]) -> bool:
     """Whether a program of this machine listens on a loopback address. It is bound for a moment, as a node would bind
@@ -18,8 +20,13 @@ def is_taken(address: tuple[str, int]) -> bool:
             return False
     except ValueError:  # the name of a host
         return False
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    return any(_is_in_use(family, each, port) for each in system.hosts_to_probe(host))
+
+
+def _is_in_use(family: socket.AddressFamily, host: str, port: int) -> bool:
     try:
-        with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:
+        with socket.socket(family) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             probe.bind((host, port))
     except OSError as error:

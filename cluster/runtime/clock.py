@@ -16,6 +16,8 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol, TypeVar
 
+from cluster.runtime import system
+
 T = TypeVar("T")
 
 
@@ -66,7 +68,7 @@ class SystemClock:
         return time.time_ns() // 1_000
 
     def uptime_us(self) -> int:
-        return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000
+        return system.uptime_ns() // 1_000
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from cluster.runtime import system
+
 DRAFT = ".draft"
 """Ends the name of a file that is being written."""
 
@@ -19,7 +21,7 @@ def new_file(path: Path) -> Iterator[Path]:
     draft = path.with_name(path.name + DRAFT)
     try:
         yield draft
-        sync_path(draft, os.fsync)
+        sync_path(draft, system.sync)
         draft.rename(path)
         sync_names(path.parent)
     finally:
@@ -29,7 +31,7 @@ def new_file(path: Path) -> Iterator[Path]:
 def sync_names(path: Path) -> None:
     """Make the names in a directory durable. Only then does a new file survive a crash. Raises OSError."""
     try:
-        sync_path(path, os.fsync)
+        sync_path(path, system.sync)
     except OSError as error:
         if error.errno != errno.EINVAL:  # some network file systems sync no directories
             raise
@@ -38,7 +40,7 @@ def sync_names(path: Path) -> None:
 def sync_tree(path: Path) -> None:
     """Make a file or directory durable: its name and all that is in it. Raises OSError."""
     for each in (path.parent, path, *path.rglob("*")):
-        sync_names(each) if each.is_dir() else sync_path(each, os.fsync)
+        sync_names(each) if each.is_dir() else sync_path(each, system.sync)
 
 
 def sync_path(path: Path, sync: Callable[[int], None]) -> None:

@@ -8,7 +8,8 @@ from __future__ import annotations
 import runpy
 import sys
 
-from cluster.runtime.process import resting, run_when_idle
+from cluster.runtime.process import resting
+from cluster.runtime.system import run_when_idle
 
 
 def main() -> None:

@@ -96,6 +96,8 @@ class Vault:
         try:
             with self.path.open("rb") as file:
                 status = os.fstat(file.fileno())
+                if file.seekable():  # on macOS, opening /dev/fd/N again does not rewind it
+                    file.seek(0)
                 lines = text_file.decode(file.read()).splitlines()
         except OSError as error:
             raise SecretError(

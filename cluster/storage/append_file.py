@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
-from cluster.runtime import durable
+from cluster.runtime import durable, system
 
 _CHUNK = 64 << 10
 
@@ -73,7 +73,7 @@ def append(path: Path, lines: bytes, bytes_max: int = 0) -> None:
         file.seek(end)
         try:
             _write(file, lines)
-            os.fsync(file.fileno())
+            system.sync(file.fileno())
             if end == 0:  # the file may be new
                 durable.sync_names(path.parent)
         except OSError:

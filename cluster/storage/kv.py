@@ -1,4 +1,4 @@
-"""The ordered key-value store for everything a node keeps. Only this module imports rocksdict and calls fsync.
+"""The ordered key-value store for everything a node keeps. Only this module imports rocksdict.
 
 Each node has one RocksDB with one write-ahead log and one writer. All families (column families) share that log, so a
 batch is atomic across them. After a crash, the store is a prefix of one history: state is never ahead of the Raft log
@@ -38,7 +38,7 @@ from rocksdict import (
     WriteBatch,
 )
 
-from cluster.runtime import exits
+from cluster.runtime import exits, system
 from cluster.runtime.durable import new_file, sync_path
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.process import lower_threads
@@ -220,6 +220,7 @@ class RocksKeyValue:
                 # A synced write would hold the interpreter's lock, and so block all other threads, for as long as the
                 # disk takes. This call syncs the log with everything written to it, and lets other threads run.
                 self._db.flush_wal(True)
+                system.flush_drive(self._path)
         except Exception as error:
             self._fail("write", error)
 
@@ -228,6 +229,7 @@ class RocksKeyValue:
         try:
             for table in self._tables.values():
                 table.flush()
+            system.flush_drive(self._path)
         except Exception as error:
             self._fail("flush", error)
 
@@ -490,6 +492,6 @@ def sync_directory(path: Path) -> None:
 def sync_descriptor(descriptor: int) -> None:
     """Make durable what was written through an open file."""
     try:
-        os.fsync(descriptor)
+        system.sync(descriptor)
     except OSError as error:
         exits.fatal(ExitCode.DISK, "sync failed", error=str(error))

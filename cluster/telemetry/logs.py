@@ -13,10 +13,8 @@ import json
 import logging
 import os
 import stat
-import sys
 import threading
 from collections.abc import Callable, Mapping, MutableMapping
-from contextlib import suppress
 from functools import lru_cache
 from itertools import islice
 from queue import SimpleQueue
@@ -24,6 +22,7 @@ from typing import Any, TextIO, cast
 
 import structlog
 
+from cluster.runtime import system
 from cluster.runtime.clock import Clock, stand_still
 from cluster.runtime.exits import Redact
 from swoosh.hlc import time_text
@@ -125,7 +124,7 @@ class _Output:
         self._held += len(text)
         if self._held >= HELD_CHARS_MAX:
             self._held = 0
-            _write_back(self.stream)
+            system.begin_write_back(self.stream)  # else minutes of log go out at once, and delay the store's syncs
 
     def _run(self, queue: SimpleQueue[str | threading.Event], descriptor: int) -> None:
         """Write past the stream: the interpreter cannot end while a thread waits in one."""
@@ -154,14 +153,6 @@ def _may_wait(stream: TextIO) -> bool:
         return not stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
     except (OSError, ValueError):  # it is no file, or closed
         return False
-
-
-def _write_back(stream: TextIO) -> None:
-    """Let the kernel begin to write a log file to the disk. It may else collect minutes of it and write them at once,
-    and the store's syncs would wait for that."""
-    if sys.platform == "linux":
-        with suppress(OSError, ValueError):  # a stream without a file
-            os.posix_fadvise(stream.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 class _Bridge(logging.Handler):

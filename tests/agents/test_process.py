@@ -4,6 +4,7 @@ import asyncio
 import mmap
 import os
 import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -14,8 +15,9 @@ from cluster.agents.interfaces import Command
 from cluster.agents.policy.runs import Stop
 from cluster.agents.process import GAP, Output
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.watchdog import PACKAGES
 
-linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells in which folder a process works")
+linux = pytest.mark.skipif(sys.platform != "linux", reason="the test uses setsid and /proc")
 
 
 @pytest.fixture(autouse=True)
@@ -134,6 +136,18 @@ async def test_what_a_stopped_command_says_last_is_read(sh, monkeypatch):
     running.cancel()
     await asyncio.wait([running])
     assert sh.lines[-1] == "bye"
+
+
+@linux
+def test_a_command_and_its_children_end_when_this_process_is_killed(tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    program = (
+        "import asyncio, pathlib; from tests.agents.test_process import Shell; "
+        f"asyncio.run(Shell(pathlib.Path({str(tmp_path)!r})).run('setsid sleep 600 > pipe & wait'))"
+    )
+    with subprocess.Popen([sys.executable, "-c", program], cwd=PACKAGES) as helper, (tmp_path / "pipe").open() as pipe:
+        helper.kill()
+        assert pipe.read() == ""  # the grandchild holds the other end while it runs
 
 
 @linux

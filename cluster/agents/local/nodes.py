@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -11,15 +12,13 @@ from pathlib import Path
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.process import end_with_parent
 from cluster.runtime.together import until_one_ends
+from cluster.runtime.watchdog import PACKAGES, Watchdog, killing
 
 STOP_SECONDS = 15.0
 PAUSE_SECONDS = 1.0
 QUICK_SECONDS, QUICK_ENDS_MAX = 10.0, 3
 LOG_BYTES_MAX = 10 << 20
-_PACKAGES = Path(__file__).parents[3]
-"""Nodes start here. In the user's repository, `python -m cluster` would run the user's own package of that name."""
 
 
 class NodeFailed(Exception):
@@ -54,11 +53,12 @@ class LocalNodes:
         quick = 0
         while True:
             began = self._clock.monotonic()
-            process = await self._start(node)
-            try:
-                code = await process.wait()
-            finally:
-                await self._stop(process)
+            with killing() as watchdog:
+                process = await self._start(node, watchdog)
+                try:
+                    code = await process.wait()
+                finally:
+                    await self._stop(process)
             if code == ExitCode.DISK and (why := shortage([self._folder])):
                 self._say(f"{node} has stopped, and starts again once there is room: {why}")
                 while shortage([self._folder]):
@@ -71,7 +71,7 @@ class LocalNodes:
             self._say(f"{node} ended with code {code} and starts again")
             await self._clock.sleep(PAUSE_SECONDS)
 
-    async def _start(self, node: str) -> asyncio.subprocess.Process:
+    async def _start(self, node: str, watchdog: Watchdog) -> asyncio.subprocess.Process:
         log = self._log(node)
         if log.exists() and log.stat().st_size > LOG_BYTES_MAX:
             log.replace(log.with_suffix(".log.1"))
@@ -79,7 +79,7 @@ class LocalNodes:
             return await asyncio.create_subprocess_exec(
                 *(sys.executable, "-m", "cluster", "serve", "--config", str(self._configs[node])),
                 stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
-                preexec_fn=end_with_parent, cwd=_PACKAGES,
+                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES,
             )  # fmt: skip
 
     async def _stop(self, process: asyncio.subprocess.Process) -> None:

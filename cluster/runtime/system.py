@@ -1,0 +1,230 @@
+"""Everything that differs between Linux and macOS. No other module asks which system it runs on.
+
+Each function does its job on both, or says in its docstring what macOS goes without; docs/install.md lists those. The
+way for macOS also runs on Linux, which is how it is tested. psutil and ctypes are imported only where they are used,
+because every command loads this module.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import mmap
+import os
+import resource
+import shutil
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import IO, NamedTuple
+
+IS_LINUX = sys.platform == "linux"
+
+_PROC = Path("/proc")
+_PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
+_FICLONE = 0x40049409
+_PARENT_POLL_SECONDS = 0.1
+_UNSUPPORTED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
+
+
+# --- time and memory --------------------------------------------------------------------------------------------------
+
+
+def uptime_ns() -> int:
+    """A clock that never jumps, and goes on while the machine sleeps. On macOS, CLOCK_MONOTONIC is such a clock."""
+    return time.clock_gettime_ns(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+def available_memory() -> int:
+    """The bytes that programs can get without swapping."""
+    import psutil
+
+    return psutil.virtual_memory().available
+
+
+# --- files ------------------------------------------------------------------------------------------------------------
+
+
+def sync(descriptor: int) -> None:
+    """Make what was written to an open file or directory survive a power cut. Raises OSError."""
+    if not hasattr(fcntl, "F_FULLFSYNC") or not _full_sync(descriptor):
+        os.fsync(descriptor)
+
+
+def flush_drive(path: Path) -> None:
+    """Finish the fsync that a library has done on the disk of ``path``. Raises OSError.
+
+    On macOS, fsync leaves the data in the drive's cache. On Linux there is nothing left to do.
+    """
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        can_sync(path)
+
+
+def can_sync(path: Path) -> bool:
+    """Whether ``sync`` reaches stable storage at ``path``. On macOS, network volumes may not. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        return not hasattr(fcntl, "F_FULLFSYNC") or _full_sync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _full_sync(descriptor: int) -> bool:
+    """Sync, and empty the drive's cache. Returns False if the file system cannot do that."""
+    try:
+        fcntl.fcntl(descriptor, vars(fcntl)["F_FULLFSYNC"])
+    except OSError as error:
+        if error.errno in _UNSUPPORTED:
+            return False
+        raise
+    return True
+
+
+def begin_write_back(file: IO[str]) -> None:
+    """Have Linux begin to write a file to the disk now. macOS has no such request, and writes when it chooses."""
+    if hasattr(os, "posix_fadvise"):
+        with suppress(OSError, ValueError):  # a stream without a file
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def copy_file(origin: Path, target: Path) -> None:
+    """Copy the content of a file to a new one. They share their blocks if the file system can do that."""
+    if not _clone(origin, target):
+        shutil.copyfile(origin, target)
+
+
+def _clone(origin: Path, target: Path) -> bool:
+    if IS_LINUX:
+        with suppress(OSError), origin.open("rb") as source, target.open("wb") as copy:
+            fcntl.ioctl(copy, _FICLONE, source.fileno())
+            return True
+        return False
+    import ctypes
+
+    clonefile = getattr(ctypes.CDLL(None), "clonefile", None)
+    return clonefile is not None and clonefile(os.fsencode(origin), os.fsencode(target), 0) == 0
+
+
+def punch_hole(descriptor: int, start: int, end: int) -> bool:
+    """Give back the disk space between two offsets of a file, which are multiples of ``mmap.ALLOCATIONGRANULARITY``.
+
+    Returns False on macOS, and on a file system without holes.
+    """
+    if hasattr(mmap, "MADV_REMOVE"):
+        with suppress(OSError, ValueError), mmap.mmap(descriptor, end - start, offset=start) as part:
+            part.madvise(mmap.MADV_REMOVE)
+            return True
+    return False
+
+
+def raise_file_limit(wanted: int) -> int:
+    """Raise the limit of open files towards ``wanted``, and return the limit that then holds, up to ``wanted``.
+
+    macOS calls its hard limit infinite, and yet refuses a limit above ``kern.maxfilesperproc``.
+    """
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    most = wanted if hard == resource.RLIM_INFINITY else min(hard, wanted)
+    while soft != resource.RLIM_INFINITY and soft < most:
+        try:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
+            break
+        except (OSError, ValueError):
+            most = max(most // 2, soft)
+    return most
+
+
+# --- network ----------------------------------------------------------------------------------------------------------
+
+
+def hosts_to_probe(host: str) -> tuple[str, ...]:
+    """The addresses to bind in order to learn whether a program listens on ``host``.
+
+    With SO_REUSEADDR, macOS lets one address be bound although another program listens on all of them.
+    """
+    return (host,) if IS_LINUX else (host, "")
+
+
+# --- processes --------------------------------------------------------------------------------------------------------
+
+
+class Process(NamedTuple):
+    """A running process, with the id of its session and its present folder."""
+
+    pid: int
+    session: int
+    folder: str
+
+
+def processes() -> Iterator[Process]:
+    """The running processes that this user may inspect. On Linux, /proc is several times quicker than psutil."""
+    if IS_LINUX:
+        for name in filter(str.isdecimal, os.listdir(_PROC)):
+            with suppress(OSError):  # it has ended, or belongs to somebody else
+                yield Process(int(name), os.getsid(int(name)), os.readlink(f"{_PROC}/{name}/cwd"))
+        return
+    import psutil
+
+    for pid in filter(None, psutil.pids()):  # 0 is the kernel, and means "this process" to getsid
+        with suppress(OSError, psutil.Error):
+            if folder := psutil.Process(pid).cwd():
+                yield Process(pid, os.getsid(pid), folder)
+
+
+def variable_of(pid: int, name: str) -> str | None:
+    """The value that an environment variable had when a process started. None if it had none, or that is hidden."""
+    import psutil
+
+    try:
+        return psutil.Process(pid).environ().get(name)
+    except (OSError, psutil.Error):
+        return None
+
+
+def end_with_parent() -> None:
+    """Have this process killed when its parent dies. On Linux the kernel does it; on macOS a thread watches."""
+    if IS_LINUX:
+        _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+    else:
+        threading.Thread(target=_outlive_no_parent, args=(os.getppid(),), name="parent-watch", daemon=True).start()
+
+
+def _outlive_no_parent(parent: int) -> None:
+    while os.getppid() == parent != 1:  # launchd, which is process 1, adopts orphans
+        time.sleep(_PARENT_POLL_SECONDS)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def forbid_dumps() -> None:
+    """Keep Linux from piping this process's memory to a program, and other processes of the user from reading it.
+
+    macOS pipes no core dumps, and has its own rules for debuggers.
+    """
+    if IS_LINUX:
+        _prctl(_PR_SET_DUMPABLE, 0)
+
+
+def run_when_idle() -> None:
+    """Use only processor time that no other process wants. On macOS, take the lowest priority."""
+    if hasattr(os, "sched_setscheduler"):
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    else:
+        os.nice(19)
+
+
+def set_thread_niceness(name: str, niceness: int) -> None:
+    """Set the niceness of this process's threads whose name begins with ``name``. On macOS, threads have none."""
+    threads = _PROC / "self" / "task"
+    for thread in threads.iterdir() if IS_LINUX and threads.exists() else ():
+        with suppress(OSError):  # it has just ended
+            if (thread / "comm").read_text().startswith(name):
+                os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
+
+
+def _prctl(option: int, value: int) -> None:
+    import ctypes
+
+    ctypes.CDLL(None).prctl(option, value, 0, 0, 0)

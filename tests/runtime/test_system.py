@@ -1,0 +1,122 @@
+"""What differs between systems works on Linux, and with everything hidden that macOS lacks."""
+
+import errno
+import os
+import resource
+import socket
+import subprocess
+import sys
+from functools import partial
+
+import pytest
+
+from cluster.network.ports import is_taken
+from cluster.runtime import durable, system
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.process import allow_files, lower_threads
+from cluster.storage.kv import Batch, Family, RocksKeyValue
+from tests.helpers import macos
+
+
+@pytest.fixture
+def as_macos(monkeypatch):
+    return partial(macos.pretend, partial(monkeypatch.setattr, raising=False), monkeypatch.delattr)
+
+
+@pytest.fixture(params=["native", "macos"])
+def each_system(request, as_macos):
+    if request.param == "macos":
+        as_macos()
+
+
+def failing(number):
+    def fail(_):
+        raise OSError(number, os.strerror(number))
+
+    return fail
+
+
+def test_time_memory_and_priorities_are_there(each_system):
+    assert 0 < SystemClock().uptime_us() <= SystemClock().uptime_us()
+    assert system.available_memory() > 1 << 20
+    lower_threads("no thread has this name")
+
+
+def test_a_process_is_found_with_its_folder_session_and_variable(each_system, tmp_path):
+    options = {"cwd": tmp_path, "env": {"MARK": "a=b"}, "start_new_session": True}
+    with subprocess.Popen(["/bin/sh", "-c", "echo; read x"], stdin=-1, stdout=-1, **options) as child:
+        child.stdout.readline()
+        assert (child.pid, child.pid, str(tmp_path.resolve())) in list(system.processes())
+        assert (system.variable_of(child.pid, "MARK"), system.variable_of(child.pid, "OTHER")) == ("a=b", None)
+    assert system.variable_of(child.pid, "MARK") is None
+
+
+def test_a_file_is_copied(each_system, tmp_path):
+    (tmp_path / "a").write_text("content")
+    system.copy_file(tmp_path / "a", tmp_path / "b")
+    assert (tmp_path / "b").read_text() == "content"
+
+
+def test_a_port_is_taken_by_a_listener_only(each_system):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        assert is_taken(listener.getsockname())
+    assert not is_taken(("127.0.0.1", 0))
+
+
+def test_on_macos_files_and_the_store_reach_the_drive(as_macos, tmp_path):
+    synced = []
+    as_macos(lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
+    with durable.new_file(tmp_path / "file") as draft:
+        draft.write_text("x")
+    assert synced == [(tmp_path / "file").stat().st_ino, tmp_path.stat().st_ino]
+
+    store, batch = RocksKeyValue.create(tmp_path / "store"), Batch()
+    batch.put(Family.META, b"key", b"value")
+    synced.clear()
+    store.write(batch, sync=False)
+    assert not synced
+    store.write(batch, sync=True)
+    store.close()
+    assert synced[0] == (tmp_path / "store").stat().st_ino
+
+
+def test_a_volume_without_full_sync_gets_fsync_and_is_named(as_macos, monkeypatch, tmp_path):
+    synced = []
+    as_macos(failing(errno.ENOTSUP))
+    monkeypatch.setattr(os, "fsync", synced.append)
+    system.sync(7)
+    assert synced == [7] and not system.can_sync(tmp_path)
+
+
+def test_a_failed_full_sync_is_an_error(as_macos, tmp_path):
+    as_macos(failing(errno.EIO))
+    for call in (partial(durable.sync_names, tmp_path), partial(system.flush_drive, tmp_path)):
+        with pytest.raises(OSError, match="Input/output"):
+            call()
+
+
+def test_the_limit_of_files_rises_as_far_as_the_kernel_lets_it(monkeypatch):
+    limits = [(256, resource.RLIM_INFINITY)]
+
+    def set_limit(_, wanted):
+        if wanted[0] > 10_240:
+            raise ValueError("current limit exceeds maximum limit")
+        limits.append(wanted)
+
+    monkeypatch.setattr(resource, "getrlimit", lambda _: limits[-1])
+    monkeypatch.setattr(resource, "setrlimit", set_limit)
+    assert allow_files(4_096) and limits[-1][0] == 8_192
+    assert not allow_files(20_000)
+
+
+def test_on_macos_a_helper_process_ends_when_its_node_is_killed(tmp_path):
+    helper = (
+        "import time, cluster.runtime.system as s; s.end_with_parent(); print(s.IS_LINUX, flush=True); time.sleep(600)"
+    )
+    node = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {helper!r}])"
+    with subprocess.Popen(
+        [sys.executable, "-c", node], stdout=-1, env=os.environ | macos.variables(tmp_path)
+    ) as parent:
+        assert parent.stdout.readline() == b"False\n"
+        parent.kill()
+        assert parent.stdout.read() == b""  # the helper holds the other end while it runs
