@@ -14,7 +14,7 @@ from swoosh.chart import Transition
 from swoosh.errors import InvariantBroken
 from swoosh.hashing import digest
 from swoosh.hlc import HLC
-from swoosh.state import SERVED, ProjectRegions, Regions
+from swoosh.state import SERVED, ProjectRegions, Regions, Tasks
 
 _PLANNED = ("WORK", "REVIEW", "REVERB")
 _BOUNDS = {
@@ -34,7 +34,6 @@ _BOUNDS = {
         ("submissions", "submissions", limits.SUBMISSIONS_KEPT),
         ("history", "history", limits.HISTORY_KEPT),
     ),
-    "tasks": (("entries", "tasks", limits.TASKS_MAX),),
     "policy": (("findings", "findings", limits.FINDINGS_MAX),),
 }
 """{region: (collection, name of its entries, maximum number)}."""
@@ -70,6 +69,7 @@ def _laws(transition: Transition, before: Regions, after: Regions) -> Iterator[s
             yield from _council_rests_on_its_certificate(after)
         yield from _flags_follow_phases(after)
         yield from _collections_are_bounded(before, after)
+        yield from _added_tasks_fit(before.tasks, after.tasks)
 
 
 def _order_moves_on(before: Regions, after: Regions) -> Iterator[str]:
@@ -132,3 +132,10 @@ def _collections_are_bounded(before: ProjectRegions, after: ProjectRegions) -> I
                 size = len(getattr(held, attribute))
                 if size > most:
                     yield f"{size} {what}, at most {most} are kept"
+
+
+def _added_tasks_fit(before: Tasks, after: Tasks) -> Iterator[str]:
+    """Finished tasks do not count, and they may be opened again on a full board."""
+    has_grown = len(after.entries) > max(len(before.entries), limits.TASKS_MAX)
+    if has_grown and after.unfinished_count > limits.TASKS_MAX:
+        yield f"{after.unfinished_count} unfinished tasks, at most {limits.TASKS_MAX} can be added"

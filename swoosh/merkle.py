@@ -15,7 +15,7 @@ Small collections (claims, members) stay plain: below some dozens of entries a t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from swoosh import canonical
@@ -49,14 +49,25 @@ class _Leaf:
     def size(self) -> int:
         return len(self.entries)
 
+    def count(self, test: Callable[[Any], bool]) -> int:
+        return sum(test(entry.value) for entry in self.entries.values())
+
 
 class _Branch:
-    __slots__ = ("_hash", "children", "size")
+    __slots__ = ("_counts", "_hash", "children", "size")
 
     def __init__(self, children: tuple[_Node, ...], size: int) -> None:
         self.children = children
         self.size = size
         self._hash: str | None = None
+        self._counts: dict[Callable[[Any], bool], int] | None = None
+
+    def count(self, test: Callable[[Any], bool]) -> int:
+        if self._counts is None:
+            self._counts = {}
+        if test not in self._counts:
+            self._counts[test] = sum(child.count(test) for child in self.children)
+        return self._counts[test]
 
     @property
     def hash(self) -> str:
@@ -121,6 +132,18 @@ class MerkleMap(Mapping[str, V], Generic[V]):
         """Every key and value in the order of the tree. Fast for large maps, because it neither sorts nor looks up."""
         for leaf in _leaves(self._node):
             yield from ((key, leaf.entries[key].value) for key in sorted(leaf.entries))
+
+    def count(self, test: Callable[[V], bool]) -> int:
+        """How many values pass the test, which must be a pure function defined at the top of a module.
+
+        Each branch remembers its count, as it does its hash. So only the first call looks at all entries; a later one,
+        also on a map that was made from this one, looks only at the paths that have changed.
+        """
+        return self._node.count(test)
+
+    def where(self, test: Callable[[V], bool]) -> Iterator[tuple[str, V]]:
+        """Those of ``entries`` whose value passes the test. It uses ``count`` to skip branches that have none."""
+        return _where(self._node, test)
 
     def __getitem__(self, key: str) -> V:
         value: V = self._leaf_of(key).entries[key].value
@@ -192,6 +215,14 @@ def _leaves(node: _Node) -> Iterator[_Leaf]:
     else:
         for child in node.children:
             yield from _leaves(child)
+
+
+def _where(node: _Node, test: Callable[[Any], bool]) -> Iterator[tuple[str, Any]]:
+    if isinstance(node, _Leaf):
+        yield from ((key, node.entries[key].value) for key in sorted(node.entries) if test(node.entries[key].value))
+    elif node.count(test):
+        for child in node.children:
+            yield from _where(child, test)
 
 
 def _diff(older: _Node, newer: _Node) -> Iterator[tuple[str, Any]]:

@@ -194,7 +194,10 @@ class Environment(Region, frozen=True):
 
 
 class Verdict(Item, frozen=True):
-    """A member's latest verdict on a task: ``approve`` or ``reject``. statements.py explains ``signature``."""
+    """A member's latest verdict on a task: ``approve`` or ``reject``.
+
+    An approval on the board may have a ``signature``; see statements.py.
+    """
 
     verdict: str
     reason: str = ""
@@ -391,7 +394,8 @@ class Check(Item, frozen=True):
     ``purpose`` and ``outcome`` hold values of ``CheckPurpose`` and ``CheckOutcome``. ``rules`` is the
     ``TaskRules.check_hash`` of the commands; the log entry has their text. ``tasks`` counts the submissions that were
     checked together. ``output`` is the hash of what was printed, which stays on the machine that ran the check.
-    ``flaky`` says that it passed on a tree on which the check before had failed.
+    ``machine`` tells apart the places where checks run, since a merger believes only the failures of its own.
+    ``flaky`` says that it passed on a tree on which the same machine's check before had failed.
     """
 
     number: int
@@ -403,6 +407,7 @@ class Check(Item, frozen=True):
     ended_ms: int = 0
     duration_ms: int = 0
     output: str = ""
+    machine: str = ""
     flaky: bool = False
 
     @property
@@ -424,8 +429,8 @@ class MergeQueue(Item, frozen=True):
     """What the log knows of the target and its checks. The queue itself consists of the accepted tasks.
 
     ``commit`` is where the target ``branch`` belongs; both are empty until a merger has recorded them. ``checks`` are
-    the latest ones, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of the output while
-    the target fails the check by itself. ``foreign`` are the latest commits that others have put on the target.
+    the latest ones, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of the output if
+    the target has failed its last check by itself. ``foreign`` are the latest commits that others have put on it.
 
     ``discarded`` are the latest tips that a person has given up by resetting the target. ``resetting`` is true until a
     merger has confirmed that the branch has followed.
@@ -454,10 +459,12 @@ class BoardTask(Item, frozen=True):
     have written part of the work to its first claim. ``holds`` says why only a person may approve the submission, and
     ``remarks`` what its reviewer should look at. statements.py explains the submission's ``signature``.
 
-    ``checks`` are the latest ones that included the submission. A merged task keeps only the one that passed, and has
-    none if another program reported the merge. ``check_failure`` is the end of the output of its last failed check.
-    ``conflicts`` are the files in which its work conflicted last, and ``fails_with`` the tasks together with which it
-    has failed the check, although each passed alone.
+    ``checks`` are the latest ones that included the submission, and ``check_failure`` is the end of the output when it
+    last failed alone. Like ``commit`` and ``verdicts``, they stay until the next submission, also if the task is opened
+    again. A merged task keeps only the check that passed, and has none if another program reported the merge.
+
+    ``conflicts`` are the files in which its work conflicted last, until it is merged. ``fails_with`` are the tasks
+    together with which it has failed the check, although each passed alone.
     """
 
     title: str
@@ -539,6 +546,19 @@ class Tasks(Region, frozen=True):
     rules: TaskRules = TaskRules()
     entries: MerkleMap[BoardTask] = field(default_factory=MerkleMap)
     queue: MergeQueue | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def unfinished_count(self) -> int:
+        """How many tasks are not finished. Only these count against ``TASKS_MAX``."""
+        return self.entries.count(_is_unfinished)
+
+    def unfinished(self) -> Iterator[tuple[str, BoardTask]]:
+        """The tasks that are not finished, without a walk over all the others."""
+        return self.entries.where(_is_unfinished)
+
+
+def _is_unfinished(task: BoardTask) -> bool:
+    return not task.is_finished
 
 
 class License(Region, frozen=True):

@@ -251,9 +251,7 @@ class AutomaticProposals:
     def _ended_claims(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, BoardTask]]:
         """Claims that were not extended, and those of agents without keys that were not heard any more."""
         now_ms = self._leadership.now_ms
-        for name, task in regions.tasks.entries.entries():
-            if task.state != "CLAIMED":
-                continue
+        for name, task in regions.tasks.entries.where(_is_claimed):
             has_ended = task.expires_ms <= now_ms and self._could_be_heard(project_id, task.since_ms)
             if has_ended or self._is_gone(task.owner):
                 yield name, task
@@ -320,6 +318,10 @@ class AutomaticProposals:
             return False
         since_ms = max(self._began_ms, self._open_since.get(project_id, 0))
         return last_ms >= since_ms or self._leadership.now_ms >= since_ms + GRACE_MS
+
+
+def _is_claimed(task: BoardTask) -> bool:
+    return task.state == "CLAIMED"
 
 
 def _may_be_expired(task: Task, now_ms: int) -> bool:

@@ -56,6 +56,34 @@ def test_an_edited_map_behaves_as_a_dict_and_knows_what_has_changed(contents: di
     assert dict(newer.changes_since(older)) == wanted
 
 
+def is_odd(value: int) -> bool:
+    return value % 2 == 1
+
+
+@given(CONTENTS, EDITS)
+def test_count_and_where_follow_the_edits(contents: dict[str, int], edits: Edits) -> None:
+    older = MerkleMap(contents | {f"even-{number}": 0 for number in range(LEAF_MAX)})
+    assert older.count(is_odd) == sum(map(is_odd, contents.values()))
+    newer, _ = edited(older, edits)
+    odd = [(key, value) for key, value in newer.entries() if is_odd(value)]
+    assert (list(newer.where(is_odd)), newer.count(is_odd)) == (odd, len(odd))
+
+
+def test_count_and_where_look_only_near_what_has_changed() -> None:
+    asked = []
+
+    def is_set(value: int) -> bool:
+        asked.append(value)
+        return value > 0
+
+    older = MerkleMap({str(number): 0 for number in range(2_000)})
+    assert (older.count(is_set), len(asked)) == (0, 2_000)
+    asked.clear()
+    newer = older.set("7", 1)
+    assert (newer.count(is_set), list(newer.where(is_set))) == (1, [("7", 1)])
+    assert len(asked) <= 2 * 16 * LEAF_MAX, "twice the leaves of one branch"
+
+
 @given(CONTENTS, st.randoms(use_true_random=False))
 def test_the_root_does_not_depend_on_the_order_of_insertion(contents: dict[str, int], rng: Any) -> None:
     shuffled = list(contents.items())

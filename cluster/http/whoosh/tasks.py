@@ -123,7 +123,8 @@ def _tasks(regions: ProjectRegions) -> list[tuple[str, AnyTask]]:
 def _claimable(node: Node, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, AnyTask]]:
     """The open tasks that do not wait for others, of a project that is not on hold or over."""
     project, transitions = node.machine.project(project_id), node.chart.project.transitions
-    for name, task in _tasks(regions):
+    unfinished: list[tuple[str, AnyTask]] = [*regions.execution.tasks.items(), *regions.tasks.unfinished()]
+    for name, task in sorted(unfinished, key=itemgetter(0)):
         if task.state != "OPEN" or (isinstance(task, BoardTask) and task.waits_for(regions.tasks.entries)):
             continue
         claim = "TASK_CLAIMED" if isinstance(task, BoardTask) else "EXECUTION_TASK_CLAIMED"
