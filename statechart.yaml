@@ -9,6 +9,7 @@
 #   inputs   the type of its inputs                                   effect what it changes beside the phase
 #   entry    COLLECTION.INPUT if it concerns only the entries that this input names; else it concerns its region
 #   unseen   true if the guards check all that a caller would look at there, so that it need not have seen the state
+#   logged   inputs that its WAL record shows, never free text; LIST.MEMBER for that member of each item
 #   by       roles that may sign it (default: proposer, operator; `proposer` = proposer:<region> or proposer:*)
 #   window   its time class, which implies the guard window_open      aliases other spellings callers use
 #   creates  true for the one transition that may meet a project nobody created yet
@@ -527,6 +528,7 @@ project:
       guards: [tasks_fit_v2]
       inputs: NewTasks
       unseen: true
+      logged: [tasks.id]
       effect: add_tasks
       why: New tasks are on the board; agents may take them at once.
     TASK_EDITED:
@@ -538,6 +540,7 @@ project:
       inputs: TaskText
       entry: entries.task
       unseen: true
+      logged: [task]
       effect: edit_task
       why: The task is described anew, while nobody has it.
     TASKS_CONFIGURED:
@@ -567,6 +570,7 @@ project:
       inputs: TaskClaim
       entry: entries.task
       unseen: true
+      logged: [task, agent]
       effect: take_task_v2
       why: One agent takes one open task; nobody else has it.
     TASK_RENEWED:
@@ -578,6 +582,7 @@ project:
       inputs: TaskLease
       entry: entries.task
       unseen: true
+      logged: [task]
       effect: extend_claim
       why: The agent is still at work.
     TASK_DONE:
@@ -589,6 +594,7 @@ project:
       inputs: TaskSubmission
       entry: entries.task
       unseen: true
+      logged: [task, commit]
       effect: finish_task_v2
       why: The work exists as a commit, or has an address.
     TASK_RETURNED:
@@ -600,6 +606,7 @@ project:
       inputs: AttemptEnd
       entry: entries.task
       unseen: true
+      logged: [task, outcome, cause, failed]
       effect: return_task_v2
       why: An attempt has ended without a submission, or its claim has ended. Only a failure costs the task a try.
     TASK_ATTEMPT_RECORDED:
@@ -611,6 +618,7 @@ project:
       inputs: PastAttempt
       entry: entries.task
       unseen: true
+      logged: [task, role, outcome]
       effect: record_attempt
       why: An agent reports a review, or an attempt whose claim had already ended. The task keeps its state.
     TASK_ANSWERED:
@@ -622,6 +630,7 @@ project:
       inputs: TaskAnswer
       entry: entries.task
       unseen: true
+      logged: [task]
       effect: answer_question
       why: A person answers an agent's question. The task is open again, and the next attempt gets the answer.
     TASK_JUDGED:
@@ -633,6 +642,7 @@ project:
       inputs: SignedVerdict
       entry: entries.task
       unseen: true
+      logged: [task, verdict]
       effect: judge_task_v3
       why: Somebody who wrote no part of the work has looked at it.
     TASK_DELAYED:
@@ -642,6 +652,7 @@ project:
       by: [proposer:execution, operator]
       guards: [task_accepted]
       inputs: TaskDelay
+      logged: [task]
       effect: delay_merge
       why: Accepted work has to wait for its merge, and everybody can see why.
     TASK_MERGED:
@@ -653,6 +664,7 @@ project:
       inputs: CheckedMerge
       entry: entries.task
       unseen: true
+      logged: [task, merged, check]
       effect: record_merge_v2
       why: The accepted commit is part of the target branch. It counts as checked if a check that it passed is named.
     TASK_REOPENED:
@@ -664,6 +676,7 @@ project:
       inputs: TaskSetback
       entry: entries.task
       unseen: true
+      logged: [task, failed, conflict, fails_with]
       effect: reopen_task_v2
       why: The merge or its check failed, or a person wants it done again.
     TASK_DROPPED:
@@ -675,6 +688,7 @@ project:
       inputs: TaskReturn
       entry: entries.task
       unseen: true
+      logged: [task]
       effect: drop_task
       why: The task is not wanted any more.
     CHECK_STARTED:
@@ -684,6 +698,7 @@ project:
       by: [proposer:execution, operator]
       inputs: CheckStart
       unseen: true
+      logged: [purpose, tasks]
       effect: start_check
       why: A merger begins a check, and everybody can see what the merge queue waits for.
     CHECK_FINISHED:
@@ -694,6 +709,7 @@ project:
       guards: [check_current]
       inputs: CheckReport
       unseen: true
+      logged: [purpose, submissions.task, outcome, duration_ms, output]
       effect: record_check
       why: The project's check has passed or failed on a tree.
     TARGET_MOVED:
@@ -704,6 +720,7 @@ project:
       guards: [target_unchanged]
       inputs: TargetMove
       unseen: true
+      logged: [branch, commit, foreign]
       effect: record_target
       why: The target branch has a new commit. If it later loses merged work, a merger restores it.
     TARGET_RESET:
@@ -714,6 +731,7 @@ project:
       guards: [target_unchanged]
       inputs: TargetReset
       unseen: true
+      logged: [branch, commit, discarded, tasks, drop]
       effect: reset_target
       why: A person moves the target back. The merged tasks that it loses are opened again or dropped.
 

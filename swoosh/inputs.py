@@ -8,6 +8,7 @@ replicas of different builds must agree.
 from __future__ import annotations
 
 from collections import Counter
+from enum import StrEnum
 from typing import Annotated
 
 import msgspec
@@ -64,6 +65,16 @@ def check_hashes(what: str, *hashes: str) -> None:
     for text in hashes:
         if not (text.startswith(PREFIX) and is_hex(text.removeprefix(PREFIX), 64)):
             raise ValueError(f"{what}: expected sha256- and 64 lower-case hex digits, got {text[:80]!r}")
+
+
+def check_member(what: str, text: str, kind: type[StrEnum]) -> None:
+    """Check that a text is a value of an enum.
+
+    Raises:
+        ValueError: listing the values.
+    """
+    if text not in tuple(kind):
+        raise ValueError(f"{what}: expected one of {', '.join(kind)}, got {text[:40]!r}")
 
 
 class Inputs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

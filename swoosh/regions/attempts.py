@@ -13,12 +13,12 @@ Everybody who claimed a task counts as one of its authors, unless they report th
 not judge it, unless they are an operator.
 
 This is the same region as tasks.py. Each effect here wraps the released one, which older log entries still need.
+The helpers of tasks.py keep their released names, so this file uses some that begin with an underscore.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from enum import StrEnum
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
 
 import msgspec
@@ -28,9 +28,20 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import signed_by_operator
-from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_hashes
+from swoosh.hashing import is_hex
+from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_hashes, check_member
 from swoosh.regions import tasks
-from swoosh.state import AnsweredQuestion, Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Usage, Wait
+from swoosh.state import (
+    AnsweredQuestion,
+    Attempt,
+    AttemptCause,
+    AttemptOutcome,
+    AttemptRole,
+    BoardTask,
+    TaskRules,
+    Usage,
+    Wait,
+)
 
 NOTES_MAX = 16
 """How many holds, and how many remarks, a submission may have."""
@@ -38,10 +49,10 @@ REASON_CHARS_KEPT = 300
 """Of the reason in the record of an attempt. The task's ``reasons`` and the log have all of it."""
 LOST_LEASES_FREE = 2
 """How often in a row a task may lose its agent before that costs a try. The task itself may be what crashes it."""
+SIGNATURE_DIGITS = 128
 
 Amount = Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
-Signature = Annotated[str, Meta(pattern="^([0-9a-f]{128})?$")]
 _RETURNS = ("failed", "blocked", "question", "unavailable", "interrupted")
 _WAITS = ("blocked", "question", "unavailable")
 
@@ -85,17 +96,25 @@ class TaskSubmission(tasks.TaskWork, frozen=True):
     holds: Notes = ()
     remarks: Notes = ()
     attempt: AttemptReport | None = None
-    signature: Signature = ""
+    signature: str = ""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _check_signature(self.signature)
 
 
 @inputs
 class SignedVerdict(tasks.TaskVerdict, frozen=True):
     """``approve`` or ``reject`` for exactly this commit (or evidence); a rejection says why.
 
-    ``signature`` goes into the receipt of the merge.
+    The ``signature`` of an approval goes into the receipt of the merge.
     """
 
-    signature: Signature = ""
+    signature: str = ""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _check_signature(self.signature)
 
 
 @inputs
@@ -118,7 +137,7 @@ class AttemptEnd(tasks.TaskReturn, frozen=True):
         if self.failed and self.outcome not in ("", "failed"):
             raise ValueError(f"failed: leave it out if the outcome is {self.outcome}")
         if self.cause:
-            _check_member("cause", self.cause, AttemptCause)
+            check_member("cause", self.cause, AttemptCause)
         tasks.check_ids("needs", *self.needs)
 
 
@@ -136,10 +155,10 @@ class PastAttempt(Inputs, frozen=True):
     reason: OptionalText = ""
 
     def __post_init__(self) -> None:
-        _check_member("role", self.role, AttemptRole)
-        _check_member("outcome", self.outcome, AttemptOutcome)
+        check_member("role", self.role, AttemptRole)
+        check_member("outcome", self.outcome, AttemptOutcome)
         if self.cause:
-            _check_member("cause", self.cause, AttemptCause)
+            check_member("cause", self.cause, AttemptCause)
 
 
 @inputs
@@ -158,6 +177,10 @@ class TaskSetback(tasks.TaskReopening, frozen=True):
         super().__post_init__()
         if self.conflict and (self.failed or not self.commit):
             raise ValueError("conflict: name the commit that conflicts, and leave out failed")
+        if self.files and not self.conflict:
+            raise ValueError("files: name them only together with conflict")
+        if self.fails_with and not self.failed:
+            raise ValueError("fails_with: name it only together with failed")
         if self.fails_with:
             tasks.check_ids("fails_with", self.fails_with)
 
@@ -184,9 +207,9 @@ class RuleChanges(Inputs, frozen=True):
                 raise ValueError(f"caches: expected a folder inside the repository, such as .cache, got {path[:80]!r}")
 
 
-def _check_member(what: str, text: str, kind: type[StrEnum]) -> None:
-    if text not in tuple(kind):
-        raise ValueError(f"{what}: expected one of {', '.join(kind)}, got {text[:40]!r}")
+def _check_signature(text: str) -> None:
+    if text and not is_hex(text, SIGNATURE_DIGITS):
+        raise ValueError(f"signature: expected {SIGNATURE_DIGITS} lower-case hex digits, or leave it out")
 
 
 # --- rules ------------------------------------------------------------------------------------------------------------
@@ -195,16 +218,23 @@ def _check_member(what: str, text: str, kind: type[StrEnum]) -> None:
 @effect
 def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
     """Change the five rules that this step knows, and keep the others. Tasks keep the verdicts they have."""
-    board = c.regions.tasks
-    return {"tasks": replace(board, rules=replace(board.rules, **msgspec.structs.asdict(c.inputs)))}
+    return _with_rules(c, replace(c.regions.tasks.rules, **msgspec.structs.asdict(c.inputs)))
 
 
 @effect
 def change_task_rules(c: Context) -> Mapping[str, Any]:
     """Change the rules that are named. An empty one is removed."""
-    board, sent = c.regions.tasks, msgspec.structs.asdict(c.inputs)
+    sent = msgspec.structs.asdict(c.inputs)
     changes = {name: value or UNSET for name, value in sent.items() if value is not UNSET}
-    return {"tasks": replace(board, rules=replace(board.rules, **changes))}
+    return _with_rules(c, replace(c.regions.tasks.rules, **changes))
+
+
+def _with_rules(c: Context, rules: TaskRules) -> Mapping[str, Any]:
+    """The board with other rules. With other commands, the running check and the target's failure no longer count."""
+    board = c.regions.tasks
+    if board.queue and rules.check_hash != board.rules.check_hash:
+        board = replace(board, queue=replace(board.queue, running=None, target_failure=""))
+    return {"tasks": replace(board, rules=rules)}
 
 
 @guard
@@ -221,13 +251,12 @@ def tasks_fit_v2(c: Context) -> Verdict:
     ]
     if circle := tasks._circle(new):
         faults.append(f"tasks wait for each other: {', '.join(circle)}")
-    if len(held) + len(new) > limits.TASKS_MAX:
-        unfinished = sum(not task.is_finished for _, task in held.entries())
-        if unfinished + len(new) > limits.TASKS_MAX:
-            faults.append(
-                f"the board has {unfinished} unfinished tasks and may have {limits.TASKS_MAX}; "
-                f"add these {len(new)} when some are merged or dropped"
-            )
+    unfinished = c.regions.tasks.unfinished_count
+    if unfinished + len(new) > limits.TASKS_MAX:
+        faults.append(
+            f"the board has {unfinished} unfinished tasks and may have {limits.TASKS_MAX}; "
+            f"add these {len(new)} when some are merged or dropped"
+        )
     return refused(*faults) if faults else passed(f"{len(new)} new tasks")
 
 
@@ -239,7 +268,7 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the claim, and its owner as an author. What the task waited for is over."""
     task = _task(c)
     authors = {c.principal: task.claims + 1, **(task.authors or {})}
-    return _amended(c, tasks.take_task(c), authors=authors, wait=UNSET, holds=UNSET, remarks=UNSET)
+    return amended(c, tasks.take_task(c), authors=authors, wait=UNSET, holds=UNSET, remarks=UNSET)
 
 
 @guard
@@ -261,7 +290,7 @@ def finish_task_v2(c: Context) -> Mapping[str, Any]:
     held = {"state": "DONE"} if sent.holds else {}
     attempts = _appended(_task(c), _present_attempt(c, "submitted", "", ""))
     notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET, "signature": sent.signature or UNSET}
-    return _amended(c, tasks.finish_task(c), attempts=attempts, checks=UNSET, check_failure=UNSET, **notes, **held)
+    return amended(c, tasks.finish_task(c), attempts=attempts, checks=UNSET, check_failure=UNSET, **notes, **held)
 
 
 @effect
@@ -278,7 +307,7 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     if outcome == "question":
         changes |= {"state": "STUCK", "reasons": task.reasons}
     failed = outcome == "failed" or _lost_leases(attempts) > LOST_LEASES_FREE
-    return _amended(c, tasks._reopened(c, failed=failed), **changes)
+    return amended(c, tasks._reopened(c, failed=failed), **changes)
 
 
 def _ending(c: Context) -> tuple[str, str]:
@@ -390,24 +419,27 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission."""
     task, judged = _task(c), tasks.judge_task_v2(c)
     if c.inputs.verdict == tasks.REJECT:
-        return _amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=_with_owner(task))
+        return amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=with_owner(task))
     verdicts = dict(judged["tasks"].entries[c.inputs.task].verdicts)
     verdicts[c.principal] = replace(verdicts[c.principal], signature=c.inputs.signature or UNSET)
     held = {"state": "DONE", "since_ms": task.since_ms} if task.holds and not signed_by_operator(c) else {}
-    return _amended(c, judged, verdicts=verdicts, **held)
+    return amended(c, judged, verdicts=verdicts, **held)
 
 
 @effect
 def reopen_task_v2(c: Context) -> Mapping[str, Any]:
-    """Open the task again. A conflict leaves its failures as they are. Tasks that fail together name each other."""
+    """Open the task again. A conflict leaves its failures as they are. Tasks that fail together name each other.
+
+    The other task is not among what a caller must have seen, because a name is added to it whatever its state is.
+    """
     task, sent = _task(c), c.inputs
-    authors = _with_owner(task) or UNSET
+    authors = with_owner(task) or UNSET
     if sent.conflict:
         attempts, wait = _set_back(task, "conflict", sent.reason), Wait("conflict", sent.reason)
         opened = tasks._reopened(c, failed=False)
-        return _amended(c, opened, attempts=attempts, authors=authors, wait=wait, conflicts=sent.files or UNSET)
+        return amended(c, opened, attempts=attempts, authors=authors, wait=wait, conflicts=sent.files or UNSET)
     attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
-    opened = _amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET)
+    opened = amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET)
     board = opened["tasks"].entries
     if sent.fails_with not in board or sent.fails_with == sent.task:
         return opened
@@ -416,18 +448,23 @@ def reopen_task_v2(c: Context) -> Mapping[str, Any]:
 
 
 def _failing_with(task: BoardTask, other: str) -> BoardTask:
-    earlier = (each for each in task.fails_with or () if each != other)
-    return replace(task, fails_with=(*earlier, other)[-limits.REJECTIONS_KEPT :])
+    return replace(task, fails_with=latest(task.fails_with or (), [other], limits.CONFLICTS_KEPT))
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
+
+
+def latest(earlier: Iterable[str], new: Iterable[str], most: int) -> tuple[str, ...]:
+    """The last ``most`` of these names, newest last. A name that comes again moves to the end."""
+    newest_first = dict.fromkeys(reversed([*earlier, *new]))
+    return tuple(reversed(newest_first))[-most:]
 
 
 def _task(c: Context) -> BoardTask:
     return c.regions.tasks.entries[c.inputs.task]
 
 
-def _amended(c: Context, changed: Mapping[str, Any], **changes: Any) -> Mapping[str, Any]:
+def amended(c: Context, changed: Mapping[str, Any], **changes: Any) -> Mapping[str, Any]:
     """The result of a released effect, with further changes to the same task."""
     return tasks._put(c, [(c.inputs.task, replace(changed["tasks"].entries[c.inputs.task], **changes))])
 
@@ -449,13 +486,13 @@ def _reported(attempt: Attempt, report: AttemptReport) -> Attempt:
 def _authors(c: Context) -> dict[str, int] | UnsetType:
     """The authors once the present attempt has ended. Its owner is none if it wrote nothing, now or earlier."""
     task, report = _task(c), c.inputs.attempt
-    authors = _with_owner(task)
+    authors = with_owner(task)
     if report is not None and not report.wrote and authors[task.owner] == task.claims:
         del authors[task.owner]
     return authors or UNSET
 
 
-def _with_owner(task: BoardTask) -> dict[str, int]:
+def with_owner(task: BoardTask) -> dict[str, int]:
     """The authors, with the present owner among them. A claim from before statechart 5 did not record one."""
     owner = {task.owner: task.claims} if task.owner else {}
     return owner | (task.authors or {})
@@ -475,7 +512,7 @@ def _replaced(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...
 
 def _set_back(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
     """The attempts, after the submission of the latest one has been turned down."""
-    latest = _work_attempt(task, task.claims)
-    if latest is None or latest.outcome != "submitted":
+    last = _work_attempt(task, task.claims)
+    if last is None or last.outcome != "submitted":
         return task.attempts
-    return _replaced(task, latest, replace(latest, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))
+    return _replaced(task, last, replace(last, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))

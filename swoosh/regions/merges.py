@@ -16,11 +16,15 @@ from msgspec.structs import replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
-from swoosh.inputs import Count, Inputs, OptionalText, Text, check_hashes
+from swoosh.hashing import is_commit
+from swoosh.inputs import Count, Inputs, OptionalText, Text, check_distinct, check_hashes, check_member
 from swoosh.regions import attempts, tasks
 from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, Tasks
 
+MACHINE_CHARS_MAX = 32
+
 Duration = Annotated[int, Meta(ge=0, le=limits.DURATION_MS_MAX)]
+TargetBranch = Annotated[str, Meta(min_length=1, max_length=tasks.BRANCH_CHARS_MAX)]
 
 # --- what is sent -----------------------------------------------------------------------------------------------------
 
@@ -34,7 +38,7 @@ class CheckStart(Inputs, frozen=True):
     tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MERGE_BATCH_MAX)] = ()
 
     def __post_init__(self) -> None:
-        attempts._check_member("purpose", self.purpose, CheckPurpose)
+        check_member("purpose", self.purpose, CheckPurpose)
         tasks.check_ids("tasks", *self.tasks)
 
 
@@ -53,7 +57,8 @@ class CheckedSubmission(Struct, frozen=True, forbid_unknown_fields=True):
 class CheckReport(Inputs, frozen=True):
     """How the commands ``setup`` and ``command`` have ended on a tree; see ``Check``.
 
-    ``submissions`` are those that were merged into the target for it. ``failure`` is the end of the output.
+    ``submissions`` are those that were merged into the target for it. ``failure`` is the end of the output, if
+    they failed.
     """
 
     purpose: str
@@ -65,11 +70,14 @@ class CheckReport(Inputs, frozen=True):
     duration_ms: Duration = 0
     output: str = ""
     failure: OptionalText = ""
+    machine: Annotated[str, Meta(max_length=MACHINE_CHARS_MAX)] = ""
 
     def __post_init__(self) -> None:
-        attempts._check_member("purpose", self.purpose, CheckPurpose)
-        attempts._check_member("outcome", self.outcome, CheckOutcome)
-        tasks.check_commit("tree", self.tree)
+        check_member("purpose", self.purpose, CheckPurpose)
+        check_member("outcome", self.outcome, CheckOutcome)
+        check_distinct("submissions", tuple(each.task for each in self.submissions))
+        if not is_commit(self.tree):
+            raise ValueError(f"tree: expected the 40 or 64 lower-case hex digits of a git tree, got {self.tree[:80]!r}")
         if self.output:
             check_hashes("output", self.output)
 
@@ -85,7 +93,7 @@ class CheckedMerge(tasks.TaskMerge, frozen=True):
 class TargetMove(Inputs, frozen=True):
     """The target's new commit, and the recorded one that it replaces. No merger made the ``foreign`` commits."""
 
-    branch: tasks.Branch
+    branch: TargetBranch
     commit: str
     previous: str = ""
     foreign: Annotated[tuple[str, ...], Meta(max_length=limits.TARGET_COMMITS_KEPT)] = ()
@@ -103,7 +111,7 @@ class TargetReset(Inputs, frozen=True):
     The merged ``tasks`` that the target loses are opened again, or with ``drop`` dropped.
     """
 
-    branch: tasks.Branch
+    branch: TargetBranch
     commit: str
     discarded: str
     reason: Text
@@ -146,7 +154,8 @@ def record_check(c: Context) -> Mapping[str, Any]:
 def with_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
     """The board after a check has ended."""
     queue, rules, has_passed = board.queue or MergeQueue(), board.rules.check_hash, sent.outcome == CheckOutcome.PASSED
-    before = [each for each in queue.checks if (each.tree, each.rules) == (sent.tree, rules)]
+    run = sent.tree, rules, sent.machine
+    before = [each for each in queue.checks if (each.tree, each.rules, each.machine) == run]
     check = Check(
         number=queue.checks[-1].number + 1 if queue.checks else 1,
         purpose=sent.purpose,
@@ -157,9 +166,11 @@ def with_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
         ended_ms=now_ms,
         duration_ms=sent.duration_ms,
         output=sent.output,
+        machine=sent.machine,
         flaky=has_passed and bool(before) and not before[-1].passed,
     )
-    target_failure = sent.failure if sent.purpose == CheckPurpose.TARGET else queue.target_failure
+    failure = "" if has_passed else sent.failure
+    target_failure = failure if sent.purpose == CheckPurpose.TARGET else queue.target_failure
     queue = replace(
         queue,
         checks=(*queue.checks, check)[-limits.CHECKS_KEPT :],
@@ -167,16 +178,16 @@ def with_check(board: Tasks, sent: CheckReport, now_ms: int) -> Tasks:
         flaky=queue.flaky + check.flaky,
         target_failure=target_failure,
     )
-    failure = sent.failure if check.tasks == 1 else ""  # that of a batch may be any task's
+    own_failure = failure if check.tasks == 1 else ""  # that of a batch may be any task's
     checked = [
-        (each.task, replace(task, checks=_latest(task, check), check_failure=failure or task.check_failure))
+        (each.task, replace(task, checks=_checks_with(task, check), check_failure=own_failure or task.check_failure))
         for each in sent.submissions
         if (task := board.entries.get(each.task)) and (task.state, task.commit) == ("ACCEPTED", each.commit)
     ]
     return replace(board, queue=queue, entries=board.entries.update(checked))
 
 
-def _latest(task: BoardTask, check: Check) -> tuple[Check, ...]:
+def _checks_with(task: BoardTask, check: Check) -> tuple[Check, ...]:
     return (*(task.checks or ()), check)[-limits.TASK_CHECKS_KEPT :]
 
 
@@ -198,7 +209,7 @@ def check_passed(c: Context) -> Verdict:
 def record_merge_v2(c: Context) -> Mapping[str, Any]:
     """Record the commit of the target branch that contains the work, and keep only the check that is named."""
     checks = _passed(c.regions.tasks.entries[c.inputs.task], c.inputs.check) or UNSET
-    return attempts._amended(c, tasks.record_merge(c), checks=checks, check_failure=UNSET, conflicts=UNSET)
+    return attempts.amended(c, tasks.record_merge(c), checks=checks, check_failure=UNSET, conflicts=UNSET)
 
 
 def _passed(task: BoardTask, number: int) -> tuple[Check, ...]:
@@ -221,31 +232,33 @@ def target_unchanged(c: Context) -> Verdict:
 def record_target(c: Context) -> Mapping[str, Any]:
     """Record the target's commit, and the commits that others have put there."""
     sent, queue = c.inputs, _queue(c)
-    foreign = (*queue.foreign, *sent.foreign)[-limits.TARGET_COMMITS_KEPT :]
+    foreign = attempts.latest(queue.foreign, sent.foreign, limits.TARGET_COMMITS_KEPT)
     moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=foreign, target_failure="", resetting=False)
     return _changed(c, moved)
 
 
 @effect
 def reset_target(c: Context) -> Mapping[str, Any]:
-    """Record the target's commit and the discarded tip. Open or drop those of the named tasks that are merged."""
+    """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted."""
     sent, queue, board = c.inputs, _queue(c), c.regions.tasks.entries
-    earlier = (each for each in queue.discarded if each != sent.discarded)
-    discarded = (*earlier, sent.discarded)[-limits.TARGET_COMMITS_KEPT :]
+    discarded = attempts.latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT)
     reset = replace(
         queue, branch=sent.branch, commit=sent.commit, target_failure="", discarded=discarded, resetting=True
     )
-    lost = [(name, board[name]) for name in sent.tasks if name in board and board[name].state == "MERGED"]
+    lost = [(name, board[name]) for name in sent.tasks if name in board and _may_be_on_target(board[name])]
     return _changed(c, reset, [(name, _taken_back(c, task)) for name, task in lost])
 
 
+def _may_be_on_target(task: BoardTask) -> bool:
+    """A merger moves the branch before it reports the merge. Its report must not be accepted after the reset."""
+    return task.state == "MERGED" or (task.state == "ACCEPTED" and bool(task.commit))
+
+
 def _taken_back(c: Context, task: BoardTask) -> BoardTask:
-    task = replace(task, since_ms=c.now_ms, merged="", checks=UNSET)
+    task = replace(task, since_ms=c.now_ms, merged="", delay="", checks=UNSET, check_failure=UNSET, conflicts=UNSET)
     if c.inputs.drop:
         return replace(task, state="DROPPED", note=c.inputs.reason)
-    return replace(
-        task, **tasks._opened(task, c.inputs.reason), failures=0, authors=attempts._with_owner(task) or UNSET
-    )
+    return replace(task, **tasks._opened(task, c.inputs.reason), failures=0, authors=attempts.with_owner(task) or UNSET)
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------

@@ -215,6 +215,23 @@ def _answer(at: At) -> Move:
     return Move("TASK_ANSWERED", {"task": at.rng.choice(asking), "answer": "the first"}, signer="op")
 
 
+def _check(at: At) -> Move:
+    rules = at.r.tasks.rules
+    accepted = [{"task": name, "commit": "1" * 40} for name, task in at.r.tasks.unfinished() if task.commit]
+    result = {"tree": "3" * 40, "outcome": at.rng.choice(["passed", "failed"]), "submissions": accepted}
+    return Move("CHECK_FINISHED", {"purpose": "batch", "command": rules.check, "setup": rules.setup or "", **result})
+
+
+def _target(at: At) -> dict[str, str]:
+    recorded = at.r.tasks.queue.commit if at.r.tasks.queue else ""
+    return {"branch": "swoosh/merged", "commit": f"{at.rng.randrange(10**9):040x}", "previous": recorded}
+
+
+def _reset(at: At) -> Move:
+    lost = {"discarded": "2" * 40, "tasks": list(at.r.tasks.entries), "reason": "a bad night"}
+    return Move("TARGET_RESET", _target(at) | lost)
+
+
 _SAGA = tuple(f"ENVIRONMENT_EFFECT_{name}" for name in ("REQUESTED", "CONFIRMED", "REVERT_REQUESTED", "REVERTED"))
 _REASONED = (
     *("INGESTION_FAILED", "INGESTION_REINDEX_REQUESTED", "INGESTION_INDEX_ROLLED_BACK", "ENVIRONMENT_DEPROVISIONED"),
@@ -274,6 +291,10 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASK_MERGED": _on_board("TASK_MERGED", "ACCEPTED", "TASK_JUDGED", "pam", merged="2" * 40),
     "TASK_REOPENED": _on_board("TASK_REOPENED", "DONE", "TASK_DONE", "op", reason="again"),
     "TASK_DROPPED": _on_board("TASK_DROPPED", "OPEN", "TASKS_ADDED", "op", reason="not wanted"),
+    "CHECK_STARTED": lambda at: Move("CHECK_STARTED", {"purpose": "target", "timeout_ms": 60_000}),
+    "CHECK_FINISHED": _check,
+    "TARGET_MOVED": lambda at: Move("TARGET_MOVED", _target(at)),
+    "TARGET_RESET": _reset,
     "POLICY_BREACHED": _breach("POLICY_BREACHED"),
     "POLICY_UPDATED": _policy,
 }

@@ -1,5 +1,5 @@
-"""Makes the stored sample of the newest format: a cluster of `swoosh up` whose board has a task in each state, and one
-for each way in which an attempt can end.
+"""Makes the stored sample of the newest format: a cluster of `swoosh up` whose board has a task in each state, one for
+each way in which an attempt can end, and a merge queue with checks.
 
     .venv/bin/python -m tests.released.board_maker tests/released
 
@@ -23,11 +23,13 @@ from cluster.cli.local_cluster import PEOPLE
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
+from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
 from swoosh.state import Usage
 
 FORMAT = 3
-WORK, MERGED = "1" * 40, "2" * 40
+WORK, MERGED, TREE, FOREIGN = (digit * 40 for digit in "1234")
+TARGET = "swoosh/merged"
 
 
 async def fill(client: Client) -> None:
@@ -50,7 +52,7 @@ async def fill(client: Client) -> None:
 
 
 async def fill_attempts(board: Board) -> None:
-    """One task for each outcome of an attempt, and every member that statechart 5 adds."""
+    """One task for each outcome of an attempt, and every member that attempts add."""
     report = Report(1, MERGED, 2, usage=Usage(1_200, 80, cost_micros=4_100), transcript=digest("sample", "transcript"))
     endings = {
         "asking": Ending("question", "In memory or on disk?"),
@@ -60,17 +62,43 @@ async def fill_attempts(board: Board) -> None:
         "interrupted": Ending("interrupted", "the machine slept", "sleep"),
     }
     names = (*endings, "conflict", "held")
-    steps = [await board.change_rules(setup="npm ci", protected=[".ci/**"])]
+    steps = [await board.change_rules(setup="npm ci", protected=[".ci/**"], caches=[".cache"])]
     steps.append(await board.add([{"id": name, "title": f"A task that is {name}"} for name in names]))
     steps += [await board.claim(name, agent="ada", seconds=3600) for name in names]
     steps += [await board.end_attempt(name, ending, report) for name, ending in endings.items()]
     steps.append(await board.answer("answered", "Any."))
     steps.append(await board.done("conflict", commit=WORK, report=report))
     steps.append(await board.judge("conflict", WORK, "approve"))
-    steps.append(await board.reopen("conflict", "it conflicts in parser.py", commit=WORK, conflict=True))
+    steps.append(await board.reopen("conflict", "it conflicts", commit=WORK, conflict=True, files=["parser.py"]))
     steps.append(await board.done("held", commit=WORK, holds=["a very large file"], remarks=["a test is deleted"]))
     no_verdict = Ending("failed", "it gave no verdict")
     steps.append(await board.record_attempt("held", no_verdict, report, role="review", agent="bo", started_ms=1))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
+async def fill_queue(board: Board) -> None:
+    """A flaky check, tasks that fail together, a reset, and every member that the merge queue adds."""
+    names = ("checked", "failing", "discarded")
+    steps = [await board.add([{"id": name, "title": f"A task that is {name}"} for name in names])]
+    for name in names:
+        steps.append(await board.claim(name, agent="ada", seconds=3600))
+        steps.append(await board.done(name, commit=WORK))
+        steps.append(await board.judge(name, WORK, "approve"))
+    batch = {"checked": WORK, "discarded": WORK}
+    failed = FinishedCheck("batch", TREE, "failed", "", "npm ci", batch, 900, digest("sample", "output"), "1 failed")
+    steps.append(await board.finish_check(failed))
+    steps.append(await board.finish_check(failed._replace(outcome="passed", failure="")))
+    steps.append(await board.target_moved(TARGET, FOREIGN, previous="", foreign=[FOREIGN]))
+    steps += [await board.merged(name, WORK, MERGED, check=2) for name in batch]
+    steps.append(await board.finish_check(failed._replace(tree=WORK, submissions={"failing": WORK})))
+    steps.append(await board.reopen("failing", "it fails", commit=WORK, failed=True, fails_with="checked"))
+    steps.append(
+        await board.reset_target(
+            TARGET, MERGED, previous=FOREIGN, discarded=FOREIGN, tasks=["discarded"], reason="a bad night"
+        )
+    )
+    steps.append(await board.finish_check(failed._replace(purpose="target", submissions={})))
+    steps.append(await board.start_check("batch", ["accepted"], seconds=600))
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
@@ -84,6 +112,7 @@ async def main(target: Path) -> None:
         async with Client(cluster.endpoints, key=Key.load(home / "keys" / "person.pem")) as client:
             await fill(client)
             await fill_attempts(Board(client, "atlas"))
+            await fill_queue(Board(client, "atlas"))
             state = await client.state("atlas")
         assert cluster.stop("node-1") == 0 and state is not None
         commit = subprocess.run(["git", "rev-parse", "HEAD"], capture_output=True, text=True, check=True).stdout.strip()

@@ -15,7 +15,7 @@ from cluster.integrity import stored
 from cluster.storage.store import Store
 from swoosh import Machine
 from swoosh.client import Accepted, Board, Client, Ending, Key, Refused, Report
-from swoosh.state import TaskState, as_project
+from swoosh.state import BoardTask, Check, MergeQueue, TaskState, as_project
 from tests.helpers.archives import unpack
 from tests.helpers.terminal import typed
 from tests.released.test_sample import move, opened, restore
@@ -45,6 +45,7 @@ def assert_has_board(node, answered):
         board = as_project(project.regions).tasks
         assert json.loads(msgspec.json.encode(dict(board.entries))) == answered["tasks"]["Entries"]
         assert json.loads(msgspec.json.encode(board.rules)) == answered["tasks"]["Rules"]
+        assert json.loads(msgspec.json.encode(board.queue or None)) == answered["tasks"].get("Queue")
 
 
 @pytest.mark.parametrize("sample", SAMPLES)
@@ -59,6 +60,18 @@ def test_a_stored_board_has_its_tasks(sample, tmp_path):
 def test_a_stored_board_can_be_restored(sample, tmp_path):
     home, answered = unpacked(sample, tmp_path)
     assert_has_board(restore(tmp_path / "restored", "--from-store", home / "node-1"), answered)
+
+
+def test_the_newest_sample_has_a_value_for_every_member_of_the_board():
+    def members(value):
+        inner = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+        named = {name for name, each in value.items() if each} if isinstance(value, dict) else set()
+        return named.union(*map(members, inner))
+
+    found = members(json.loads((HERE / f"{SAMPLES[-1]}.json").read_text())["tasks"])
+    added = {info.encode_name for info in msgspec.structs.fields(BoardTask) if info.default is msgspec.UNSET}
+    of_the_queue = {info.encode_name for kind in (MergeQueue, Check) for info in msgspec.structs.fields(kind)}
+    assert added | of_the_queue | {"Setup", "Protected", "Caches"} <= found, "add it in board_maker.py"
 
 
 @pytest.mark.system
@@ -78,6 +91,7 @@ async def test_a_board_of_format_2_is_upgraded_and_goes_on(tmp_path):
             activated = await typed("upgrade", "activate", "--wait", "--key", key, "--endpoint", cluster.endpoints[0])
             assert activated.exit_code == 0, activated.output
             steps = [
+                await board.target_moved("swoosh/merged", WORK, previous=""),
                 await board.end_attempt(*question),
                 await board.answer("open", "The first."),
                 await board.judge("done", WORK, "reject", "no test"),
