@@ -210,14 +210,14 @@ CLOSED = ["store", "store/LOCK", "store/CURRENT", "store/MANIFEST*", "store/rock
 
 @pytest.mark.parametrize("name", CLOSED)
 def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: str) -> None:
-    found = settings(shared)
+    found, chart = settings(shared), config.packaged_chart()  # the ordinary user may not reach this checkout
     (shared / "CURRENT_STORE").write_text("store")
     (closed,) = shared.glob(name)
     before = sorted(shared.iterdir())
     with closed_to_users(closed), as_ordinary_user():
         condition = store_files.examine(found)
         with exits.raised(), pytest.raises(exits.Stopped) as stop:
-            replace_store(found, found.genesis(), config.packaged_chart(), confirmed=True)
+            replace_store(found, found.genesis(), chart, confirmed=True)
     assert condition.fault is stop.value.code is ExitCode.MISCONFIGURED, condition
     assert not condition.replaceable
     assert f"{closed} belongs to " in condition.reason
