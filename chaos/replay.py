@@ -11,18 +11,17 @@ from __future__ import annotations
 
 import asyncio
 import random
-import subprocess
 import sys
 import time
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 import msgspec
 
-from chaos.live.programs import Program, Trouble, Unfit, free_port
+from chaos.live.programs import Program, Trouble, Unfit, free_port, git
 from chaos.output import Ending
 from cluster.agents.home import home_of
 from cluster.agents.policy.text import clean, one_line
@@ -122,15 +121,8 @@ async def conduct(repository: Path, commits: str, seed: int, directory: Path) ->
 # --- the history ------------------------------------------------------------------------------------------------------
 
 
-def _git(folder: Path, *words: str | Path) -> bytes:
-    done = subprocess.run(["git", "-C", folder, *words], capture_output=True, check=False)
-    if done.returncode:
-        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
-    return done.stdout
-
-
 def _tree(repository: Path, commit: str) -> bytes:
-    return _git(repository, "rev-parse", f"{commit}^{{tree}}")
+    return git(repository, "rev-parse", f"{commit}^{{tree}}")
 
 
 def _ends(repository: Path, commits: str) -> tuple[str, str]:
@@ -138,7 +130,7 @@ def _ends(repository: Path, commits: str) -> tuple[str, str]:
     start, dots, end = commits.partition("..")
     if not (start and dots):
         raise Unfit(f"{commits} is no range; write START..END, such as HEAD~40..HEAD")
-    found = _git(repository, "rev-parse", f"{start}^{{commit}}", f"{end or 'HEAD'}^{{commit}}").decode().split()
+    found = git(repository, "rev-parse", f"{start}^{{commit}}", f"{end or 'HEAD'}^{{commit}}").decode().split()
     return found[0], found[1]
 
 
@@ -149,13 +141,13 @@ def read_history(repository: Path, start: str, end: str) -> list[Commit]:
         Unfit: there is none.
     """
     history, before = [], start
-    for commit in _git(repository, "rev-list", "--first-parent", "--reverse", f"{start}..{end}").decode().split():
+    for commit in git(repository, "rev-list", "--first-parent", "--reverse", f"{start}..{end}").decode().split():
         compared = ("diff-tree", "-r", "--no-renames", before, commit)
-        names = _git(repository, *compared, "--name-only", "-z").decode(errors="surrogateescape").split("\0")[:-1]
-        subject = _git(repository, "log", "-1", "--no-show-signature", "--format=%s", commit).decode(errors="replace")
+        names = git(repository, *compared, "--name-only", "-z").decode(errors="surrogateescape").split("\0")[:-1]
+        subject = git(repository, "log", "-1", "--no-show-signature", "--format=%s", commit).decode(errors="replace")
         if names:
             title = one_line(clean(subject))[:200].strip() or commit
-            patch = _git(repository, *compared, "--patch", "--binary")
+            patch = git(repository, *compared, "--patch", "--binary")
             history.append(Commit(f"commit-{commit[:10]}", title, frozenset(map(PurePosixPath, names)), patch))
         before = commit
     if not history:
@@ -191,13 +183,13 @@ def _write_agent(folder: Path, history: Sequence[Commit], needs: dict[str, list[
 def _clone(repository: Path, start: str, clone: Path) -> None:
     """Make a repository with the history up to ``start``, and nothing that came later."""
     clone.mkdir()
-    form = _git(repository, "rev-parse", "--show-object-format").decode().strip()
-    _git(clone, "init", "--quiet", "--initial-branch=main", f"--object-format={form}")
-    _git(clone, "config", "user.name", "Ada")
-    _git(clone, "config", "user.email", "ada@example.org")
-    _git(clone, "config", "protocol.version", "2")  # the older one fetches only commits that a ref points to
-    _git(clone, "fetch", "--quiet", "--no-tags", "--update-shallow", repository.absolute(), start)
-    _git(clone, "reset", "--quiet", "--hard", start)
+    form = git(repository, "rev-parse", "--show-object-format").decode().strip()
+    git(clone, "init", "--quiet", "--initial-branch=main", f"--object-format={form}")
+    git(clone, "config", "user.name", "Ada")
+    git(clone, "config", "user.email", "ada@example.org")
+    git(clone, "config", "protocol.version", "2")  # the older one fetches only commits that a ref points to
+    git(clone, "fetch", "--quiet", "--no-tags", "--update-shallow", repository.absolute(), start)
+    git(clone, "reset", "--quiet", "--hard", start)
 
 
 # --- the agents -------------------------------------------------------------------------------------------------------
@@ -211,7 +203,7 @@ async def _work(clone: Path, tasks: Sequence[Commit], agent: Sequence[object]) -
             cache = {"XDG_CACHE_HOME": str(clone.parent / "cache")}
             program = Program(clone.parent / f"{name}.log", *SWOOSH, *words, cwd=clone, variables=cache)
             program.start()
-            running.callback(_stop, program)
+            running.callback(program.stop)
             return program
 
         start("up", "up", "--port", free_port()).until_said("Ctrl-C")
@@ -241,9 +233,3 @@ async def _until_done(board: Board, workers: Program) -> Seen:
     if not any(task.claims for task in seen.tasks.values()):
         raise Trouble(f"the agents took no task. They said:\n{workers.said()[-4000:]}")
     return seen
-
-
-def _stop(program: Program) -> None:
-    with suppress(subprocess.TimeoutExpired):
-        program.interrupt()
-    program.close()

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import random
 import statistics
-import subprocess
 import time
 from collections.abc import AsyncIterator
 from contextlib import ExitStack
@@ -17,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.live.programs import SWOOSH, Program, Trouble, Unfit, free_port
+from chaos.live.programs import SWOOSH, Program, Trouble, free_port, git
 from chaos.output import Ending
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
@@ -49,7 +48,7 @@ async def conduct(repository: Path | None, rounds: int, directory: Path) -> Resu
     """
     top = directory / "repository"
     if repository:
-        _git(directory, "clone", "--quiet", repository.resolve(), top)
+        git(directory, "clone", "--quiet", repository.resolve(), top)
     else:
         _generate(top)
     took = await _measure(top, rounds)
@@ -58,7 +57,7 @@ async def conduct(repository: Path | None, rounds: int, directory: Path) -> Resu
         for mode in MODES
     }
     return Result(
-        files=_git(top, "ls-files", "-z").count(b"\0"),
+        files=git(top, "ls-files", "-z").count(b"\0"),
         rounds=rounds,
         seconds={str(name): round(statistics.median(each), 3) for name, each in took.items()},
         ratios=ratios,
@@ -71,8 +70,7 @@ async def _measure(top: Path, rounds: int) -> dict[str, list[float]]:
     took: dict[str, list[float]] = {name: [] for name in (_WORKTREE, *MODES)}
     with ExitStack() as running:
         up = _start(top, "up", "--port", free_port())
-        running.callback(up.close)
-        running.callback(up.interrupt)
+        running.callback(up.stop)
         up.until_said("Ctrl-C")
         home = await home_of(top)
         member = home.membership()
@@ -88,9 +86,9 @@ async def _measure(top: Path, rounds: int) -> dict[str, list[float]]:
 
 def _worktree_seconds(top: Path) -> float:
     folder, began = top.with_name("worktree"), time.monotonic()
-    _git(top, "worktree", "add", "--quiet", "--detach", folder)
+    git(top, "worktree", "add", "--quiet", "--detach", folder)
     seconds = time.monotonic() - began
-    _git(top, "worktree", "remove", "--force", folder)
+    git(top, "worktree", "remove", "--force", folder)
     return seconds
 
 
@@ -124,15 +122,8 @@ def _generate(top: Path) -> None:
         file = top / f"part-{number % 20}" / f"folder-{number % FOLDERS}" / f"file-{number}.txt"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("\n".join(chance.choices(words, k=chance.randrange(20, 1_800))))
-    _git(top, "init", "--quiet", "--initial-branch=main")
-    _git(top, "add", "--all")
+    git(top, "init", "--quiet", "--initial-branch=main")
+    git(top, "add", "--all")
     author = ("-c", "user.name=bench", "-c", "user.email=bench@example.org", "-c", "commit.gpgsign=false")
-    _git(top, *author, "commit", "--quiet", "--no-verify", "--message=Begin")
-    _git(top, "repack", "-adq", "--window=0")
-
-
-def _git(folder: Path, *words: str | Path) -> bytes:
-    done = subprocess.run(["git", "-C", folder, *words], capture_output=True, check=False)
-    if done.returncode:
-        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
-    return done.stdout
+    git(top, *author, "commit", "--quiet", "--no-verify", "--message=Begin")
+    git(top, "repack", "-adq", "--window=0")

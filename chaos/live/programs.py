@@ -81,6 +81,18 @@ def ordered(*words: object, **how: Any) -> str:
     return done.stdout
 
 
+def git(folder: Path, *words: str | Path, send: bytes = b"") -> bytes:
+    """What a git command prints. ``send`` is its standard input.
+
+    Raises:
+        Unfit: it failed.
+    """
+    done = subprocess.run(["git", "-C", folder, *words], input=send, capture_output=True, check=False)
+    if done.returncode:
+        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout
+
+
 def unpacked(commit: str, folder: Path) -> Path:
     """Put an earlier version into a new folder, from which nodes can run with today's packages.
 
@@ -173,6 +185,12 @@ class Program:
             os.killpg(self.pid, signal.SIGCONT)
             os.killpg(self.pid, signal.SIGINT)
         return self.wait()
+
+    def stop(self) -> None:
+        """Press Ctrl-C, and then kill whatever has not ended in time."""
+        with suppress(subprocess.TimeoutExpired):
+            self.interrupt()
+        self.close()
 
     def close(self) -> None:
         """Kill it with all that it started."""
