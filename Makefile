@@ -217,6 +217,10 @@ bench-floods: $(STAMP) ## What a flood by one caller, project or address costs t
 bench-workspaces: $(STAMP) ## The time from a claim to the start of the agent's command, beside `git worktree add` (REPOSITORY=)
 	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
 
+.PHONY: bench-agents
+bench-agents: $(STAMP) ## Check runs and CPU time for a merged task, and tasks an hour beside a serial queue (ROWS=)
+	@$(BIN)/python -m chaos agents $(if $(ROWS),--row $(ROWS))
+
 .PHONY: docs
 docs: $(STAMP) ## Write the generated pages anew (steps, keys, facts, codes, settings, limits, metrics, openapi.json)
 	@$(BIN)/python -m docs.generate

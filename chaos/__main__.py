@@ -22,7 +22,7 @@ import msgspec
 import uvloop
 
 from chaos import replay
-from chaos.bench import compare, core, floods, pages, steady, workspaces
+from chaos.bench import agents, compare, core, floods, pages, steady, workspaces
 from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
 from chaos.live.disk import RUN_PREFIX
@@ -192,6 +192,12 @@ def _parser() -> argparse.ArgumentParser:
     option = add("workspaces", lambda o, d: workspaces.conduct(o.repository, o.rounds, d), "how soon do agents start?")
     option("--repository", type=Path, help="it is only read; default: a generated one with 5,000 files")
     option("--rounds", type=at_least_one, default=9, help="the medians of so many rounds are reported")
+    option = add(
+        "agents", lambda o, d: agents.conduct(o.row or agents.NAMES, o.agents, d), "what does a merged task cost?"
+    )
+    option("--row", choices=agents.NAMES, nargs="+", help="measure only these; default: all")
+    option("--agents", type=at_least_one, nargs="+", default=agents.POOLS, help="the pools of the row throughput")
+    option("--keep", action="store_true", help="keep the repositories and the logs")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
     option = add(

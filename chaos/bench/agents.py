@@ -1,0 +1,172 @@
+"""``make bench-agents``: what the merge queue needs in check runs, agent runs and processor time, and what it merges.
+
+This file has the sizes, the limits and the tables; agents_measurements.py measures. The run fails if a figure is above
+its limit. Tasks an hour depend on the machine, so they have none.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import statistics
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
+
+import msgspec
+
+from chaos.bench import agents_measurements as measure
+from chaos.bench.agents_measurements import Costs, Pace, Throughput
+from chaos.bench.agents_project import BATCHED, SERIAL
+from chaos.output import Ending, Teller, append
+
+ROUNDS = 3
+POOLS = (5, 20, 100)
+PACE = Pace(work_seconds=10, check_seconds=5, seconds=20)
+"""A short check favours the serial queue. This one is still many times as long as SWOOSH's own work for a merge."""
+THROUGHPUT = "throughput"
+
+
+class Row(msgspec.Struct, frozen=True):
+    """A figure of which less is better. ``limit`` is the most that is acceptable."""
+
+    title: str
+    measured: float
+    limit: float
+    goal: float
+    detail: str = ""
+
+    @property
+    def holds(self) -> bool:
+        """Whether it is within its limit."""
+        return self.measured <= self.limit
+
+
+class Comparison(msgspec.Struct, frozen=True):
+    """The throughput of both queues with so many agents."""
+
+    agents: int
+    batched: Throughput
+    serial: Throughput
+
+
+async def _good(folder: Path) -> list[Row]:
+    return [Row("check runs for 24 good tasks that wait together", await measure.check_runs(folder, 24, ()), 4, 1)]
+
+
+async def _bad(folder: Path) -> list[Row]:
+    return [Row("check runs for 24 tasks, 2 of them bad", await measure.check_runs(folder, 24, (7, 16)), 18, 14)]
+
+
+async def _mixed(folder: Path) -> list[Row]:
+    runs = await measure.check_runs(folder, 200, random.Random(0).sample(range(200), 10))
+    return [Row("check runs for each task, 200 tasks, 5 % bad", runs / 200, 0.45, 0.33, f"{runs} runs")]
+
+
+async def _changelog(folder: Path) -> list[Row]:
+    found = await measure.changelog_conflicts(folder, tasks=20, agents=5, work_seconds=2)
+    return [
+        Row("20 tasks that each add a line to one changelog: stuck tasks", found.stuck, 0, 0),
+        Row("the same: runs of the agent", found.agent_runs, 30, 20),
+    ]
+
+
+async def _board(folder: Path) -> list[Row]:
+    costs = await measure.cost_by_board(folder, 100, 10_000, ROUNDS, merges=20)
+    return [_cost_row("board of 10,000 against board of 100", costs, 2)]
+
+
+async def _busy(folder: Path) -> list[Row]:
+    costs = await measure.cost_by_agents(folder, 5, 100, ROUNDS, tasks=100, chained=False)
+    return [_cost_row("100 agents against 5, all busy", costs, 1.5)]
+
+
+async def _idle(folder: Path) -> list[Row]:
+    costs = await measure.cost_by_agents(folder, 5, 100, ROUNDS, tasks=10, chained=True)
+    return [_cost_row("100 agents against 5, all but one idle", costs, 1.5)]
+
+
+def _cost_row(what: str, costs: Costs, limit: float) -> Row:
+    seconds = f"{statistics.median(costs.large):.2f} s against {statistics.median(costs.small):.2f} s"
+    detail = f"{seconds}; rounds {min(costs.ratios):.2f} to {max(costs.ratios):.2f}"
+    return Row(f"CPU for one merged task, {what}", costs.ratio, limit, 1.2, detail)
+
+
+_ROWS: dict[str, Callable[[Path], Awaitable[list[Row]]]] = {
+    "good": _good,
+    "bad": _bad,
+    "mixed": _mixed,
+    "changelog": _changelog,
+    "board": _board,
+    "busy": _busy,
+    "idle": _idle,
+}
+NAMES = (*_ROWS, THROUGHPUT)
+
+
+async def conduct(names: Sequence[str], pools: Sequence[int], directory: Path) -> Ending:
+    """Measure the rows with these names, and print the tables. ``pools`` are the numbers of agents for throughput.
+
+    Raises:
+        Trouble: SWOOSH did not start, stopped merging, or merged the wrong work.
+    """
+    rows, comparisons, teller, began = list[Row](), list[Comparison](), Teller(), time.monotonic()
+    for name in dict.fromkeys(names):
+        teller.tell(f"{time.monotonic() - began:3.0f} s  {name}")
+        if name == THROUGHPUT:
+            comparisons = [await _compare(directory / name, agents) for agents in dict.fromkeys(pools)]
+        else:
+            rows += await _ROWS[name](directory / name)
+    seconds = round(time.monotonic() - began)
+    append("agents", {"rows": rows, "pace": PACE, "throughput": comparisons, "seconds": seconds})
+    print("", *report(rows, comparisons), f"This took {seconds} s on {os.cpu_count()} cores.", sep="\n")
+    return Ending.HELD if all(row.holds for row in rows) else Ending.VIOLATED
+
+
+async def _compare(folder: Path, agents: int) -> Comparison:
+    return Comparison(
+        agents,
+        batched=await measure.throughput(folder / f"{agents}-batched", agents, PACE, BATCHED),
+        serial=await measure.throughput(folder / f"{agents}-serial", agents, PACE, SERIAL),
+    )
+
+
+def report(rows: Sequence[Row], comparisons: Sequence[Comparison]) -> list[str]:
+    """The lines of two Markdown tables. One without figures is left out."""
+    lines = []
+    if rows:
+        figures = [
+            (row.title, *map(_number, (row.measured, row.limit, row.goal)), _verdict(row), row.detail) for row in rows
+        ]
+        lines += _table(("", "measured", "at least", "goal", "reached", ""), "<>>><<", figures)
+    if comparisons:
+        head = ("agents", "tasks an hour", "serial queue", "times", "checks / tasks", "serial", "cores", "serial")
+        lines += _table(head, ">" * len(head), [_compared(each) for each in comparisons])
+        lines.append(f"An agent takes {PACE.work_seconds:g} s for a task, and the check {PACE.check_seconds:g} s.")
+    return lines
+
+
+def _verdict(row: Row) -> str:
+    return "goal" if row.measured <= row.goal else "at least" if row.holds else "NEITHER"
+
+
+def _compared(found: Comparison) -> tuple[str, ...]:
+    both = found.batched, found.serial
+    return (
+        str(found.agents),
+        *(f"{each.an_hour:,.0f}" for each in both),
+        f"{found.batched.an_hour / found.serial.an_hour:.1f}",
+        *(f"{each.check_runs} / {each.merged}" for each in both),
+        *(f"{each.cores:.1f}" for each in both),
+    )
+
+
+def _number(value: float) -> str:
+    return f"{value:.3g}"
+
+
+def _table(head: Sequence[str], alignments: str, body: Sequence[Sequence[str]]) -> list[str]:
+    rows = [head, ["--:" if each == ">" else "---" for each in alignments], *body]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    formats = [f"{alignment}{width}" for alignment, width in zip(alignments, widths, strict=True)]
+    return [*(f"| {' | '.join(map(format, row, formats))} |" for row in rows), ""]

@@ -1,0 +1,167 @@
+"""A scratch repository with a real `swoosh up` and real `swoosh agent` processes, for ``make bench-agents``.
+
+Merges are counted in git, and runs of the check and of agents by the commands themselves. So the figures do not depend
+on what SWOOSH says about itself, and watching costs the node nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+import sys
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import ExitStack, asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+from chaos.bench import load
+from chaos.live.programs import Program, Trouble, free_port, git
+from cluster.agents.git.branches import task_branch
+from cluster.agents.git.command import AGENTS_AT
+from cluster.agents.home import home_of
+from cluster.agents.plans.checklist import in_steps
+from cluster.agents.policy.target import TARGET
+from swoosh.client import Accepted, Board, Outcome
+
+BATCHED = (sys.executable, "-P", "-m", "cluster")
+SERIAL = (sys.executable, "-P", str(Path(__file__).with_name("agents_serial.py")))
+CHANGELOG = "CHANGELOG"
+LOOK_SECONDS = 0.1
+PATIENCE_SECONDS = 300.0
+"""For how long nothing may be merged."""
+_PERSON = ("-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "commit.gpgsign=false")
+
+
+def task(name: str, *after: str) -> dict[str, Any]:
+    """A task as ``Board.add`` takes it."""
+    return {"id": name, "title": f"Write {name}", "text": "It needs a test, too.", "after": after}
+
+
+class RunCounter:
+    """Counts how often ``command`` is run in a shell."""
+
+    def __init__(self, file: Path) -> None:
+        file.touch()
+        self._file, self.command = file, f"echo >> {shlex.quote(str(file))}"
+
+    @property
+    def count(self) -> int:
+        """The runs so far."""
+        return self._file.stat().st_size
+
+
+class Project:
+    """A new repository in ``folder``. The end of a ``with`` block stops all programs that were started in it."""
+
+    def __init__(self, folder: Path, swoosh: Sequence[str] = BATCHED) -> None:
+        self.folder, self.top, self._swoosh = folder, folder / "repository", swoosh
+        self.top.mkdir(parents=True)
+        (self.top / CHANGELOG).write_text("Changes\n")
+        git(self.top, "init", "--quiet", "--initial-branch=main")
+        git(self.top, "add", "--all")
+        git(self.top, *_PERSON, "commit", "--quiet", "--no-verify", "--message=Begin")
+        self.checks, self.runs = RunCounter(folder / "checks"), RunCounter(folder / "runs")
+        self._programs: list[Program] = []
+        self._running = ExitStack()
+
+    def __enter__(self) -> Project:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._running.close()
+
+    # --- programs -----------------------------------------------------------------------------------------------------
+
+    def up(self, check: str = "", approvals: int = 0) -> Program:
+        """Start `swoosh up`, and wait until it takes tasks."""
+        port = () if self._programs else ("--port", free_port())
+        up = self._start("up", *port, "--approvals", approvals, "--check", check)
+        up.until_said("Ctrl-C")
+        return up
+
+    def agents(self, count: int, script: str, *options: str) -> Program:
+        """Start one `swoosh agent` with ``count`` agents, whose command is a shell script. They are sh-1, sh-2, ..."""
+        return self._start("agent", "--count", count, *options, "--", "sh", "-c", script)
+
+    def _start(self, *words: object) -> Program:
+        log = self.folder / f"{len(self._programs) + 1}-{words[0]}.log"
+        variables = {"XDG_CACHE_HOME": str(self.folder / "cache"), "GIT_CONFIG_GLOBAL": os.devnull}
+        program = Program(log, *self._swoosh, *words, cwd=self.top, variables=variables)
+        program.start()
+        self._programs.append(program)
+        self._running.callback(program.stop)
+        return program
+
+    def cpu_seconds(self) -> float:
+        """The processor time of the programs that run now, with all that they have started, such as node and git."""
+        return load.cpu([each.pid for each in self._programs if each.exit_code is None]).servers
+
+    def trouble(self, what: str) -> Trouble:
+        """An error that ends with the last output of each program."""
+        return Trouble("\n".join([what, *(f"--- {each.log}\n{each.said()[-2000:]}" for each in self._programs)]))
+
+    # --- tasks --------------------------------------------------------------------------------------------------------
+
+    @asynccontextmanager
+    async def board(self, agent: str | None = None) -> AsyncIterator[Board]:
+        """The board, with the key of the user or of a new agent."""
+        home = await home_of(self.top)
+        member, key = home.membership(), home.key()
+        if agent:
+            async with member.client(key) as admin:
+                key, _ = await home.agent_key(agent, admin, member.project)
+        async with member.client(key) as client:
+            yield Board(client, member.project)
+
+    async def add(self, tasks: Sequence[dict[str, Any]]) -> None:
+        """Put tasks on the board."""
+        async with self.board() as board:
+            for step in in_steps(tasks, ()):
+                self._require(await board.add(step))
+
+    async def submit(self, files: Mapping[str, str], agent: str = "author") -> None:
+        """Add tasks and hand in their work, without running an agent. Each task adds one file: {task: file}."""
+        await self.add([task(name) for name in files])
+        commits = (
+            f"commit refs/heads/{task_branch(name)}\nmark :{mark}\ncommitter {agent} <{agent}{AGENTS_AT}> now\n"
+            f"data <<END\nWrite {name}\nEND\nfrom refs/heads/main\n"
+            f"M 644 inline {file}\ndata <<END\n{name}\nEND\n\nget-mark :{mark}\n"
+            for mark, (name, file) in enumerate(files.items(), 1)
+        )
+        made = git(self.top, "fast-import", "--quiet", "--date-format=now", send="".join(commits).encode())
+        async with self.board(agent) as board:
+            for name, commit in zip(files, made.decode().split(), strict=True):
+                self._require(await board.claim(name, agent=agent, seconds=PATIENCE_SECONDS))
+                self._require(await board.done(name, commit=commit, branch=task_branch(name)))
+
+    def _require(self, outcome: Outcome) -> None:
+        if not isinstance(outcome, Accepted):
+            raise self.trouble(f"the board has not taken a step: {outcome}")
+
+    # --- the target ---------------------------------------------------------------------------------------------------
+
+    def merged(self) -> int:
+        """How many tasks are on the target. Each has one merge commit."""
+        return int(git(self.top, "rev-list", "--count", "--first-parent", "--ignore-missing", TARGET, "^main", "--"))
+
+    async def until_merged(self, count: int) -> int:
+        """Wait until at least so many tasks are on the target, and return how many are."""
+        before, since = 0, time.monotonic()
+        while (merged := self.merged()) < count:
+            if merged != before:
+                before, since = merged, time.monotonic()
+            elif time.monotonic() > since + PATIENCE_SECONDS:
+                raise self.trouble(f"{merged} of {count} tasks are merged, and none for {PATIENCE_SECONDS:g} s")
+            await asyncio.sleep(LOOK_SECONDS)
+        return merged
+
+    async def until_none_is(self, *states: str) -> None:
+        """Wait until no task is in one of these states. This reads the board, so it is not for measurements of CPU."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        async with self.board() as board:
+            while left := (await board.read()).in_state(*states):
+                if time.monotonic() > deadline:
+                    raise self.trouble(f"{len(left)} tasks are still {' or '.join(states)}, such as {left[0]}")
+                await asyncio.sleep(5 * LOOK_SECONDS)

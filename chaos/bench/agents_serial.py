@@ -1,0 +1,11 @@
+"""``swoosh`` with a merge queue that checks one task at a time: the baseline of ``make bench-agents``.
+
+All else is the product as users run it. The batch limit is no setting, because a smaller one would help no user.
+"""
+
+from cluster.agents.policy import queue
+from cluster.cli import main
+
+if __name__ == "__main__":
+    queue.BATCH_MAX = 1
+    main(prog_name="swoosh")

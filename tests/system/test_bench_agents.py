@@ -1,0 +1,35 @@
+"""Each measurement of `make bench-agents` still runs on real programs, and counts what it says."""
+
+from chaos.bench import agents_measurements as measure
+from chaos.bench.agents_measurements import Pace
+from chaos.bench.agents_project import SERIAL
+
+
+async def test_the_check_runs_of_a_bisection_are_counted(tmp_path):
+    # Both tasks, the good one alone, the target, and the bad one again.
+    assert await measure.check_runs(tmp_path, 2, bad=[1]) == 4
+
+
+async def test_the_runs_of_agents_that_share_a_changelog_are_counted(tmp_path):
+    found = await measure.changelog_conflicts(tmp_path, tasks=2, agents=2, work_seconds=0)
+    assert found.stuck == 0
+    assert found.agent_runs >= 2
+
+
+async def test_each_round_gives_a_cost_for_both_boards(tmp_path):
+    costs = await measure.cost_by_board(tmp_path, 30, 60, rounds=1, merges=1)
+    assert len(costs.ratios) == 1
+
+
+async def test_each_round_gives_a_cost_for_both_pools(tmp_path):
+    costs = await measure.cost_by_agents(tmp_path, 1, 2, rounds=1, tasks=2, chained=True)
+    assert len(costs.ratios) == 1
+
+
+async def test_the_serial_queue_checks_each_waiting_task_alone(tmp_path):
+    assert await measure.check_runs(tmp_path, 3, bad=[], swoosh=SERIAL) == 3
+
+
+async def test_throughput_counts_the_tasks_after_the_first_move_of_the_target(tmp_path):
+    found = await measure.throughput(tmp_path, 2, Pace(work_seconds=0.1, check_seconds=0, seconds=0), SERIAL)
+    assert found.merged >= 1
