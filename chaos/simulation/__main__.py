@@ -7,7 +7,7 @@
     mutants [NAME ...] [--seeds 1000]                   does it see the bugs that are planted on purpose?
     hours [--hours 10]                                  does a node hold more and more as time passes?
 
-With `--agents` before the command, workers and reviewers run on the nodes (not with `hours`).
+With `--agents` before the command, workers, reviewers and mergers run on the nodes (not with `hours`).
 
 `seeds` adds its totals to out/simulation.jsonl, `mutants` each planted bug to out/mutants.jsonl. The files of
 `--agents` begin with agent-.
@@ -24,6 +24,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from chaos import output
@@ -101,11 +102,16 @@ def _seeds(subject: Subject, seeds: range, nodes: int, jobs: int) -> int:
             print(f"\rseed {result.seed}: not deterministic: two runs went different ways")
             print(f"    {_repeat(subject, result.seed, nodes)}")
     print(f"\r{totals.line(time.monotonic() - began)}")
+    for what in subject.expected:
+        print(f"{what}: {totals.told[what]} times")
     output.append(f"{subject.prefix}simulation", totals)
     if totals.violations:
         return 1
     if not totals.is_telling():
         print("these runs put nothing to the test: too little was acknowledged, or no fault took effect")
+        return 3
+    if missing := [what for what in subject.expected if not totals.told[what]]:
+        print(f"these runs had no {' and no '.join(missing)}; run more seeds")
         return 3
     return 0
 
@@ -150,15 +156,20 @@ def _shrink(subject: Subject, plan: Plan) -> int:
 
 def _mutants(subject: Subject, names: list[str], seeds: int, jobs: int) -> int:
     """Each mutant alone: by chance within so many seeds, or else by the test it names."""
+
+    def search(name: str) -> tuple[tuple[str, str] | None, int]:
+        began = time.monotonic()
+        found = _by_chance(subject, name, seeds, jobs) or _by_test(name, subject.mutants[name])
+        return found, round(time.monotonic() - began)
+
     missed = 0
-    for name in names:
-        began, mutant = time.monotonic(), subject.mutants[name]
-        found = _by_chance(subject, name, seeds, jobs) or _by_test(name, mutant)
-        took_s = round(time.monotonic() - began)
-        missed += found is None
-        print(f"{name}: {' '.join(found) if found else 'NOT FOUND'} ({took_s} s)", flush=True)
-        noted = {"name": name, "breaks": mutant.what, "found": found, "took_s": took_s}
-        output.append(f"{subject.prefix}mutants", noted)
+    has_seeds = all(subject.mutants[name].seed is not None for name in names)  # then each keeps only one core busy
+    with ThreadPoolExecutor(jobs if has_seeds else 1) as threads:
+        for name, (found, took_s) in zip(names, threads.map(search, names), strict=True):
+            missed += found is None
+            print(f"{name}: {' '.join(found) if found else 'NOT FOUND'} ({took_s} s)", flush=True)
+            noted = {"name": name, "breaks": subject.mutants[name].what, "found": found, "took_s": took_s}
+            output.append(f"{subject.prefix}mutants", noted)
     return 1 if missed else 0
 
 

@@ -103,9 +103,20 @@ def reply_of(data: bytes) -> Reply:
     status, *lines = head.decode("latin-1").split("\r\n")
     pairs = (line.partition(":") for line in lines)
     headers = {name.strip().lower(): value.strip() for name, _, value in pairs}
-    assert "chunked" not in headers.get("transfer-encoding", ""), "ask for a stream with version 1.0"
+    if "chunked" in headers.get("transfer-encoding", ""):
+        body = _joined(body)
     headers.pop("date", None)  # it tells the time of this machine, not of the simulation
     return Reply(int(status.split(" ")[1]), headers, body)
+
+
+def _joined(chunks: bytes) -> bytes:
+    """The content of a body that was sent in chunks, as far as it has arrived."""
+    body = b""
+    while chunks:
+        digits, _, rest = chunks.partition(b"\r\n")
+        size = int(digits, 16)
+        body, chunks = body + rest[:size], rest[size + 2 :]
+    return body
 
 
 def connect(

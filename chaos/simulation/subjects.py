@@ -9,20 +9,25 @@ from chaos.simulation import mutants, plan, run
 from chaos.simulation.agents import mutants as agent_mutants
 from chaos.simulation.agents import plan as agent_plan
 from chaos.simulation.agents import run as agent_run
+from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 
 
 class Subject(NamedTuple):
-    """What is simulated. ``flag`` chooses it on the command line, and ``prefix`` begins its files in out/."""
+    """What is simulated. ``flag`` chooses it on the command line, and ``prefix`` begins its files in out/.
+
+    Many seeds prove nothing unless each of the ``expected`` things has happened in one of them.
+    """
 
     flag: str
     prefix: str
     make: Callable[[int, int], plan.Plan]
     run: Callable[[plan.Plan], run.Result]
     mutants: Mapping[str, mutants.Mutant]
+    expected: tuple[str, ...] = ()
 
 
 NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
-AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS)
+AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, (BATCH, BISECTION))
 
 
 def plant(name: str) -> None:

@@ -4,9 +4,9 @@ import pytest
 
 from chaos.simulation import plan as plans
 from chaos.simulation.agents import plan as agent_plans
-from chaos.simulation.agents.checks import Guarantee
 from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.run import run
+from chaos.simulation.agents.truth import Guarantee
 from tests.simulation.test_simulation import simulate, trace_of
 
 

@@ -1,4 +1,4 @@
-"""The guarantees of the agent layer, as checks. docs/agents.md states them; the merge check is not simulated yet.
+"""The guarantees of the agent layer, as checks. docs/agents.md states them; merge_checks.py has those of merges.
 
 They run after every entry of the log, at the start of every program, and before every workspace is deleted. They
 compare the log with what the fakes know, and never ask a driver what it believes.
@@ -9,12 +9,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 
 from chaos.simulation.agents.git import Link, Tree, added_lines, lines
 from chaos.simulation.agents.people import PERSON_KEYS
 from chaos.simulation.agents.repository import FakeWorkspace
-from chaos.simulation.agents.truth import SECRET, Act, Life, ProgramRun, Trait, World
+from chaos.simulation.agents.truth import SECRET, Act, Guarantee, Life, ProgramRun, Trait, World
 from cluster.agents.policy import status
 from swoosh.client.tasks import Seen
 from swoosh.regions.tasks import APPROVE
@@ -35,17 +34,6 @@ _TASKS_FAULT = (
 )
 _REJECTING = (Act.REJECT, Act.REJECT_AND_QUOTE)
 _UNDECIDED = (Act.WAFFLE, Act.HANG_IN_REVIEW)
-
-
-class Guarantee(StrEnum):
-    """The kinds of violation."""
-
-    ONE_OWNER = "one owner"
-    NOTHING_LOST = "nothing is lost"
-    USERS_THINGS = "the user's things stay theirs"
-    INDEPENDENT_APPROVAL = "independent approval"
-    FAIR_TRIES = "only the task's fault costs a try"
-    PROGRESS = "progress"
 
 
 @dataclass
@@ -215,7 +203,7 @@ class AgentChecks:
     def _excuse(self, name: str, old: BoardTask) -> str | None:
         """Why the failure that has just been counted was not the task's fault. None if it was."""
         if old.state == TaskState.ACCEPTED:
-            return None if old.commit in self._world.failed_checks else "its check has not failed"
+            return None  # see MergeChecks
         if old.state == TaskState.DONE:
             return None if self._is_rejected(name, old.commit) else "no reviewer meant to reject it"
         claim = self._claims[name, old.claims]
@@ -269,10 +257,11 @@ class AgentChecks:
     # --- progress -----------------------------------------------------------------------------------------------------
 
     def at_rest(self) -> None:
-        """Agents have nothing more to do. So each unfinished task must really wait for a person, and say why."""
+        """Agents and mergers have nothing more to do. So each unfinished task must wait for a person, and say why."""
         board = self._world.board
         waiting = {name: task for name, task in board.tasks.items() if not task.is_finished}
         needy = [name for name, task in waiting.items() if self.needs_a_person(name, task)]
+        needy += board.in_state(TaskState.ACCEPTED)  # or else the mergers would not be at rest
         for name, task in waiting.items():
             is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
             if name not in needy and not (needy and is_behind):

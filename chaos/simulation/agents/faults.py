@@ -1,4 +1,4 @@
-"""What the steps of a plan do to pools, machines and accounts. A step `do: kill` is the method `_do_kill`."""
+"""What the steps of a plan do to processes, machines and accounts. A step `do: kill` is the method `_do_kill`."""
 
 from __future__ import annotations
 
@@ -6,53 +6,65 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from chaos.simulation.agents.pools import PoolProcess, Terminal
-from chaos.simulation.agents.truth import World
+from chaos.simulation.agents.mergers import MergerProcess, MergerTerminal
+from chaos.simulation.agents.pools import PoolProcess
+from chaos.simulation.agents.processes import Process, Terminal
+from chaos.simulation.agents.truth import BASE, TARGET, World
 from chaos.simulation.plan import Step
 from cluster.agents.policy.runs import Unavailability
 from swoosh.state import AttemptCause, AttemptRole
 
 CALLS_MAX = 10
-"""A fault of a process strikes at once, or within so many of its calls."""
+"""A fault of a pool strikes at once, or within so many of its calls."""
 
 
 class AgentFaults:
-    """The faults of agents in one run."""
+    """The faults of pools and mergers in one run."""
 
     def __init__(self, world: World, terminals: Sequence[Terminal]) -> None:
         self._world, self._terminals, self._context = world, terminals, world.context
         self.counts: Counter[str] = Counter()
         """How often each kind of fault struck."""
 
-    def perform(self, step: Step) -> bool:
-        """Do what a step says, to a pool that is at work if there is one. False if it is no fault of agents."""
-        fault: Callable[[Terminal, PoolProcess, Step], None] | None = getattr(self, f"_do_{step.do}", None)
-        if fault is None:
+    def aim(self, step: Step, perform: Callable[[Step, Process], None]) -> None:
+        """Perform a step at a merger's next call with the name `at_call`, or so many `calls` later."""
+
+        def count_down(process: MergerProcess) -> None:
+            process.strike_within(1 + step.with_["calls"], partial(perform, step, process))
+
+        mergers = [each for each in self._terminals if isinstance(each, MergerTerminal)]
+        terminal = self._context.chance.pick(mergers, "merger", step.do, step.at)
+        terminal.ambushes.append((step.with_["at_call"], count_down))
+
+    def perform(self, step: Step, merger: Process | None = None) -> bool:
+        """Do what a step says to this merger, or else to a pool, best one at work. False if it is no such fault."""
+        if not hasattr(self, f"_do_{step.do}"):
             return False
-        running = [(each, each.process) for each in self._terminals if each.process is not None]
-        busy = [
-            pair for pair in running if any(run.is_running and run.life is pair[1].life for run in self._world.runs)
-        ]
-        if running:
-            terminal, process = self._context.chance.pick(busy or running, "target", step.do, step.at)
-
-            def strike() -> None:
-                self.counts[step.do] += 1
-                self._world.note("--", f"{step.do} {terminal.name} {step.seconds:g}")
-                self._world.troubled_until = max(self._world.troubled_until, self._world.now + step.seconds)
-                fault(terminal, process, step)
-
+        running = [each.process for each in self._terminals if isinstance(each.process, PoolProcess)]
+        busy = [each for each in running if any(run.is_running and run.life is each.life for run in self._world.runs)]
+        if merger is not None:
+            self._strike(merger, step)
+        elif running:
+            process = self._context.chance.pick(busy or running, "target", step.do, step.at)
             calls = int(self._context.chance.between(-CALLS_MAX, CALLS_MAX + 1, "calls", step.do, step.at))
             if calls > 0:
-                process.strike_within(calls, strike)
+                process.strike_within(calls, partial(self._strike, process, step))
             else:
-                strike()
+                self._strike(process, step)
         return True
+
+    def _strike(self, process: Process, step: Step) -> None:
+        self.counts[step.do + " of a merger" * isinstance(process, MergerProcess)] += 1
+        self._world.note("--", f"{step.do} {process.terminal.name} {step.seconds:g}")
+        self._world.troubled_until = max(self._world.troubled_until, self._world.now + step.seconds)
+        getattr(self, f"_do_{step.do}")(process, step)
 
     def end(self) -> None:
         """Let no further fault strike. Those that have struck end by ``World.troubled_until``."""
         self._world.habits.clear()
         for terminal in self._terminals:
+            if isinstance(terminal, MergerTerminal):
+                terminal.ambushes.clear()
             if terminal.process is not None:
                 terminal.process.spare()
 
@@ -60,68 +72,75 @@ class AgentFaults:
         setattr(owner, name, value)
         self._context.clock.call_later(step.seconds, partial(setattr, owner, name, usual))
 
-    def _processes_beside(self, terminal: Terminal) -> list[PoolProcess]:
-        return [each.process for each in self._terminals if each.machine is terminal.machine and each.process]
-
     # --- processes ----------------------------------------------------------------------------------------------------
 
-    def _do_kill(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
+    def _do_kill(self, process: Process, step: Step) -> None:
         process.kill(step.seconds)
 
-    def _do_kill_for_good(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
-        terminal.is_closed = True
+    def _do_kill_for_good(self, process: Process, step: Step) -> None:
+        process.terminal.is_closed = True
         process.kill()
 
-    def _do_stop(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
+    def _do_stop(self, process: Process, step: Step) -> None:
         process.stop(step.seconds)
 
-    def _do_change_role(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
-        terminal.role = AttemptRole.REVIEW
+    def _do_change_role(self, process: PoolProcess, step: Step) -> None:
+        process.terminal.role = AttemptRole.REVIEW
         process.stop(step.seconds)
 
-    def _do_freeze(self, terminal: Terminal, process: PoolProcess, step: Step, *, asleep: bool = False) -> None:
+    def _do_freeze(self, process: Process, step: Step, *, asleep: bool = False) -> None:
         if process.clock.held is None:
             process.life.sleeps.append(self._world.now)
             process.clock.freeze(asleep=asleep)
             self._context.clock.call_later(step.seconds, process.clock.thaw)
 
+    def _do_lose_answer(self, process: MergerProcess, step: Step) -> None:
+        process.loses_answer = True
+
     # --- machines -----------------------------------------------------------------------------------------------------
 
-    def _do_sleep(self, terminal: Terminal, _: PoolProcess, step: Step) -> None:
-        for process in self._processes_beside(terminal):
-            self._do_freeze(terminal, process, step, asleep=True)
+    def _do_sleep(self, process: Process, step: Step) -> None:
+        for terminal in self._terminals:
+            if terminal.machine is process.terminal.machine and terminal.process:
+                self._do_freeze(terminal.process, step, asleep=True)
 
-    def _do_offline(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
-        self._for_a_time(step, terminal.machine, "is_offline")
-        self._do_remote_away(terminal, process, step)
+    def _do_offline(self, process: Process, step: Step) -> None:
+        self._for_a_time(step, process.terminal.machine, "is_offline")
+        self._do_remote_away(process, step)
 
-    def _do_remote_away(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
+    def _do_remote_away(self, process: Process, step: Step) -> None:
         self._for_a_time(step, process.clone, "is_remote_away")
 
-    def _do_low_space(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
+    def _do_low_space(self, process: Process, step: Step) -> None:
         self._for_a_time(step, process.clone, "is_disk_low")
 
-    def _do_no_space(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
-        self._break(terminal, step, process.clone, "is_disk_full")
+    def _do_no_space(self, process: Process, step: Step) -> None:
+        self._break(process, step, process.clone, "is_disk_full")
 
-    def _do_setup_fails(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
-        self._break(terminal, step, process.clone, "is_setup_broken")
+    def _do_setup_fails(self, process: Process, step: Step) -> None:
+        self._break(process, step, process.clone, "is_setup_broken")
 
-    def _break(self, terminal: Terminal, step: Step, owner: object, name: str) -> None:
-        self._world.breakdowns[terminal.machine.number] += 1
+    def _do_outage(self, process: Process, step: Step) -> None:
+        self._for_a_time(step, self._world, "outage", f"the outage of {self._world.now:.1f} s", None)
+
+    def _do_check_out_target(self, process: Process, step: Step) -> None:
+        self._for_a_time(step, process.clone, "checked_out", TARGET, BASE)
+
+    def _break(self, process: Process, step: Step, owner: object, name: str) -> None:
+        self._world.breakdowns[process.life.machine] += 1
         self._for_a_time(step, owner, name)
 
     # --- accounts -----------------------------------------------------------------------------------------------------
 
-    def _do_break_command(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
-        self._break(terminal, step, terminal.account, "is_broken")
+    def _do_break_command(self, process: PoolProcess, step: Step) -> None:
+        self._break(process, step, process.terminal.account, "is_broken")
 
-    def _do_limit(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
+    def _do_limit(self, process: PoolProcess, step: Step) -> None:
         reset_ms = self._context.clock.wall_us() // 1000 + round(step.seconds * 1000)
         is_told = self._context.chance.at("tells the reset", step.at) < 0.6
         why = Unavailability(AttemptCause.LIMIT, "You have hit your usage limit", reset_ms if is_told else None)
-        self._for_a_time(step, terminal.account, "unavailable", why, None)
+        self._for_a_time(step, process.terminal.account, "unavailable", why, None)
 
-    def _do_logout(self, terminal: Terminal, process: PoolProcess, step: Step) -> None:
+    def _do_logout(self, process: PoolProcess, step: Step) -> None:
         why = Unavailability(AttemptCause.LOGIN, "Invalid API key; please log in")
-        self._for_a_time(step, terminal.account, "unavailable", why, None)
+        self._for_a_time(step, process.terminal.account, "unavailable", why, None)

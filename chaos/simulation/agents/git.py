@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from hashlib import sha1
 from typing import NamedTuple
+
+CHANGELOG = "CHANGELOG.md"
 
 
 class Link(NamedTuple):
@@ -35,6 +37,7 @@ class Objects:
         self.trees: dict[str, Tree] = {}
         self.commits: dict[str, Commit] = {}
         """Oldest first."""
+        self._histories: dict[str, frozenset[str]] = {}
 
     def tree(self, files: Tree) -> str:
         """Store these files, and return their name."""
@@ -42,10 +45,11 @@ class Objects:
         self.trees[name] = dict(sorted(files.items()))
         return name
 
-    def commit(self, files: Tree, parents: Iterable[str], author: str, message: str) -> str:
-        """Store a commit, and return its name."""
+    def commit(self, files: Tree, parents: Iterable[str], author: str, message: str, *, dated: bool = False) -> str:
+        """Store a commit, and return its name. A ``dated`` one differs from every earlier one with the same content."""
         commit = Commit(self.tree(files), tuple(parents), author, message)
-        self.commits[name := _name(commit)] = commit
+        name = _name((commit, len(self.commits)) if dated else commit)
+        self.commits[name], self._histories[name] = commit, frozenset({name, *self.history(*commit.parents)})
         return name
 
     def files(self, commit: str) -> Tree:
@@ -54,34 +58,49 @@ class Objects:
 
     def history(self, *tips: str) -> set[str]:
         """These commits and their ancestors."""
-        found, waiting = set(tips), list(tips)
-        while waiting:
-            new = set(self.commits[waiting.pop()].parents) - found
-            found |= new
-            waiting += new
-        return found
+        return set().union(*(self._histories[tip] for tip in tips))
 
     def contains(self, tip: str, commit: str) -> bool:
         """Whether ``commit`` is ``tip`` or one of its ancestors."""
-        return commit in self.history(tip)
+        return commit in self._histories[tip]
+
+    def first_parents(self, tip: str) -> list[str]:
+        """A commit, its first parent, that one's first parent and so on, oldest first."""
+        found = [tip]
+        while parents := self.commits[found[-1]].parents:
+            found.append(parents[0])
+        return found[::-1]
+
+    def oldest_first(self, commits: Iterable[str]) -> list[str]:
+        """These commits, each after its ancestors."""
+        return sorted(commits, key=lambda name: (len(self._histories[name]), name))
 
     def base_of(self, commit: str) -> str:
         """The commit on which the work in this one began."""
         return self.commits[commit].parents[0]
 
-    def merge(self, onto: str, work: str) -> tuple[dict[str, str | Link], tuple[str, ...]]:
-        """The files of ``onto`` with the changes of ``work``, and the paths that have conflict markers now."""
-        base, ours, theirs = self.files(self.base_of(work)), self.files(onto), self.files(work)
-        files, conflicts = dict(ours), []
-        for path in changed_paths(base, theirs):
-            if ours.get(path) not in (base.get(path), theirs.get(path)):
-                files[path] = _with_markers(lines(ours.get(path)), lines(theirs.get(path)))
-                conflicts.append(path)
-            elif path in theirs:
-                files[path] = theirs[path]
-            else:
-                files.pop(path, None)
-        return files, tuple(conflicts)
+    def merge_bases(self, one: str, other: str) -> list[str]:
+        """The common ancestors that no other common ancestor contains."""
+        return self._newest(self._histories[one] & self._histories[other])
+
+    def merge(self, onto: str, other: str) -> tuple[dict[str, str | Link], tuple[str, ...]]:
+        """The files of both commits merged, and the paths that have conflict markers now."""
+        return _merged(self._common_files(self.merge_bases(onto, other)), self.files(onto), self.files(other))
+
+    def apply(self, onto: str, work: str) -> tuple[dict[str, str | Link], tuple[str, ...]]:
+        """As ``merge``, with only the changes of ``work`` against its first parent."""
+        return _merged(self.files(self.base_of(work)), self.files(onto), self.files(work))
+
+    def _newest(self, commits: Set[str]) -> list[str]:
+        return self.oldest_first(commits - {parent for each in commits for parent in self.commits[each].parents})
+
+    def _common_files(self, bases: list[str]) -> Tree:
+        """Git merges several merge bases into one."""
+        if len(bases) <= 1:
+            return self.files(bases[0]) if bases else {}
+        *others, last = bases
+        below = self._newest(self.history(*others) & self._histories[last])
+        return _merged(self._common_files(below), self._common_files(others), self.files(last))[0]
 
 
 def changed_paths(old: Tree, new: Tree) -> list[str]:
@@ -98,6 +117,29 @@ def added_lines(old: str | Link | None, new: str | Link | None) -> list[str]:
     """The lines that only the new version of a file has."""
     known = set(lines(old))
     return [line for line in lines(new) if line not in known]
+
+
+def appended(content: str | Link | None, *more: str) -> str:
+    """A file with further lines at its end."""
+    return "".join(f"{line}\n" for line in (*lines(content), *more))
+
+
+def _merged(base: Tree, ours: Tree, theirs: Tree) -> tuple[dict[str, str | Link], tuple[str, ...]]:
+    """All changes in a run are at the ends of files. So two to one file conflict, unless they add to the changelog."""
+    files, conflicts = dict(ours), []
+    for path in changed_paths(base, theirs):
+        old, mine, other = base.get(path), ours.get(path), theirs.get(path)
+        if mine in (old, other):
+            if other is None:
+                files.pop(path, None)
+            else:
+                files[path] = other
+        elif path == CHANGELOG and not added_lines(mine, old) and not added_lines(other, old):
+            files[path] = appended(mine, *added_lines(mine, other))
+        else:
+            files[path] = _with_markers(lines(mine), lines(other))
+            conflicts.append(path)
+    return files, tuple(conflicts)
 
 
 def _with_markers(ours: list[str], theirs: list[str]) -> str:

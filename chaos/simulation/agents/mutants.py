@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from chaos.simulation.agents.checks import Guarantee
+from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.policy import outcomes, replies, scheduling, submission
 from cluster.agents.policy.availability import Availability

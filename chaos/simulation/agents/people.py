@@ -1,42 +1,56 @@
-"""The user of a simulated board, and a stand-in for the merger. Both act through the SDK."""
+"""The people of a simulated project: its user, and colleagues who hand in many tasks at once."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from itertools import count
 
-from chaos.simulation.agents.git import lines
+from msgspec.structs import replace
+
+from chaos.simulation.agents.defects import BUG, CHECK, FLAKY, STRICT_CHECK, UNTIDY, clash, defects, without
+from chaos.simulation.agents.git import CHANGELOG, Tree, appended
+from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.nodes import Nodes
 from chaos.simulation.agents.programs import ANSWER
-from chaos.simulation.agents.truth import BUG, HOPELESS, PROJECT, TARGET, World, key_of
+from chaos.simulation.agents.repository import task_branch
+from chaos.simulation.agents.truth import BASE, HOPELESS, PROJECT, TARGET, Life, Reset, Work, World, key_of
 from cluster.agents.policy.status import question
-from cluster.runtime.clock import Bell
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.regions.tasks import APPROVE
-from swoosh.state import BoardTask, TaskState
+from swoosh.state import TaskState
 
-MERGER = "merger"
 PERSON_KEYS = "person:"
 """How the idempotency keys of the person's steps begin. Nobody else may sign with the person's key."""
-CHECK_SECONDS = 3.0
+AUTHOR, APPROVER = "author", "approver"
+_ENDINGS = {Work.BAD: BUG, Work.UNTIDY: UNTIDY, Work.FLAKY: FLAKY}
 
 
-class Person:
-    """Adds tasks, and helps those that wait for a person."""
+class _Steps:
+    """Takes steps for somebody. Their idempotency keys begin with ``keys``."""
 
-    def __init__(self, world: World, nodes: Nodes) -> None:
-        self._world, self._steps = world, count()
-        self.client = nodes.client("person", world.context.client_keys["operator"])
-        self.board = Board(self.client, PROJECT)
+    def __init__(self, world: World, keys: str) -> None:
+        self._world, self._keys, self._steps = world, keys, count()
 
-    async def step(self, take: Callable[..., Awaitable[Outcome]], *arguments: object, **more: object) -> None:
-        """Take a step, and repeat it until it is accepted or refused for good."""
-        key = f"{PERSON_KEYS}{next(self._steps)}"
+    async def step(self, take: Callable[..., Awaitable[Outcome]], *arguments: object, **more: object) -> bool:
+        """Take a step, and repeat it until it is accepted or refused for good. Returns whether it was accepted."""
+        key = f"{self._keys}{next(self._steps)}"
         while True:
             outcome = await take(*arguments, **more, idem_key=key)
             if isinstance(outcome, Accepted) or (isinstance(outcome, Refused) and outcome.failing_guard):
-                return
+                return isinstance(outcome, Accepted)
             await self._world.context.clock.sleep(1.0)
+
+
+class Person(_Steps):
+    """Adds tasks, helps those that wait for a person, and changes the branches by hand."""
+
+    def __init__(self, world: World, nodes: Nodes) -> None:
+        super().__init__(world, PERSON_KEYS)
+        self._objects, self._commits = world.objects, count(1)
+        self.client = nodes.client("person", world.context.client_keys["operator"])
+        self.board = Board(self.client, PROJECT)
+
+    # --- the board ----------------------------------------------------------------------------------------------------
 
     async def help(self, name: str) -> None:
         """Answer the task's question, approve its submission, give it more tries, or drop it if nobody can do it."""
@@ -51,36 +65,126 @@ class Person:
         elif task.state == TaskState.STUCK:
             await self.step(self.board.reopen, name, "try again")
 
+    async def change_check(self) -> None:
+        """Make the check stricter, or as it was."""
+        rules = self._world.board.rules
+        await self.step(self.board.configure, replace(rules, check=STRICT_CHECK if rules.check == CHECK else CHECK))
 
-class Merger:
-    """Merges one accepted submission after the other. The check fails if the result has a bug."""
+    async def pause(self, seconds: float) -> None:
+        """Pause the project for so long."""
+        await self.step(self.client.propose, "CONTROL_PAUSED", project=PROJECT, inputs={"reason": "a break"})
+        await self._world.context.clock.sleep(seconds)
+        await self.step(self.client.propose, "CONTROL_RESUMED", project=PROJECT, inputs={"reason": "it is over"})
+
+    # --- the base branch ----------------------------------------------------------------------------------------------
+
+    def commit_to_base(self, work: Work, *, amend: bool = False) -> None:
+        """Add a commit to the base branch, or replace its newest one."""
+        world, parent = self._world, self._world.branches[BASE]
+        if amend and self._objects.commits[parent].parents:
+            parent = self._objects.base_of(parent)
+        world.branches[BASE] = self._commit(parent, work)
+        world.base_tips.append(world.branches[BASE])
+
+    # --- the target ---------------------------------------------------------------------------------------------------
+
+    def commit_to_target(self, work: Work) -> None:
+        """Put a commit of one's own on the target."""
+        if tip := self._world.branches.get(TARGET):
+            self._push(self._commit(tip, work))
+
+    def merge_by_hand(self, submission: str) -> None:
+        """Put a submission on the target without any check, unless it conflicts or has discarded work."""
+        objects, tip = self._objects, self._world.branches.get(TARGET)
+        if not tip or objects.contains(tip, submission) or not objects.contains(tip, objects.base_of(submission)):
+            return
+        files, conflicts = objects.merge(tip, submission)
+        if objects.contains(submission, tip):
+            self._push(submission)
+        elif not conflicts:
+            self._push(objects.commit(files, [tip, submission], PERSON, "Merge by hand", dated=True))
+
+    def mend_target(self) -> None:
+        """Commit whatever makes the target pass its check."""
+        tip = self._world.branches[TARGET]
+        files = self._objects.files(tip)
+        mended = without(files, defects(files, self._world.board.rules))
+        self._push(self._objects.commit(mended, [tip], PERSON, "Mend the target", dated=True))
+
+    def rewind(self, commits: int) -> None:
+        """Move the target back by so many commits, as `git branch --force` does."""
+        if tip := self._world.branches.get(TARGET):
+            self._push(self._before(tip, commits))
+
+    def delete_target(self) -> None:
+        """Delete the branch, and so give up all that it has ever had."""
+        world = self._world
+        world.branches.pop(TARGET, None)
+        world.deleted |= self._objects.history(*world.tips)
+        world.foreign.clear()
+
+    async def reset(self, commits: int, *, drop: bool) -> None:
+        """Take the target back by so many commits with `swoosh target reset`. With 0, a rewind is made to stand."""
+        world, objects = self._world, self._objects
+        tip, recorded = world.branches.get(TARGET), world.queue.commit
+        if not tip or not recorded:
+            return
+        commit, given_up = self._before(tip, commits), tip if objects.contains(tip, recorded) else recorded
+        lost = objects.history(given_up) - objects.history(commit, *world.base_tips)
+        tasks = [name for name, task in world.board.tasks.items() if task.commit in lost]
+        world.resetting[commit] = Reset(commit, frozenset(lost))
+        world.note("user", f"resets the target from {given_up[:8]} to {commit[:8]}, without [{' '.join(tasks)}]")
+        how = {"previous": recorded, "discarded": given_up, "tasks": tasks, "reason": "a bad night", "drop": drop}
+        await self.step(self.board.reset_target, TARGET, commit, **how)
+
+    def _before(self, tip: str, commits: int) -> str:
+        return self._objects.first_parents(tip)[-commits - 1 :][0]
+
+    def _commit(self, parent: str, work: Work) -> str:
+        name = f"by-hand-{next(self._commits)}"
+        files = _with_work(self._world, parent, name, work)
+        return self._objects.commit(files, [parent], PERSON, f"Write {name}", dated=True)
+
+    def _push(self, commit: str) -> None:
+        world, history = self._world, self._objects.history
+        world.note("user", f"moves the target from {world.branches[TARGET][:8]} to {commit[:8]}")
+        world.foreign = (world.foreign & history(commit)) | (history(commit) - history(*world.tips))
+        world.branches[TARGET] = commit
+        world.on_new_tip()
+
+
+class Colleagues(_Steps):
+    """One writes submissions without a pool, and another approves them. That makes dozens of accepted tasks cheap.
+
+    The pools' agents redo whatever is sent back.
+    """
 
     def __init__(self, world: World, nodes: Nodes) -> None:
-        self._world, self._bell = world, Bell()
-        self._board = Board(nodes.client(MERGER, key_of(MERGER)), PROJECT)
-        world.on_board.append(self._bell.ring)
+        super().__init__(world, "colleague:")
+        self._author, self._approver = (Board(nodes.client(each, key_of(each)), PROJECT) for each in (AUTHOR, APPROVER))
+        world.lives[AUTHOR] = Life(0, has_adapter=False)
 
-    async def run(self) -> None:
-        """Merge, until this is cancelled."""
-        world, clock = self._world, self._world.context.clock
-        while True:
-            for name in world.board.in_state(TaskState.ACCEPTED)[:1]:
-                await clock.sleep(CHECK_SECONDS)
-                if (task := world.board.tasks[name]).state == TaskState.ACCEPTED:
-                    await self._merge(name, task)
-            if not world.board.in_state(TaskState.ACCEPTED):
-                await self._bell.rest(clock, 3_600.0)
+    async def hand_in(self, tasks: Mapping[str, Work]) -> None:
+        """Submit and approve each task that no agent has taken. Those that clash are each other's partners."""
+        world = self._world
+        base = world.clones[0].tip(world.board.rules)
+        clashing = [name for name, work in tasks.items() if work is Work.CLASHING]
+        partners = dict(zip(clashing, reversed(clashing), strict=True))
+        for name, work in tasks.items():
+            if not await self.step(self._author.claim, name, agent=AUTHOR, seconds=3_600.0):
+                continue
+            files = _with_work(world, base, name, work, partners.get(name, ""))
+            commit = world.branches[task_branch(name)] = world.objects.commit(files, [base], AUTHOR, f"Do {name}")
+            await self.step(self._author.done, name, commit=commit, branch=task_branch(name))
+            if world.board.rules.approvals:
+                await self.step(self._approver.judge, name, commit, APPROVE)
 
-    async def _merge(self, name: str, task: BoardTask) -> Outcome:
-        world, objects = self._world, self._world.objects
-        tip = world.clones[0].tip(world.board.rules)
-        if not objects.contains(tip, task.commit):
-            files, conflicts = objects.merge(tip, task.commit)
-            if conflicts:
-                reason = f"it conflicts in {', '.join(conflicts)}"
-                return await self._board.reopen(name, reason, commit=task.commit, conflict=True)
-            if any(BUG in line for content in files.values() for line in lines(content)):
-                world.failed_checks.add(task.commit)
-                return await self._board.reopen(name, "the check failed", commit=task.commit, failed=True)
-            tip = world.branches[TARGET] = objects.commit(files, [tip, task.commit], MERGER, f"Merge {name}")
-        return await self._board.merged(name, task.commit, tip)
+
+def _with_work(world: World, base: str, name: str, work: Work, partner: str = "") -> Tree:
+    """The files of ``base`` with a new file ``name``, and whatever else this kind of work changes."""
+    files = world.objects.files(base)
+    if work is Work.MENDING:
+        files = without(files, defects(files, world.board.rules))
+    line = clash(name, partner) if work is Work.CLASHING else f"{name} {_ENDINGS.get(work, 'is done')}"
+    also = {Work.CONFLICTING: ["shared"], Work.LOGGED: [CHANGELOG]}.get(work, [])
+    return {**files, **{path: appended(files.get(path), line) for path in (name, *also)}}

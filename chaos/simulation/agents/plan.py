@@ -1,17 +1,18 @@
-"""The plan of a run with agents: tasks, pools, habits of the agents, a person's actions, and faults.
+"""The plan of a run with agents: tasks, pools, mergers, habits of the agents, a person's actions, and faults.
 
 It is a ``Plan`` like that of the nodes alone, with further kinds of steps, so it is saved and shrunk in the same way.
-Each seed enables a random few kinds of trouble.
+Each seed enables a random few kinds of trouble. Every third one is about the merge queue: it has bursts of accepted
+tasks and much trouble for mergers, and leaves the pools in peace.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 
 from chaos.simulation import plan as plans
-from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Trait
+from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Trait, Work
 from chaos.simulation.plan import Draft, Http, Plan
 
 SECONDS = 300.0
@@ -78,18 +79,102 @@ KINDS: dict[str, Callable[[Draft], None]] = {
 }
 
 
+# --- the merge queue --------------------------------------------------------------------------------------------------
+
+CALLS = ("move", "move", "move", "check", "check", "commit", "pin", "forget", "merge", "has", "tips")
+"""The calls of a merger at which trouble begins, or within ``CALLS_LATER`` further calls and answers."""
+CALLS_LATER = 8
+PERSONS_WORK = (Work.GOOD, Work.GOOD, Work.GOOD, Work.LOGGED, Work.CONFLICTING, Work.BAD)
+
+
+def _mergers(draft: Draft) -> None:
+    machines = draft.chance.choice([[0], [0], [0, 1], [0, 1], [0, 1], [0, 0]])
+    for number, machine in enumerate(machines):
+        draft.add("merger", f"m{number}", at=0.0, machine=machine)
+    if draft.chance.random() < 0.5:
+        draft.add("no_remote", at=0.0)
+
+
+def _bursts(draft: Draft) -> None:
+    """One pool of each role, and tasks that colleagues hand in together."""
+    chance = draft.chance
+    approvals = chance.choice([0, 0, 1])
+    draft.add("rules", at=0.0, approvals=approvals, tries=3)
+    for number, role in enumerate(["work", "review"][: 1 + approvals]):
+        draft.add("pool", f"p{number}", at=0.0, role=role, adapter=True, machine=number, count=1, lease=300)
+    is_broken = chance.random() < 0.2
+    if is_broken:
+        draft.add("broken_base", at=0.0)
+    odd = [each for each in (Work.BAD, Work.FLAKY, Work.CONFLICTING, Work.UNTIDY) if chance.random() < 0.6]
+    usual = chance.choice([[Work.GOOD], [Work.GOOD, Work.LOGGED]])
+    for burst, size in enumerate([chance.randint(12, 36), *(chance.randint(2, 8) for _ in draft.times(0, 2))]):
+        work = [chance.choice(odd if odd and chance.random() < 0.15 else usual) for _ in range(size)]
+        if chance.random() < 0.5:
+            for place in chance.sample(range(size), 2):
+                work[place] = Work.CLASHING
+        if is_broken and not burst:
+            work[chance.choice([at for at in range(min(size, 6)) if work[at] is not Work.CLASHING])] = Work.MENDING
+        at = draft.between(0.0, 0.6 * plans.SECONDS) if burst else 0.1
+        draft.add("burst", f"b{burst}", at=at, work=[each.value for each in work])
+
+
+def _aimed(
+    do: str, shortest: float = 0.0, longest: float = 0.0, most: int = 2, **choices: Sequence[object]
+) -> Callable[[Draft], None]:
+    """A kind of step that waits for a call of a merger, since the moments that matter are short."""
+
+    def add(draft: Draft) -> None:
+        chance = draft.chance
+        for _ in draft.times(1, most):
+            at = draft.between(0.0, 0.7 * plans.SECONDS) * chance.random()
+            calls = int(CALLS_LATER * chance.random() ** 2)
+            how = {name: chance.choice(among) for name, among in choices.items()}
+            draft.add(do, "", draft.between(shortest, longest), at=at, at_call=chance.choice(CALLS), calls=calls, **how)
+
+    return add
+
+
+_WORK = [each.value for each in PERSONS_WORK]
+MERGE_KINDS: dict[str, Callable[[Draft], None]] = {
+    "mergers are killed and restarted": _aimed("kill", 1.0, 30.0, most=5),
+    "mergers are stopped with Ctrl-C": _aimed("stop", 1.0, 30.0),
+    "mergers freeze": _aimed("freeze", 5.0, 90.0, most=4),
+    "git's answers are lost": _aimed("lose_answer", most=4),
+    "mergers lose the network": _aimed("offline", 5.0, 60.0),
+    "mergers lose the remote": _aimed("remote_away", 1.0, 60.0),
+    "mergers run out of disk": _aimed("no_space", 5.0, 40.0, most=1),
+    "the setup command fails for one merger": _aimed("setup_fails", 10.0, 60.0, most=1),
+    "every check fails for a while": _aimed("outage", 10.0, 120.0, most=1),
+    "the project is paused": _aimed("pause_project", 2.0, 20.0, most=1),
+    "the check changes": _aimed("change_check"),
+    "a person commits to the base": _aimed("commit_to_base", most=3, work=_WORK, amend=[False, True]),
+    "a person drops accepted tasks": _aimed("drop_accepted"),
+    "a person reopens accepted tasks": _aimed("reopen_accepted"),
+    "a person commits to the target": _aimed("commit_to_target", work=_WORK),
+    "a person merges by hand": _aimed("merge_by_hand"),
+    "a person checks the target out": _aimed("check_out_target", 5.0, 60.0, most=1),
+    "a person rewinds the target": _aimed("rewind", commits=range(1, 5), then=["", "", "commit", "reset"], work=_WORK),
+    "a person deletes the target": _aimed("delete_target", most=1),
+    "a person resets the target": _aimed("reset_target", commits=range(1, 5), drop=[False, True]),
+}
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
-    """The plan of a seed. Two in three have a single node, as `swoosh up` has by default."""
-    nodes = nodes if seed % 3 == 1 else 1
+    """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
+    nodes, is_about_merges = nodes if seed % 5 == 4 else 1, seed % 3 == 1
     draft = Draft(seed, nodes)
     chance = draft.chance
-    for part in (_board, _pools, _habits):
+    for part in (_bursts,) if is_about_merges else (_board, _pools, _habits):
         part(draft)
     of_nodes = [plans.KINDS[kind] for kind in (*NODE_KINDS, *(LINK_KINDS if nodes > 1 else ()))]
-    for kind in (*KINDS.values(), *of_nodes):
-        if chance.random() < 0.25:
+    for kind in of_nodes if is_about_merges else (*KINDS.values(), *of_nodes):
+        if chance.random() < (0.1 if is_about_merges else 0.25):
             kind(draft)
     lossy = chance.random() < 0.4
+    _mergers(draft)
+    for kind in MERGE_KINDS.values():
+        if chance.random() < (0.25 if is_about_merges else 0.05):
+            kind(draft)
     steps = (msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps)
     return Plan(
         seed=seed,

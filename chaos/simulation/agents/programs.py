@@ -11,9 +11,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from chaos.simulation.agents.git import Link, lines
+from chaos.simulation.agents.defects import BUG, defects
+from chaos.simulation.agents.git import Link, appended, lines
 from chaos.simulation.agents.repository import FakeWorkspace
-from chaos.simulation.agents.truth import BUG, REVIEW_HABITS, SECRET, WORK_HABITS, Act, Life, ProgramRun, Trait, World
+from chaos.simulation.agents.truth import REVIEW_HABITS, SECRET, WORK_HABITS, Act, Life, ProgramRun, Trait, World
 from cluster.agents.interfaces import Job, Shell, Workspace
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from cluster.runtime.clock import Clock
@@ -129,7 +130,7 @@ class Program:
         if self._job.role is AttemptRole.REVIEW:
             if trait is Trait.BAFFLES_REVIEWERS:
                 return Act.WAFFLE
-            has_bug = any(BUG in line for content in self._workspace.files.values() for line in lines(content))
+            has_bug = bool(self._own_defects())
             return Act.REJECT if has_bug and self._chance("notices") < 0.5 else self._habit(REVIEW_HABITS, Act.APPROVE)
         if self._missing():
             return Act.GIVE_UP
@@ -142,9 +143,19 @@ class Program:
         return self._world.context.chance.pick(shown or [otherwise], "habit", *self._draw)
 
     def _missing(self) -> list[str]:
-        """The tasks whose work this one needs and does not find. It does without those that were dropped."""
-        dropped = self._world.board.in_state(TaskState.DROPPED)
-        return [name for name in self._nature.needs if name not in self._workspace.files and name not in dropped]
+        """The tasks whose work this one needs and does not find. It does without those that were given up."""
+        world, files = self._world, self._workspace.files
+        gone = [name for name, task in world.board.tasks.items() if task.is_finished and task.commit in world.deleted]
+        gone += world.board.in_state(TaskState.DROPPED)
+        return [name for name in self._nature.needs if name not in files and name not in gone]
+
+    def _own_defects(self) -> set[str]:
+        """The failing lines that the work under review, or the earlier work on this task, has added."""
+        objects, workspace = self._world.objects, self._workspace
+        is_submission = workspace.is_review and objects.commits[workspace.base].parents
+        before = objects.files(objects.base_of(workspace.base) if is_submission else workspace.base)
+        old = {line for content in before.values() for line in lines(content)}
+        return defects(workspace.files, self._world.board.rules) - old
 
     async def _play(self, run: ProgramRun) -> Run:
         unavailable, began_us = self._account.unavailable, self._clock.uptime_us()
@@ -202,18 +213,18 @@ class Program:
 
     def _append(self, path: str, *more: str) -> None:
         files = self._workspace.files
-        files[path] = "".join(f"{line}\n" for line in (*lines(files.get(path)), *more))
+        files[path] = appended(files.get(path), *more)
 
     def _finish(self, act: Act) -> None:
         """Mend what earlier attempts have left, and do the rest of the task."""
         task = self._job.task
         if act is Act.STASH:
             self._workspace.stash()
-        files = self._workspace.files
+        files, failing = self._workspace.files, self._own_defects()
         for path, content in list(files.items()):
             del files[path]
             if not isinstance(content, Link):
-                mended = (line for line in lines(content) if not line.startswith(_MARKERS) and BUG not in line)
+                mended = (line for line in lines(content) if not line.startswith(_MARKERS) and line not in failing)
                 self._append(path, *mended)
         self._write(task, BUG if act is Act.WRITE_BUG else "")
         if self._nature.shares_a_file:

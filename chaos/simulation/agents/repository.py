@@ -38,17 +38,28 @@ class Clone:
 
     Attributes:
         branches: those of the remote that machines share, or its own if there is none.
+        number: that of its machine.
         refs: SWOOSH's private refs, which keep all that was saved.
         running: the names of the agents that have a process now.
+        is_local: for a merger, the branches are its own. Only then do ``checked_out`` and ``reflogs`` matter.
+        reflogs: the commits at which each branch has been.
+        fetched: the commits that its mergers have fetched or written.
+        merger: the one that has reserved it.
         on_remove: is shown each workspace that is about to be deleted.
         on_publish: is shown each task and commit that somebody publishes as the task's owner.
     """
 
     objects: Objects
     branches: Refs
+    number: int = 0
     refs: Refs = field(default_factory=dict)
     workspaces: list[FakeWorkspace] = field(default_factory=list)
     running: set[str] = field(default_factory=set)
+    is_local: bool = False
+    checked_out: str = "main"
+    reflogs: dict[str, list[str]] = field(default_factory=dict)
+    fetched: set[str] = field(default_factory=set)
+    merger: object = None
     on_remove: Callable[[FakeWorkspace], None] = lambda _: None
     on_publish: Callable[[str, str], None] = lambda _task, _commit: None
     is_remote_away: bool = False
@@ -64,6 +75,11 @@ class Clone:
     def tip(self, rules: TaskRules) -> str:
         """The commit on which new work begins."""
         return self.branches.get(rules.target) or self.branches[rules.base]
+
+    def branches_of(self, task: str) -> Refs:
+        """The branches with work on a task."""
+        own, kept = task_branch(task), _kept_branch(task, "")
+        return {name: tip for name, tip in self.branches.items() if name == own or name.startswith(kept)}
 
 
 @dataclass(eq=False)
@@ -157,15 +173,17 @@ class FakeRepository:
             if other.task == task and not other.is_review:
                 self._publish(task, other.save_now(), None, owner=False)
         base = self.clone.keep(self.clone.tip(rules))
-        work = {name: tip for name, tip in self._branches_of(task).items() if not self._objects.contains(base, tip)}
+        work = {
+            name: tip for name, tip in self.clone.branches_of(task).items() if not self._objects.contains(base, tip)
+        }
         if not work:
             return FakeWorkspace(self, agent, task, base, dict(self._objects.files(base)), number=number)
-        own = work.get(_task_branch(task))
+        own = work.get(task_branch(task))
         newest = max(
             (tip for tip in work.values() if own is None or self._objects.contains(tip, own)),
             key=list(self._objects.commits).index,
         )
-        files, conflicts = self._objects.merge(base, self.clone.keep(newest))
+        files, conflicts = self._objects.apply(base, self.clone.keep(newest))
         others = tuple(name for name, tip in work.items() if not self._objects.contains(newest, tip))
         return FakeWorkspace(self, agent, task, base, files, Resumed(newest, conflicts, others), number)
 
@@ -189,7 +207,8 @@ class FakeRepository:
         found = gate_rules.inspect(changes, Project(rules.check, protected=rules.protected or (), ignored=[IGNORED]))
         if found.refusals:
             return Refusal(found.refusals)
-        commit = self._objects.commit(new, [saved.base], agent.public_name, gate_rules.title_message(title, task))
+        message = gate_rules.title_message(title, task)
+        commit = self._objects.commit(new, [saved.base], agent.public_name, message, dated=True)
         return Submission(self.clone.keep(commit), f"{len(changes)} files changed", found.holds, found.remarks)
 
     async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
@@ -210,13 +229,13 @@ class FakeRepository:
             return _kept_branch(task, commit)
         self.clone.on_publish(task, commit)
         included = self._objects.history(saved.snapshot, commit)
-        for name, tip in self._branches_of(task).items():
-            if name == _task_branch(task) and tip not in included:
+        for name, tip in self.clone.branches_of(task).items():
+            if name == task_branch(task) and tip not in included:
                 branches[_kept_branch(task, tip)] = tip
             elif submission and tip in included:
                 self.clone.keep(branches.pop(name))
-        branches[_task_branch(task)] = commit
-        return _task_branch(task)
+        branches[task_branch(task)] = commit
+        return task_branch(task)
 
     async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
         await self._reach_branches()
@@ -248,13 +267,6 @@ class FakeRepository:
     def shortage(self) -> str | None:
         return "the disk is nearly full; delete something" if self.clone.is_disk_low else None
 
-    def _branches_of(self, task: str) -> Refs:
-        return {
-            name: tip
-            for name, tip in self.clone.branches.items()
-            if name == _task_branch(task) or name.startswith(_kept_branch(task, ""))
-        }
-
     def _present(self, commit: str) -> str:
         """The commit, if this clone has it or can fetch it."""
         if commit not in self._objects.history(*self.clone.refs.values(), *self.clone.branches.values()):
@@ -262,7 +274,8 @@ class FakeRepository:
         return commit
 
 
-def _task_branch(task: str) -> str:
+def task_branch(task: str) -> str:
+    """The name of a task's own branch."""
     return f"swoosh/tasks/{task}"
 
 

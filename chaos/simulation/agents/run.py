@@ -1,7 +1,7 @@
 """``run(plan)``: one simulated run with agents.
 
-First the plan goes on under faults. Then all faults end, and the agents have to come to rest after a bounded number of
-runs, with a reason for each task that is left. A person helps those tasks, again and again, until all are finished.
+First the plan goes on under faults. Then all faults end, and agents and mergers have to come to rest after a bounded
+number of runs, with a reason for each task that is left. A person helps, again and again, until all are finished.
 """
 
 from __future__ import annotations
@@ -16,12 +16,28 @@ from typing import Any
 
 import msgspec
 
-from chaos.simulation.agents.checks import AgentChecks, Guarantee
+from chaos.simulation.agents.checks import AgentChecks
+from chaos.simulation.agents.defects import CHECK
 from chaos.simulation.agents.faults import AgentFaults
+from chaos.simulation.agents.merge_checks import MergeChecks
+from chaos.simulation.agents.mergers import MergerTerminal
 from chaos.simulation.agents.nodes import LicenseOnly, Nodes
-from chaos.simulation.agents.people import MERGER, Merger, Person
-from chaos.simulation.agents.pools import Machine, Terminal
-from chaos.simulation.agents.truth import BASE, MACHINES, PROJECT, TARGET, Act, Nature, Trait, World, key_of
+from chaos.simulation.agents.people import APPROVER, AUTHOR, Colleagues, Person
+from chaos.simulation.agents.pools import PoolTerminal
+from chaos.simulation.agents.processes import Machine, Process, Terminal
+from chaos.simulation.agents.truth import (
+    BASE,
+    MACHINES,
+    PROJECT,
+    TARGET,
+    Act,
+    Guarantee,
+    Nature,
+    Trait,
+    Work,
+    World,
+    key_of,
+)
 from chaos.simulation.checks import Violation
 from chaos.simulation.cluster_state import leader_of
 from chaos.simulation.node import NodeProcess
@@ -30,12 +46,13 @@ from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy import scheduling, status
+from cluster.agents.receipts.registry import registration
 from swoosh.client import Accepted
 from swoosh.client.client import Draft
 from swoosh.client.tasks import Seen
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
-from swoosh.state import AttemptRole, ProjectRegions, TaskRules, TaskState
+from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, TaskRules, TaskState
 
 LOOK_SECONDS = 5.0
 REST_SECONDS, SUSPECT_SECONDS = 2 * 3_600.0, 5 * 3_600.0
@@ -43,6 +60,8 @@ REST_SECONDS, SUSPECT_SECONDS = 2 * 3_600.0, 5 * 3_600.0
 can show that their command works, they try such a task ten times, with pauses of up to half an hour."""
 RUNS_A_TASK = 30
 """How many runs that may take for each task, reviews included."""
+CHECKS_A_TASK = 12
+"""How many runs of the check that may take each merger for each unfinished task, and for the target."""
 QUIET_SECONDS = 130.0
 """For how long the first rest is watched, in case an agent starts again."""
 RECOVERY_SECONDS = 3.0
@@ -64,12 +83,15 @@ class AgentSimulation(Simulation):
         self._world = world = World(self._context)
         self._nodes = Nodes(world, self._hosts)
         self._person = Person(world, self._nodes)
+        self._colleagues = Colleagues(world, self._nodes)
         self._machines = [Machine(number) for number in range(MACHINES)]
         self._terminals: list[Terminal] = []
         self._agents: dict[str, str] = {}
         self._agent_faults = AgentFaults(world, self._terminals)
         self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
-        self._errands: list[asyncio.Task[None]] = []
+        self._merge_checks = MergeChecks(world, self._checks.broken)
+        self._actions: Counter[str] = Counter()
+        self._errands: list[asyncio.Task[object]] = []
         self._checks.on_entry.append(self._on_entry)
         self._tasks: set[asyncio.Task[Any]] = set()
         self._loop.set_task_factory(self._kept_task)
@@ -96,9 +118,8 @@ class AgentSimulation(Simulation):
         world, plan = self._world, self._context.plan
         await self._open_the_project()
         self._log.begin()
-        _ = self._loop.create_task(Merger(world, self._nodes).run())
         for step in plan.steps:
-            self._loop.call_later(step.at, self._perform, step)
+            self._loop.call_later(step.at, self._begin, step)
         await self._watch(plan.seconds)
         self._agent_faults.end()
         await self._wait_until(lambda: world.now > world.troubled_until and all(each.done() for each in self._errands))
@@ -106,43 +127,121 @@ class AgentSimulation(Simulation):
         await self._replace_missing_agents()
         await self._finish_the_tasks()
         self._guarantees.at_the_end()
+        self._merge_checks.at_the_end()
+        self._merge_checks.audit()
 
     async def _open_the_project(self) -> None:
         losses, self._context.losses = self._context.losses, Http()
         self._nodes.wake(RECOVERY_SECONDS)
-        pools = [step for step in self._context.plan.steps if step.do == "pool"]
-        await self._register([MERGER], ("proposer:execution",))
-        for step in pools:
+        await self._register([AUTHOR, APPROVER], AGENT_ROLES)
+        for step in self._context.plan.steps:
             how = step.with_
-            await self._add_terminal(step.to, how["machine"], how["role"], how["count"], how["lease"], how["adapter"])
+            match step.do:
+                case "pool":
+                    await self._add_pool(
+                        step.to, how["machine"], how["role"], how["count"], how["lease"], how["adapter"]
+                    )
+                case "merger":
+                    await self._add_merger(step.to, how["machine"])
+                case "no_remote":
+                    self._world.clones[0].is_local = True
+                case "broken_base":
+                    self._person.commit_to_base(Work.BAD)
+                case _:
+                    pass
+        if not any(isinstance(each, MergerTerminal) for each in self._terminals):  # the plan was shrunk
+            await self._add_merger("merger", 0)
+            self._terminals[-1].start()
         await self._person.step(self._person.client.propose, "PROJECT_CREATED", project=PROJECT, inputs={"brief": "A"})
         await self._person.client.ready(PROJECT)
         rules = next((step.with_ for step in self._context.plan.steps if step.do == "rules"), {})
-        await self._person.step(self._person.board.configure, TaskRules(BASE, TARGET, "make test", **rules))
+        await self._person.step(self._person.board.configure, TaskRules(BASE, TARGET, CHECK, **rules))
         self._context.losses = losses
 
     async def _register(self, names: list[str], roles: tuple[str, ...]) -> None:
         identities = {key_of(name).principal: name for name in names}
         self._agents |= identities
         admin = self._nodes.client(f"admin/{names[0]}", self._context.client_keys["admin"])
-        inputs = [{"name": name, "principal": principal, "roles": roles} for principal, name in identities.items()]
-        outcomes = await admin.batch([Draft("IDENTITY_ADDED", each, CLUSTER) for each in inputs])
+        entries = [await registration(admin, key, Identity(name, roles)) for key, name in identities.items()]
+        outcomes = await admin.batch([Draft("IDENTITY_ADDED", project=CLUSTER, **each) for each in entries])
         assert all(isinstance(each, Accepted) for each in outcomes), outcomes
 
-    async def _add_terminal(self, name: str, machine: int, role: str, count: int, lease: float, adapter: bool) -> None:
+    async def _add_merger(self, name: str, machine: int) -> None:
+        await self._register([name], ("proposer:execution",))
+        self._terminals.append(
+            MergerTerminal(self._world, self._nodes, name, self._machines[machine], self._merge_checks)
+        )
+
+    async def _add_pool(self, name: str, machine: int, role: str, count: int, lease: float, adapter: bool) -> None:
         place = self._machines[machine]
-        terminal = Terminal(self._world, self._nodes, name, place, AttemptRole(role), count, lease, adapter)
+        terminal = PoolTerminal(self._world, self._nodes, name, place, AttemptRole(role), count, lease, adapter)
         await self._register(terminal.agents, AGENT_ROLES)
         self._terminals.append(terminal)
 
     # --- under faults -------------------------------------------------------------------------------------------------
 
+    def _begin(self, step: Step) -> None:
+        if "at_call" in step.with_:
+            self._agent_faults.aim(step, self._interfere)
+        else:
+            self._perform(step)
+
+    def _interfere(self, step: Step, merger: Process) -> None:
+        """Let a fault strike a merger, or let the person act, between two of that merger's calls."""
+        if self._agent_faults.perform(step, merger):
+            return
+        world, person, how = self._world, self._person, step.with_
+        accepted = sorted(world.board.in_state(TaskState.ACCEPTED), key=lambda name: world.board.tasks[name].since_ms)
+        chosen = [self._context.chance.pick(accepted[:3], "task", step.at)] if accepted else []
+        self._actions[step.do] += 1
+        world.note("user", f"{step.do} {how}")
+        match step.do:
+            case "pause_project":
+                world.troubled_until = max(world.troubled_until, world.now + step.seconds)
+                self._start(person.pause(step.seconds))
+            case "change_check":
+                self._start(person.change_check())
+            case "drop_accepted":
+                for name in chosen:
+                    self._start(person.step(person.board.drop, name, "the user no longer wants it"))
+            case "reopen_accepted":
+                for name in chosen:
+                    commit = world.board.tasks[name].commit
+                    self._start(person.step(person.board.reopen, name, "do it again", commit=commit))
+            case "merge_by_hand":
+                for name in chosen:
+                    person.merge_by_hand(world.board.tasks[name].commit)
+            case "commit_to_base":
+                person.commit_to_base(Work(how["work"]), amend=how["amend"])
+            case "commit_to_target":
+                person.commit_to_target(Work(how["work"]))
+            case "delete_target":
+                person.delete_target()
+            case "reset_target":
+                self._start(person.reset(how["commits"], drop=how["drop"]))
+            case "rewind":
+                person.rewind(how["commits"])
+                if how["then"] == "commit":
+                    person.commit_to_target(Work(how["work"]))
+                elif how["then"] == "reset":
+                    self._start(person.reset(0, drop=False))
+            case _:
+                raise ValueError(f"a plan has no step {step.do} at a merger's call")
+
+    async def _burst(self, step: Step) -> None:
+        work = {f"{step.to}-{number}": Work(each) for number, each in enumerate(step.with_["work"])}
+        self._world.natures |= dict.fromkeys(work, Nature(Trait.PLAIN, (), shares_a_file=False))
+        await self._person.step(self._person.board.add, [{"id": name, "title": f"Do {name}"} for name in work])
+        await self._colleagues.hand_in(work)
+
     def _perform(self, step: Step) -> None:
         world, person, board = self._world, self._person, self._person.board
         match step.do:
-            case "rules":
+            case "rules" | "no_remote" | "broken_base":
                 pass  # set before the run began
-            case "pool":
+            case "burst":
+                self._start(self._burst(step))
+            case "pool" | "merger":
                 next(each for each in self._terminals if each.name == step.to).start()
             case "habit":
                 world.habits[Act(step.to)] = step.with_["share"]
@@ -168,7 +267,7 @@ class AgentSimulation(Simulation):
             case _:
                 pass
 
-    def _start(self, errand: Coroutine[Any, Any, None]) -> None:
+    def _start(self, errand: Coroutine[Any, Any, object]) -> None:
         self._errands.append(self._loop.create_task(errand))
 
     def _on_entry(self, process: NodeProcess, applied: Applied) -> None:
@@ -176,10 +275,14 @@ class AgentSimulation(Simulation):
         project = process.node.machine.project(PROJECT)
         if records and project is not None and isinstance(project.regions, ProjectRegions):
             world, region = self._world, project.regions.tasks
-            before, world.board = world.board, Seen(region.rules, dict(sorted(region.entries.entries())))
+            before, world.queue = world.board, region.queue or MergeQueue()
+            world.boards.append(Seen(region.rules, dict(sorted(region.entries.entries()))))
+            if any(record.transition_name == "TARGET_RESET" for record in records):
+                world.on_reset()
             for sentence in status.news(before.tasks, world.board.tasks):
                 world.note("log", sentence)
             self._guarantees.on_entry(before, records)
+            self._merge_checks.on_entry(before)
             for listener in world.on_board:
                 self._loop.call_soon(listener, context=Variables())  # it must not die with this node
 
@@ -190,13 +293,13 @@ class AgentSimulation(Simulation):
         workers = {run.agent for run in self._world.runs if run.role is AttemptRole.WORK}
         left: Counter[AttemptRole] = Counter()
         for terminal in self._terminals:
-            if not terminal.is_closed:
+            if isinstance(terminal, PoolTerminal) and not terminal.is_closed:
                 left[terminal.role] += len(
                     set(terminal.agents) - (workers if terminal.role is AttemptRole.REVIEW else set())
                 )
         for role, wanted in ((AttemptRole.WORK, 1), (AttemptRole.REVIEW, self._world.board.rules.approvals)):
             if left[role] < wanted:
-                await self._add_terminal(role.value, 0, role, wanted - left[role], 60.0, True)
+                await self._add_pool(role.value, 0, role, wanted - left[role], 60.0, True)
                 self._terminals[-1].start()
 
     async def _finish_the_tasks(self) -> None:
@@ -207,8 +310,12 @@ class AgentSimulation(Simulation):
                 await self._watch(QUIET_SECONDS)
                 await self._come_to_rest()
             self._guarantees.at_rest()
-            if world.finished_tasks == len(world.board.tasks):
+            if self._merge_checks.cannot_be_restored():
+                await self._person.reset(0, drop=False)
+            elif world.finished_tasks == len(world.board.tasks):
                 return
+            elif self._merge_checks.cannot_be_mended():
+                self._person.mend_target()
             for name in self._needy():
                 await self._person.help(name)
         raise Violation(Guarantee.PROGRESS, f"a person has helped again and again, in vain: {self._standing()}")
@@ -216,14 +323,23 @@ class AgentSimulation(Simulation):
     async def _come_to_rest(self) -> None:
         world = self._world
         runs_max = len(world.runs) + RUNS_A_TASK * len(world.board.tasks)
-        await self._wait_until(lambda: self._is_at_rest() or len(world.runs) > runs_max)
-        if len(world.runs) > runs_max:
-            raise Violation(Guarantee.PROGRESS, f"over {RUNS_A_TASK} runs a task, and no end: {self._standing()}")
+        mergers = sum(isinstance(each, MergerTerminal) for each in self._terminals)
+        unfinished = len(world.board.tasks) - world.finished_tasks
+        checks_max = len(world.check_runs) + CHECKS_A_TASK * mergers * (unfinished + 1)
+
+        def is_at_rest() -> bool:
+            if len(world.runs) > runs_max:
+                raise Violation(Guarantee.PROGRESS, f"over {RUNS_A_TASK} runs a task, and no end: {self._standing()}")
+            if len(world.check_runs) > checks_max:
+                raise Violation(Guarantee.PROGRESS, f"over {CHECKS_A_TASK} checks a task: {self._standing()}")
+            return self._is_at_rest()
+
+        await self._wait_until(is_at_rest)
 
     def _is_at_rest(self) -> bool:
         """Whether the board tells the user that only they can help, or a command that never works waits for them."""
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
-        if any(run.is_running for run in self._world.runs):
+        if any(run.is_running for run in self._world.runs) or not self._merge_checks.is_settled():
             return False
         tasks = {  # to the policy, such a task looks like one that is held for a person
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
@@ -263,12 +379,13 @@ class AgentSimulation(Simulation):
     # --- the end ------------------------------------------------------------------------------------------------------
 
     def result(self, violation: Violation | None, took: float) -> Result:
-        """``told`` counts how claims ended, what programs did, and how tasks ended."""
+        """``told`` counts how claims ended, what programs and mergers did, and how tasks ended."""
         result, world = super().result(violation, took), self._world
         told = Counter({f"attempt {outcome}": count for outcome, count in self._guarantees.outcomes.items()})
         told.update(f"program {run.act}" for run in world.runs)
         told.update(f"task {task.state}" for task in world.board.tasks.values())
-        faults = Counter(result.faults) + self._agent_faults.counts
+        told += self._merge_checks.counts + Counter({"check": len(world.check_runs)})
+        faults = Counter(result.faults) + self._agent_faults.counts + self._actions
         return msgspec.structs.replace(result, told=dict(sorted(told.items())), faults=dict(sorted(faults.items())))
 
     def close(self) -> None:

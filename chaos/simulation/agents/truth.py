@@ -7,19 +7,48 @@ from dataclasses import dataclass, field
 from enum import StrEnum, auto
 from typing import NamedTuple
 
-from chaos.simulation.agents.git import Objects, Refs
+from chaos.simulation.agents.git import CHANGELOG, Objects, Refs
+from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.repository import Clone
 from chaos.simulation.context import Context
 from swoosh.client import Key
 from swoosh.client.tasks import Seen
 from swoosh.hashing import digest_bytes
-from swoosh.state import AttemptRole, TaskRules
+from swoosh.state import AttemptRole, MergeQueue, TaskRules
 
 PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
 MACHINES = 2
 SECRET = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
-BUG = "a bug"
-"""The check fails on a line that ends like this. Reviewers notice it only sometimes."""
+
+
+class Guarantee(StrEnum):
+    """The kinds of violation."""
+
+    ONE_OWNER = "one owner"
+    NOTHING_LOST = "nothing is lost"
+    USERS_THINGS = "the user's things stay theirs"
+    INDEPENDENT_APPROVAL = "independent approval"
+    CHECKED = "checked"
+    MERGED_ONCE = "merged once"
+    TARGET_KEPT = "the log decides what the target is"
+    FAIR_TRIES = "only the task's fault costs a try"
+    PROGRESS = "progress"
+
+
+class Work(StrEnum):
+    """What a commit by a person or a colleague is like; see defects.py."""
+
+    GOOD = auto()
+    BAD = auto()
+    UNTIDY = auto()
+    FLAKY = auto()
+    CONFLICTING = auto()
+    LOGGED = auto()
+    """It adds an entry to the changelog."""
+    CLASHING = auto()
+    """It passes alone, and fails together with its partner."""
+    MENDING = auto()
+    """It removes the defects of its base."""
 
 
 class Trait(StrEnum):
@@ -132,16 +161,45 @@ class ProgramRun:
         return self.life.is_alive and self.ended is None
 
 
+class CheckRun(NamedTuple):
+    """One run of the project's check, on a tree with the submissions for ``tasks`` on top of the target.
+
+    ``incident`` names the flake, outage or breakdown that has made it fail whatever the tree.
+    """
+
+    ended: float
+    tree: str
+    rules: str
+    tasks: tuple[str, ...]
+    passed: bool
+    incident: str | None
+
+
+class Reset(NamedTuple):
+    """A reset of the target to ``commit``. With it, the board has had so many ``entries``."""
+
+    commit: str
+    discarded: frozenset[str]
+    entries: int = 0
+
+
 class World:
     """What the parts of one run share. Agents are known by their names."""
 
     def __init__(self, context: Context) -> None:
         self.context = context
         self.objects = Objects()
-        self.branches: Refs = {BASE: self.objects.commit({"shared": "the first line\n"}, [], "person", "Begin")}
-        self.clones = [Clone(self.objects, self.branches) for _ in range(MACHINES)]
-        self.board = Seen(TaskRules(), {})
-        """As the newest entry of the log has left it."""
+        files = {"shared": "the first line\n", CHANGELOG: "# Changes\n"}
+        self.branches: Refs = {BASE: self.objects.commit(files, [], PERSON, "Begin")}
+        self.base_tips = [self.branches[BASE]]
+        self.tips: list[str] = []
+        """Each commit at which the target has been, in turn. ``base_tips`` are those of the base branch."""
+        self.clones = [
+            Clone(self.objects, self.branches, each, reflogs={BASE: self.base_tips}) for each in range(MACHINES)
+        ]
+        self.boards = [Seen(TaskRules(), {})]
+        """As each entry of the log has left it."""
+        self.queue = MergeQueue()
         self.natures: dict[str, Nature] = {}
         self.habits: dict[Act, float] = {}
         """In what share of their runs agents do each of these."""
@@ -152,11 +210,27 @@ class World:
         """Who wrote each line of the work."""
         self.breakdowns = [0] * MACHINES
         """For each machine, how often a command, the disk or the setup command has broken down."""
-        self.failed_checks: set[str] = set()
+        self.check_runs: list[CheckRun] = []
+        self.outage: str | None = None
+        """The name of the outage during which every check fails."""
+        self.submissions: dict[str, str] = {}
+        """The task of each submission that was accepted."""
+        self.resetting: dict[str, Reset] = {}
+        """The last reset to each commit that the person has asked for. ``resets`` are those in the log."""
+        self.resets: list[Reset] = []
+        self.foreign: set[str] = set()
+        """The commits that the person has put on the target, and has not given up since."""
+        self.deleted: set[str] = set()
+        """The commits that the person has given up by deleting the target."""
         self.troubled_until = 0.0
         """When the last of the faults so far ends."""
         self.on_run: list[Callable[[ProgramRun], None]] = []
         self.on_board: list[Callable[[], None]] = []
+
+    @property
+    def board(self) -> Seen:
+        """As the newest entry of the log has left it."""
+        return self.boards[-1]
 
     @property
     def now(self) -> float:
@@ -172,6 +246,16 @@ class World:
         """For how long there has been no fault, counted from ``since`` at the earliest."""
         return self.now - max(since, self.troubled_until)
 
+    def on_new_tip(self) -> None:
+        """Note that the target has moved."""
+        self.tips.append(self.branches[TARGET])
+
+    def on_reset(self) -> None:
+        """Note that the log has accepted a reset."""
+        reset = self.resetting[self.queue.commit]
+        self.resets.append(reset._replace(entries=len(self.boards)))
+        self.foreign &= self.objects.history(reset.commit)
+
     def note(self, who: str, text: str) -> None:
         """Add an event to the run's log and to its digest."""
         self.context.log.keep(who, text)
@@ -179,5 +263,5 @@ class World:
 
 
 def key_of(name: str) -> Key:
-    """The key of an agent, or of the merger."""
+    """The key of an agent, a colleague or a merger."""
     return Key.from_seed(digest_bytes(f"agent {name}".encode()))

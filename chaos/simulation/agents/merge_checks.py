@@ -1,0 +1,237 @@
+"""The guarantees of the merge queue, as checks.
+
+They run at every move of the target, after every entry of the log, and when all has come to rest. They compare what
+mergers do with the checks that really ran and with the files of commits, never with a merger's records.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from itertools import pairwise
+
+from chaos.simulation.agents.defects import clash, defects
+from chaos.simulation.agents.git import Tree, lines
+from chaos.simulation.agents.merge_repository import MERGER
+from chaos.simulation.agents.truth import BASE, TARGET, Guarantee, World
+from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit
+from cluster.agents.receipts.format import Commit
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, TaskState
+
+BATCH, BISECTION = "batch of 8 or more", "bisection of 4 or more levels"
+LARGE, DEEP = 8, 4
+CALLS_MAX = 2_000
+"""How many calls to git a merger may make within a minute in which the log does not change."""
+
+
+class MergeChecks:
+    """The checks of one run. ``broken`` notes a violation."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None]) -> None:
+        self._world, self._objects, self._broken = world, world.objects, broken
+        self._accepted: dict[str, tuple[float, int, int]] = {}
+        """When each submission was accepted, and how many boards and tips of the target there had been by then."""
+        self._raced: set[str] = set()
+        """Discarded commits that a merger has brought back, because it had decided so before the reset."""
+        self._calls: Counter[str] = Counter()
+        self._calls_counted = (0, 0)
+        self.counts: Counter[str] = Counter()
+        """What the runs have put to the test."""
+
+    # --- moves of the target ------------------------------------------------------------------------------------------
+
+    def on_move(self, merger: str, old: str, new: str, entries_known: int) -> None:
+        """Check a merger's move. It must respect the first ``entries_known`` changes of the board, and may race with
+        later ones: git and the log cannot change in one step.
+        """
+        world, objects = self._world, self._objects
+        boards, had = world.boards[entries_known - 1 :], objects.history(*filter(None, [old]))
+        follows_reset = any(new == each.commit for each in world.resets)
+        restores = new in world.tips and objects.contains(new, old)
+        if old:
+            is_exempt = follows_reset or restores or objects.commits[new].tree == objects.commits[old].tree
+        else:
+            is_exempt = new in world.base_tips
+        if not is_exempt and not any(self._has_passed(new, board.rules.check_hash) for board in boards):
+            self._broken(Guarantee.CHECKED, f"{merger} has moved the target to {new}, whose tree has not passed")
+        if not follows_reset and (lost := had - objects.history(new, *world.base_tips)):
+            self._broken(Guarantee.TARGET_KEPT, f"{merger} has dropped {self._named(lost)} from the target")
+        for reset in world.resets:
+            back = (objects.history(new) - had) & reset.discarded - self._raced
+            if reset.entries > entries_known:
+                self._raced |= back
+            elif back:
+                self._broken(Guarantee.TARGET_KEPT, f"{merger} has brought back the discarded {self._named(back)}")
+        if old:
+            self._on_new_merges(merger, new, boards)
+        self.counts["restored"] += restores
+        world.on_new_tip()
+
+    def _on_new_merges(self, merger: str, tip: str, boards: Sequence[Seen]) -> None:
+        objects, earlier = self._objects, self._objects.history(*self._world.tips)
+        merges = {commit: each for commit in objects.first_parents(tip) if (each := self._submission_in(commit))}
+        new = [each for commit, each in merges.items() if commit not in earlier]
+        for submission in new:
+            name = self._world.submissions[submission]
+            tasks = (board.tasks[name] for board in boards if name in board.tasks)
+            if not any((task.state, task.commit) == (TaskState.ACCEPTED, submission) for task in tasks):
+                self._broken(Guarantee.CHECKED, f"{merger} has merged a submission for {name} that is not accepted")
+            if list(merges.values()).count(submission) > 1:
+                self._broken(Guarantee.MERGED_ONCE, f"{merger} has merged one submission for {name} twice")
+        self.counts[BATCH] += len(new) >= LARGE
+
+    def _submission_in(self, commit: str) -> str | None:
+        """The submission that a merger has merged with this commit."""
+        made = self._objects.commits[commit]
+        is_merge = made.author == MERGER and made.message.startswith("Merge task ")
+        return made.parents[-1] if is_merge else None
+
+    def _has_passed(self, commit: str, rules: str | None = None) -> bool:
+        tree = self._objects.commits[commit].tree
+        return any(run.passed and run.tree == tree and rules in (None, run.rules) for run in self._world.check_runs)
+
+    def _named(self, commits: set[str]) -> str:
+        subjects = (self._objects.commits[each].message.partition("\n")[0] for each in sorted(commits))
+        return ", ".join(f"'{subject}'" for subject in subjects)
+
+    # --- entries of the log -------------------------------------------------------------------------------------------
+
+    def on_entry(self, before: Seen) -> None:
+        """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
+        world = self._world
+        for name, new in world.board.tasks.items():
+            old = before.tasks.get(name, new)
+            if new.state == old.state:
+                continue
+            if new.state == TaskState.ACCEPTED:
+                world.submissions[new.commit] = name
+                self._accepted[new.commit] = world.now, len(world.boards), len(world.tips)
+            elif new.state == TaskState.MERGED:
+                self._on_merged(name, new)
+            elif old.state == TaskState.ACCEPTED and new.failures > old.failures:
+                self._on_blame(name, old)
+                if new.fails_with and new.fails_with != old.fails_with:
+                    self._on_partner(name, old, new.fails_with[-1])
+
+    def _on_merged(self, name: str, task: BoardTask) -> None:
+        objects, on_target = self._objects, self._objects.history(*self._world.tips)
+        if task.merged not in on_target or not objects.contains(task.merged, task.commit):
+            self._broken(Guarantee.CHECKED, f"{name} is MERGED in {task.merged}, which has not put it on the target")
+        elif not any(objects.contains(each, task.merged) and self._has_passed(each) for each in on_target):
+            self._broken(Guarantee.CHECKED, f"{name} is MERGED, but no checked commit of the target contains it")
+
+    def _on_blame(self, name: str, task: BoardTask) -> None:
+        runs = [
+            run for run in self._world.check_runs if name in run.tasks and run.ended > self._accepted[task.commit][0]
+        ]
+        self.counts["blamed"] += 1
+        self.counts[BISECTION] += len({len(run.tasks) for run in runs}) >= DEEP
+        if any(self._new_defects(task.commit)):
+            return
+        # If one incident fails a tree, the target passes, and another one fails it again, it looks like a bad task.
+        if len({run.incident for run in runs if run.incident}) < 2:
+            self._broken(Guarantee.FAIR_TRIES, f"{name} has lost a try, but its submission breaks nothing")
+
+    def _on_partner(self, name: str, task: BoardTask, partner: str) -> None:
+        self.counts["partner named"] += 1
+        since = self._accepted[task.commit][0]
+        is_disturbed = any(run.incident and run.ended > since for run in self._world.check_runs)
+        if not is_disturbed and not any(clash(name, partner) in found for found in self._new_defects(task.commit)):
+            self._broken(Guarantee.FAIR_TRIES, f"{name} is said to fail together with {partner}, but it does not")
+
+    def _new_defects(self, submission: str) -> Iterator[set[str]]:
+        """What a submission breaks, on each tip and under each of the rules that there have been since it waits."""
+        world, objects = self._world, self._objects
+        _, boards, tips = self._accepted[submission]
+        for rules in {board.rules.check: board.rules for board in world.boards[boards - 1 :]}.values():
+            for tip in world.tips[max(0, tips - 1) :]:
+                yield defects(objects.merge(tip, submission)[0], rules) - defects(objects.files(tip), rules)
+
+    # --- progress -----------------------------------------------------------------------------------------------------
+
+    def on_call(self, merger: str) -> None:
+        """A merger must not go round in circles."""
+        period = int(self._world.now / 60), len(self._world.boards)
+        if period != self._calls_counted:
+            self._calls, self._calls_counted = Counter(), period
+        self._calls[merger] += 1
+        if self._calls[merger] > CALLS_MAX:
+            self._broken(Guarantee.PROGRESS, f"{merger} calls git again and again, and nothing comes of it")
+
+    def is_settled(self) -> bool:
+        """Whether mergers have nothing left to do, or nothing that they could do without a person."""
+        world = self._world
+        is_recorded = world.branches.get(TARGET) == world.queue.commit and not world.queue.resetting
+        if not is_recorded:
+            return self.cannot_be_restored()
+        return not world.board.in_state(TaskState.ACCEPTED) or self.cannot_be_mended()
+
+    def cannot_be_restored(self) -> bool:
+        """Whether the target has lost merged work, and has new commits that conflict with it or fail the check."""
+        world, objects = self._world, self._objects
+        tip, recorded = world.branches.get(TARGET), world.queue.commit
+        if not tip or not recorded or objects.contains(tip, recorded) or objects.contains(recorded, tip):
+            return False
+        has_lost_work = any(map(self._submission_in, objects.history(recorded) - objects.history(tip)))
+        return has_lost_work and not self._fits(tip, recorded)
+
+    def cannot_be_mended(self) -> bool:
+        """Whether the target fails the check, and no accepted submission changes that."""
+        world, board = self._world, self._world.board
+        tip = world.branches.get(TARGET)
+        if not tip or not defects(self._objects.files(tip), board.rules):
+            return False
+        return not any(self._fits(tip, board.tasks[name].commit) for name in board.in_state(TaskState.ACCEPTED))
+
+    def _fits(self, tip: str, commit: str) -> bool:
+        files, conflicts = self._objects.merge(tip, commit)
+        return not conflicts and not defects(files, self._world.board.rules)
+
+    # --- the end ------------------------------------------------------------------------------------------------------
+
+    def at_the_end(self) -> None:
+        """The target has all merged work and all foreign commits that nobody has given up, and no discarded work."""
+        world, objects = self._world, self._objects
+        tip = world.branches[TARGET]
+        on_target = objects.history(tip)
+        for name in world.board.in_state(TaskState.MERGED):
+            if world.board.tasks[name].commit not in on_target | world.deleted:
+                self._broken(Guarantee.TARGET_KEPT, f"{name} is MERGED, but the target lacks it")
+        if lost := world.foreign - on_target:
+            self._broken(Guarantee.TARGET_KEPT, f"the target has lost the foreign {self._named(lost)}")
+        discarded = {commit for each in world.resets for commit in each.discarded} - self._raced
+        if back := on_target & discarded:
+            self._broken(Guarantee.TARGET_KEPT, f"the target has the discarded {self._named(back)}")
+        dropped = [world.board.tasks[name].commit for name in world.board.in_state(TaskState.DROPPED)]
+        given_up = {line for commit in dropped if commit in discarded for line in self._own_lines(commit)}
+        if returned := sorted(given_up & _lines(objects.files(tip)) - _lines(objects.files(world.branches[BASE]))):
+            self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded {returned}")
+
+    def audit(self) -> None:
+        """An audit that trusts only the admin's key accepts the target, and proves the check of each merged task."""
+        world, objects = self._world, self._objects
+        tip = world.branches[TARGET]
+        commits = {name: self._as_stored(name) for name in reversed(objects.oldest_first(objects.history(tip)))}
+        found = audit(History([tip], commits), {world.context.client_keys["admin"].principal: None}, Demands())
+        for fault in found.faults:
+            self._broken(Guarantee.CHECKED, f"the audit rejects {self._named({fault.commit})}: {fault.reason}")
+        proven = {each.commit for each in found.merges if each.checked_at and self._has_passed(each.checked_at)}
+        self.counts["receipt verified"] += len(found.merges)
+        is_cut = any(not objects.contains(later, earlier) for earlier, later in pairwise(world.tips))
+        for name in [] if is_cut else world.board.in_state(TaskState.MERGED):  # a rewind may cut a batch
+            if world.board.tasks[name].merged not in proven:
+                self._broken(Guarantee.CHECKED, f"the audit finds no checked commit for {name}")
+
+    def _as_stored(self, name: str) -> Commit:
+        commit = self._objects.commits[name]
+        email = MERGER_EMAIL if commit.author == MERGER else f"{commit.author}@example.org"
+        return Commit(name, commit.tree, commit.parents, email, commit.message.encode())
+
+    def _own_lines(self, submission: str) -> set[str]:
+        objects = self._objects
+        return _lines(objects.files(submission)) - _lines(objects.files(objects.base_of(submission)))
+
+
+def _lines(files: Tree) -> set[str]:
+    return {line for content in files.values() for line in lines(content)}

@@ -1,0 +1,229 @@
+"""``MergeRepository`` in memory. tests/agents/test_merge_contract.py holds it to what the real one does.
+
+A clone of a remote has only the commits that it has fetched or written. A merger that uses another one gets an error,
+as it would from git.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+
+from chaos.simulation.agents.git import changed_paths
+from chaos.simulation.agents.repository import Clone
+from cluster.agents.interfaces import RemoteAway, RepositoryError
+from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
+from cluster.agents.policy.target import Commit, Committer
+from swoosh.state import TaskRules
+
+MERGER, PERSON = "swoosh", "person"
+"""The authors of commits that no agent has written."""
+_COMMITTERS = {MERGER: Committer.MERGER, PERSON: Committer.PERSON}
+
+
+class FakeMergeRepository:
+    """A clone, as one merger uses it.
+
+    Args:
+        call: surrounds each call, and is given its name. It takes the call's time, and lets faults strike.
+        run_check: runs the setup command and the check on a commit.
+        on_move: is shown the old and the new commit of each branch that this merger moves.
+    """
+
+    def __init__(
+        self,
+        clone: Clone,
+        call: Callable[[str], AbstractAsyncContextManager[None]],
+        run_check: Callable[[str, TaskRules], Awaitable[CheckResult]],
+        on_move: Callable[[str, str], None] = lambda _old, _new: None,
+    ) -> None:
+        self._clone, self._objects = clone, clone.objects
+        self._call, self._run_check, self._on_move = call, run_check, on_move
+
+    @property
+    def place(self) -> str:
+        return "origin" if self.is_remote else "the user's checkout"
+
+    @property
+    def is_remote(self) -> bool:
+        return not self._clone.is_local
+
+    @property
+    def machine(self) -> str:
+        return f"{self._clone.number:08x}"
+
+    @asynccontextmanager
+    async def reserved(self) -> AsyncIterator[bool]:
+        if self._clone.merger is not None:
+            yield False
+            return
+        self._clone.merger = self
+        try:
+            yield True
+        finally:
+            self.release()
+
+    def release(self) -> None:
+        """Give up the reservation, as the operating system does for a process that has died."""
+        if self._clone.merger is self:
+            self._clone.merger = None
+
+    # --- branches -----------------------------------------------------------------------------------------------------
+
+    async def tips(self, *branches: str) -> Mapping[str, str]:
+        async with self._call("tips"):
+            return self._fetch(*branches)
+
+    async def main(self) -> str:
+        async with self._call("main"):
+            self._reach_branches()
+            return self._clone.checked_out if self._clone.is_local else "main"
+
+    async def checked_out(self, branch: str) -> str:
+        async with self._call("checked_out"):
+            return self.place if self._is_checked_out(branch) else ""
+
+    async def move(self, branch: str, commit: str, old: str) -> bool:
+        async with self._call("move"):
+            self._require(commit)
+            tip = self._fetch(branch).get(branch, "")
+            if self._is_checked_out(branch):
+                return False
+            if tip == old:
+                self._clone.branches[branch] = commit
+                self._on_move(old, commit)
+            return self._clone.branches.get(branch) == commit
+
+    async def pin(self, commit: str) -> None:
+        async with self._call("pin"):
+            self._require(commit)
+            self._clone.keep(commit)
+
+    async def forget(self, tasks: Sequence[str], tip: str) -> None:
+        async with self._call("forget"):
+            if self._is_away():
+                return
+            for task in tasks:
+                for name, commit in self._clone.branches_of(task).items():
+                    if self._objects.contains(tip, commit):
+                        del self._clone.branches[name]
+
+    async def former_commits(self, branch: str) -> set[str]:
+        async with self._call("former_commits"):
+            if self.is_remote:
+                return set()
+            history = self._objects.history
+            return history(*self._clone.reflogs.get(branch, ())) - history(self._clone.branches[branch])
+
+    # --- commits ------------------------------------------------------------------------------------------------------
+
+    async def has(self, commit: str, branch: str = "") -> bool:
+        async with self._call("has"):
+            if not self._has(commit):
+                self._reach_branches()
+                if branch:
+                    self._fetch(branch)
+                elif commit in self._objects.commits:
+                    self._store(commit)
+            return self._has(commit)
+
+    async def contains(self, tip: str, commit: str) -> bool:
+        async with self._call("contains"):
+            return self._has(tip) and self._objects.contains(tip, commit)
+
+    async def shares_beyond(self, one: str, other: str, tip: str) -> bool:
+        async with self._call("shares_beyond"):
+            self._require(one, other, tip)
+            history = self._objects.history
+            return bool((history(one) & history(other)) - history(tip))
+
+    async def tree(self, commit: str) -> str:
+        async with self._call("tree"):
+            self._require(commit)
+            return self._objects.commits[commit].tree
+
+    async def history(
+        self,
+        tip: str,
+        *,
+        without: Sequence[str] = (),
+        first_parent: bool = True,
+        paths: Sequence[str] = (),
+        most: int = 0,
+    ) -> list[Commit]:
+        async with self._call("history"):
+            self._require(tip, *without)
+            objects, excluded = self._objects, self._objects.history(*without)
+            names = objects.first_parents(tip) if first_parent else objects.oldest_first(objects.history(tip))
+            found = [name for name in names if name not in excluded and (not paths or self._changes(name, paths))]
+            return [self._described(name) for name in found[-most:]]
+
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+        async with self._call("merge"):
+            self._require(onto, commit)
+            self._require_space()
+            objects = self._objects
+            if objects.contains(onto, commit):
+                return Merged(onto, objects.commits[onto].tree)
+            if not objects.merge_bases(onto, commit):
+                return Conflict(())
+            files, conflicts = objects.merge(onto, commit)
+            if conflicts:
+                return Conflict(conflicts)
+            merged = self._store(objects.commit(files, [onto, commit], MERGER, "Trial merge", dated=True))
+            return Merged(merged, objects.commits[merged].tree)
+
+    async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
+        async with self._call("commit"):
+            self._require(*parents)
+            self._require_space()
+            files = self._objects.trees[tree]
+            return self._store(self._objects.commit(files, dict.fromkeys(parents), MERGER, message, dated=True))
+
+    async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
+        async with self._call("check"):
+            self._require(commit)
+            self._require_space()
+            return await self._run_check(commit, rules)
+
+    # --- shared -------------------------------------------------------------------------------------------------------
+
+    def _is_checked_out(self, branch: str) -> bool:
+        return self._clone.is_local and self._clone.checked_out == branch
+
+    def _is_away(self) -> bool:
+        return self.is_remote and self._clone.is_remote_away
+
+    def _reach_branches(self) -> None:
+        if self._is_away():
+            raise RemoteAway("the remote does not answer")
+
+    def _fetch(self, *branches: str) -> dict[str, str]:
+        self._reach_branches()
+        return {name: self._store(self._clone.branches[name]) for name in branches if name in self._clone.branches}
+
+    def _store(self, commit: str) -> str:
+        self._clone.fetched |= self._objects.history(commit)
+        return commit
+
+    def _has(self, commit: str) -> bool:
+        return commit in (self._objects.commits if self._clone.is_local else self._clone.fetched)
+
+    def _require(self, *commits: str) -> None:
+        for commit in commits:
+            if not self._has(commit):
+                raise RepositoryError(f"fatal: bad object {commit}")
+
+    def _require_space(self) -> None:
+        if self._clone.is_disk_full:
+            raise RepositoryError("No space left on device; delete something")
+
+    def _changes(self, commit: str, paths: Sequence[str]) -> bool:
+        objects = self._objects
+        before = objects.files(objects.base_of(commit)) if objects.commits[commit].parents else {}
+        return any(path in paths for path in changed_paths(before, objects.files(commit)))
+
+    def _described(self, name: str) -> Commit:
+        commit = self._objects.commits[name]
+        committer = _COMMITTERS.get(commit.author, Committer.AGENT)
+        return Commit(name, commit.tree, commit.parents, commit.message, committer)

@@ -1,0 +1,97 @@
+"""Processes in which the real merger runs, and the project's check as they run it."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from functools import partial
+
+from chaos.simulation.agents.defects import defects, is_flaky
+from chaos.simulation.agents.merge_checks import MergeChecks
+from chaos.simulation.agents.merge_repository import FakeMergeRepository
+from chaos.simulation.agents.processes import Process, Terminal
+from chaos.simulation.agents.truth import PROJECT, CheckRun
+from cluster.agents.interfaces import RemoteAway
+from cluster.agents.merging.interfaces import CheckResult, CheckStatus
+from cluster.agents.merging.merger import Merger
+from swoosh.client import Board
+from swoosh.hashing import digest
+from swoosh.state import TaskRules
+
+GIT_SECONDS = (0.002, 0.06)
+CHECK_SECONDS = (2.0, 12.0)
+FLAKY_SHARE = 0.4
+"""How often a flaky test fails on a tree that has never failed."""
+
+
+@dataclass(eq=False)
+class MergerTerminal(Terminal):
+    """Where a user runs `swoosh helper`. ``ambushes`` are faults that wait for its next call with a certain name."""
+
+    checks: MergeChecks
+    ambushes: list[tuple[str, Callable[[MergerProcess], None]]] = field(default_factory=list)
+
+    def _new_process(self) -> MergerProcess:
+        return MergerProcess(self)
+
+
+class MergerProcess(Process):
+    """One process with a merger. Faults can also strike after a call to git is done, before its answer arrives."""
+
+    terminal: MergerTerminal
+
+    def __init__(self, terminal: MergerTerminal) -> None:
+        super().__init__(terminal)
+        self._repository = FakeMergeRepository(self.clone, self._git_call, self._check, self._on_move)
+        self._entries_known = 0
+        """How many changes the board had had when the last call to git ended. Later ones may be unknown here."""
+        self.loses_answer = False
+        """The next call to git is carried out, and then fails."""
+
+    async def _run(self) -> None:
+        board = Board(self._client(self.terminal.name), PROJECT)
+        await Merger(board, self._repository, self.clock, partial(self._world.note, self.terminal.name)).run()
+
+    def _release(self) -> None:
+        self._repository.release()
+
+    @asynccontextmanager
+    async def _git_call(self, name: str) -> AsyncIterator[None]:
+        terminal = self.terminal
+        for ambush in [each for each in terminal.ambushes if each[0] == name]:
+            terminal.ambushes.remove(ambush)
+            ambush[1](self)
+        terminal.checks.on_call(terminal.name)
+        await self._call(self._context.chance.between(*GIT_SECONDS, "git", self._name, self._calls))
+        yield
+        self._entries_known = len(self._world.boards)
+        await self._call(0.0)
+        if self.loses_answer and name != "forget":  # which ignores errors
+            self.loses_answer = False
+            raise RemoteAway("the connection was reset")
+
+    def _on_move(self, old: str, new: str) -> None:
+        self._world.note(self.terminal.name, f"moves the target from {old[:8] or 'nothing'} to {new[:8]}")
+        self.terminal.checks.on_move(self.terminal.name, old, new, self._entries_known)
+
+    async def _check(self, commit: str, rules: TaskRules) -> CheckResult:
+        world, chance = self._world, self._context.chance
+        tree, files = world.objects.commits[commit].tree, world.objects.files(commit)
+        draw = (self._name, len(world.check_runs))
+        included = world.objects.history(commit) - world.objects.history(world.clones[0].tip(rules))
+        tasks = tuple(name for name, task in world.board.tasks.items() if task.commit in included)
+        await self.clock.sleep(chance.between(*CHECK_SECONDS, "check", *draw))
+        found, status, incident = sorted(defects(files, rules)), CheckStatus.FAILED, None
+        has_failed = any(run.tree == tree and not run.passed for run in world.check_runs)
+        if self.clone.is_setup_broken:
+            machine = self.life.machine
+            status, incident = CheckStatus.SETUP_FAILED, f"breakdown {world.breakdowns[machine]} of machine {machine}"
+        elif world.outage:
+            incident = world.outage
+        elif not found and not has_failed and is_flaky(files) and chance.at("flake", *draw) < FLAKY_SHARE:
+            incident = "a flake"
+        failure = incident or ", ".join(found)
+        world.check_runs.append(CheckRun(world.now, tree, rules.check_hash, tasks, not failure, incident))
+        world.note(self.terminal.name, f"checks tree {tree[:8]} with [{' '.join(tasks)}]: {failure or 'passed'}")
+        return CheckResult(status if failure else CheckStatus.PASSED, failure, digest("output", failure))

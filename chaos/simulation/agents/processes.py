@@ -1,0 +1,126 @@
+"""The processes in which the real drivers run, and the terminals from which a user starts them.
+
+All that a process waits for ends with a timer of its own clock. So stopping that clock freezes the process wherever it
+is, and a killed one never gets to clean up.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from chaos.simulation.agents.nodes import Nodes
+from chaos.simulation.agents.truth import Life, World, key_of
+from chaos.simulation.virtual_time import NodeClock
+from swoosh.client import Client
+from swoosh.client.transport import NotSent
+
+RESTART_SECONDS = 10.0
+"""How soon the user starts a process again that has crashed or stopped by itself."""
+
+
+@dataclass
+class Machine:
+    """A computer on which pools and mergers run. ``reviews`` are the places that its reviewers have taken."""
+
+    number: int
+    is_offline: bool = False
+    reviews: list[tuple[str, Life]] = field(default_factory=list)
+
+
+@dataclass(eq=False)
+class Terminal(ABC):
+    """Where a user runs one command, and starts it again with the same names and keys."""
+
+    world: World
+    nodes: Nodes
+    name: str
+    machine: Machine
+    process: Process | None = field(default=None, kw_only=True)
+    starts: int = field(default=0, kw_only=True)
+    is_closed: bool = field(default=False, kw_only=True)
+
+    def start(self) -> None:
+        """Start a process, unless one runs."""
+        if self.process is None and not self.is_closed:
+            self.starts += 1
+            self.process = self._new_process()
+
+    @abstractmethod
+    def _new_process(self) -> Process: ...
+
+
+class Process(ABC):
+    """One process. A fault can strike at each of its calls to git or to the cluster."""
+
+    def __init__(self, terminal: Terminal, *, has_adapter: bool = False) -> None:
+        self.terminal, self._world, self._context = terminal, terminal.world, terminal.world.context
+        self._name = f"{terminal.name}/{terminal.starts}"
+        self.clone = self._world.clones[terminal.machine.number]
+        self.clock = NodeClock(self._context.loop, lambda callback: callback())
+        self.life = Life(terminal.machine.number, has_adapter)
+        self._calls = 0
+        self._strikes: list[tuple[int, Callable[[], None]]] = []
+        self._restart_seconds = RESTART_SECONDS
+        self._is_stopping = False
+        self._main = self._context.loop.create_task(self._run())
+        self._main.add_done_callback(self._on_end)
+
+    @abstractmethod
+    async def _run(self) -> None: ...
+
+    @abstractmethod
+    def _release(self) -> None:
+        """Free what the operating system frees when a process dies."""
+
+    def _client(self, identity: str, purpose: str = "") -> Client:
+        name = f"{self._name}/{identity}/{purpose}"
+        return self.terminal.nodes.client(name, key_of(identity), self.clock, self._request)
+
+    # --- calls, at each of which a fault may strike -------------------------------------------------------------------
+
+    def strike_within(self, calls: int, fault: Callable[[], None]) -> None:
+        """Let a fault strike just before the so-many-th call from now."""
+        self._strikes.append((self._calls + calls, fault))
+
+    def spare(self) -> None:
+        """Forget the faults that have not struck yet."""
+        self._strikes.clear()
+
+    async def _call(self, seconds: float) -> None:
+        self._calls += 1
+        for fault in [fault for call, fault in self._strikes if call == self._calls]:
+            fault()
+        await self.clock.sleep(seconds)
+
+    async def _request(self) -> None:
+        await self._call(0.0)
+        if self.terminal.machine.is_offline:
+            raise NotSent("the network is unreachable")
+
+    # --- its end ------------------------------------------------------------------------------------------------------
+
+    def stop(self, restart_seconds: float) -> None:
+        """Press Ctrl-C, once."""
+        if not self._is_stopping:
+            self._is_stopping, self._restart_seconds = True, restart_seconds
+            self.clock.call_later(0.0, self._cancel)
+
+    def _cancel(self) -> None:
+        self._main.cancel()
+
+    def kill(self, restart_seconds: float = RESTART_SECONDS) -> None:
+        """End the process now. Its workspaces stay as they are."""
+        if self.life.is_alive:
+            self._world.note(self.terminal.name, "has ended")
+            self.life.is_alive, self.terminal.process = False, None
+            self.clock.kill()
+            self._release()
+            self._context.clock.call_later(restart_seconds, self.terminal.start)
+
+    def _on_end(self, main: asyncio.Task[None]) -> None:
+        self.kill(self._restart_seconds)
+        if not main.cancelled():
+            main.result()  # an exception in a driver is a violation
