@@ -13,8 +13,9 @@ from importlib import import_module
 from importlib.util import find_spec
 
 import click
+from click.shell_completion import CompletionItem
 
-from cluster.cli import guests
+from cluster.cli import guests, listing
 
 _GROUPS = {
     "Let agents work on a repository": {
@@ -23,9 +24,14 @@ _GROUPS = {
         "stop": "report",
         "tasks": "tasks",
         "task": "tasks",
+        "queue": "queue",
+        "target": "target",
         "agent": "agent",
         "mcp": "mcp",
         "helper": "helper",
+        "doctor": "doctor",
+        "clean": "clean",
+        "audit": "audit",
     },
     "Look at projects, and move them on": {
         "projects": "inspect",
@@ -88,10 +94,20 @@ class _Commands(click.Group):
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         known, width = self.list_commands(ctx), max(map(len, _COMMANDS))
         for title, group in _GROUPS.items():
-            found = {name: self.get_command(ctx, name) for name in group if name in known}
-            rows = [(name.ljust(width), command.get_short_help_str(80)) for name, command in found.items() if command]
+            rows = [(name.ljust(width), self._summary(ctx, name)) for name in group if name in known]
             with formatter.section(title):
                 formatter.write_dl(rows)
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        names = [name for name in self.list_commands(ctx) if name.startswith(incomplete)]
+        options = click.Command.shell_complete(self, ctx, incomplete)
+        return [*(CompletionItem(name, help=self._summary(ctx, name)) for name in names), *options]
+
+    def _summary(self, ctx: click.Context, name: str) -> str:
+        """The first sentence of a command's help. Its module is loaded only if that is not a docstring."""
+        text = listing.docstring_of(_COMMANDS[name], name.replace("-", "_"))
+        command = click.Command(name, help=text) if text else self.get_command(ctx, name)
+        return command.get_short_help_str(80) if command else ""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in self.list_commands(ctx):

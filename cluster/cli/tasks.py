@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import Any, TypeVar
-from urllib.parse import urlsplit
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
-from cluster.agents.git.command import GitError
-from cluster.agents.home import Home, home_of
-from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks, open_items
-from cluster.agents.policy import status
+from cluster.agents.home import Home
+from cluster.agents.policy import listing, status
+from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
 from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.text import one_line
-from cluster.agents.runner import prompts
+from cluster.cli.board import ask, ask_with_git, home_here, now_ms, users_home
 from cluster.cli.shared import (
     FILE,
     Connection,
@@ -32,87 +30,47 @@ from cluster.cli.shared import (
     read_text,
     say,
 )
-from cluster.network.ports import is_taken
-from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Key, Outcome
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import Excerpt, Seen
 from swoosh.hashing import names_result
-from swoosh.hlc import duration_text
-from swoosh.state import AttemptRole, BoardTask, TaskState
+from swoosh.state import AttemptRole, BoardTask, MergeQueue, TaskState
 
-ORDER = (
-    TaskState.STUCK,
-    TaskState.DONE,
-    TaskState.CLAIMED,
-    TaskState.ACCEPTED,
-    TaskState.OPEN,
-    TaskState.MERGED,
-    TaskState.DROPPED,
-)
-"""What needs somebody comes first."""
-LOOPBACK = ("127.0.0.1", "::1", "localhost")
-
-T = TypeVar("T")
+if TYPE_CHECKING:
+    from cluster.agents.merging.revert import Reverted
 
 _key = key_option("Your key")
 _id = click.argument("task")
 
 
-def _read(connection: Connection, project: str) -> Seen:
-    return _ask(connection, lambda client: Board(client, project).read())
-
-
-def _ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
-    """Do a command's work. If the cluster would be on this machine and is not, say so instead of waiting for it."""
-    if all(map(_is_free, connection.endpoints)) and not _is_up():
-        fail(f"no cluster runs at {', '.join(connection.endpoints)}; start it with `swoosh up` in your repository")
-    return connection.ask(work, key)
-
-
-def _is_free(endpoint: str) -> bool:
-    """Whether an endpoint is on this machine, and nothing listens there."""
-    place = urlsplit(endpoint)
-    return place.hostname in LOOPBACK and not is_taken((place.hostname, place.port or 80))
-
-
-def _is_up() -> bool:
-    """Whether `swoosh up` runs for the repository here. It may be just starting."""
-    home = _home()
-    return home is not None and home.is_up
-
-
-def _home() -> Home | None:
-    """The repository around the present folder, if there is one."""
-    try:
-        return asyncio.run(home_of(Path.cwd()))
-    except (GitError, OSError):
-        return None
-
-
 @click.command(epilog="Example: swoosh tasks --all")
 @project_option
-@click.option("--all", "everything", is_flag=True, help="Also what is merged or dropped.")
+@click.option("--all", "everything", is_flag=True, help="Every task, also what is merged or dropped.")
 @connected
 def tasks(connection: Connection, project: str, everything: bool) -> None:
-    """List the tasks: where each stands, who has it, what it waits for."""
-    seen = _read(connection, project)
+    """List the tasks: where each stands, who has it, what it waits for.
+
+    What needs you comes first, then what is under way, then what is open. Of a large board, only the first tasks of
+    each state are listed. The JSON output has all of them.
+    """
+
+    async def read(client: Client) -> Excerpt:
+        if not everything and not connection.as_json:
+            return await Board(client, project).excerpt(each=listing.FETCHED)
+        seen, queue = await Board(client, project).read_with_queue()
+        return Excerpt(seen, list(seen.tasks), queue)
+
+    seen, names, queue = ask(connection, read)
     if connection.as_json:
-        print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(seen.tasks)})
+        print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(dict(seen.tasks))})
         return
-    now_ms = SystemClock().wall_us() // 1000
-    shown = [name for state in ORDER for name in seen.in_state(state) if everything or not seen.tasks[name].is_finished]
-    rows = []
+    now, rows = now_ms(), []
+    shown = listing.in_order(seen, names) if everything else listing.most_urgent(seen, names)
     for name in shown:
-        task = seen.tasks[name]
-        rows.append((name, task.state, one_line(task.agent), _since(task, now_ms), status.summary(name, seen)))
+        task, what = seen.tasks[name], status.summary(name, seen, running_check(queue, now))
+        rows.append((name, task.state, one_line(task.agent), elapsed(now - task.since_ms), what))
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
-    finished = len(seen.tasks) - len(shown)
-    if finished:
-        say(f"{finished} more are finished; --all shows them")
-
-
-def _since(task: BoardTask, now_ms: int) -> str:
-    return duration_text(max(1_000, now_ms - task.since_ms))
+    if not everything and (rest := listing.left_out(seen, shown)):
+        say(rest)
 
 
 @click.group()
@@ -125,23 +83,32 @@ def task() -> None:
 @project_option
 @connected
 def show(connection: Connection, project: str, task: str) -> None:
-    """Show a task, its attempts, why it waits, and what you can do."""
-    seen = _read(connection, project)
+    """Show a task, its attempts and checks, why it waits, and what you can do."""
+    from cluster.agents.merging.check_lookup import where_output_is
+    from cluster.agents.runner import prompts
+
+    async def read(client: Client) -> tuple[Seen, MergeQueue]:
+        board, revert = Board(client, project), first_revert_id(task)
+        seen, _, queue = await board.excerpt(task, revert)
+        return await board.read_with_queue() if revert in seen.tasks else (seen, queue)  # there may be further ones
+
+    seen, queue = ask(connection, read)
     found = seen.tasks.get(task)
     if found is None:
         fail(f"there is no task {task}; `swoosh tasks --all` lists them")
     if connection.as_json:
         print_json(msgspec.to_builtins(found))
         return
-    by = f" by {one_line(found.agent)}" if found.agent else ""
-    state = f"{found.state}{by} for {_since(found, SystemClock().wall_us() // 1000)}"
-    click.echo(plain("\n".join([prompts.about(found), *_attempts(task, found), state, *status.details(task, seen)])))
+    home = home_here() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
+    past = [*_attempts(task, found, home), *check_lines(found, seen.rules, lambda check: where_output_is(home, check))]
+    by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
+    state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
+    details = status.details(task, seen, running_check(queue, now))
+    click.echo(plain("\n".join([prompts.about(found), *past, *[""] * bool(past), state, *details])))
 
 
-def _attempts(name: str, task: BoardTask) -> list[str]:
+def _attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
     """Each attempt that the board remembers, and the one that is running, with their transcripts."""
-    is_running = task.state == TaskState.CLAIMED
-    home = _home() if task.attempts or is_running else None
     lines = []
     for attempt in task.attempts or ():
         lines.append(status.attempt_line(attempt))
@@ -151,9 +118,9 @@ def _attempts(name: str, task: BoardTask) -> list[str]:
             lines.append(f"  transcript: {path}")
         elif attempt.transcript:
             lines.append(f"  transcript: .git/swoosh/logs/{file_name} in the repository where the agent ran")
-    if is_running and (path := _transcript(home, f"{name}.{task.claims}.log")):
+    if task.state == TaskState.CLAIMED and (path := _transcript(home, f"{name}.{task.claims}.log")):
         lines += [f"Attempt {task.claims} by {one_line(task.agent)}: running", f"  transcript: {path}"]
-    return [*lines, ""] if lines else []
+    return lines
 
 
 def _transcript(home: Home | None, file_name: str) -> Path | None:
@@ -182,6 +149,8 @@ def add(
     path: Path | None,
 ) -> None:
     """Add a task, or those of a checklist. Agents may take them at once."""
+    from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks, open_items
+
     if (title is None) == (path is None):
         raise click.UsageError("say what should be done, or name a file with --from")
     try:
@@ -200,7 +169,7 @@ def add(
             _accepted(await board.add(step))
         return [each["id"] for each in new]
 
-    added = _ask(connection, put, key)
+    added = ask(connection, put, key)
     if not added:
         fail(f"{path} has no open item, `- [ ] Do this`, that the board lacks")
     say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
@@ -216,8 +185,40 @@ def answer(connection: Connection, project: str, key: Key, task: str, text: str)
     """Answer an agent's question. The task is open again, and the next attempt gets the answer."""
     if not text.strip():
         raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
-    _accepted(_ask(connection, lambda client: Board(client, project).answer(task, text), key))
+    _accepted(ask(connection, lambda client: Board(client, project).answer(task, text), key))
     say(f"{task} is open again; the next attempt gets your answer.")
+
+
+@task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
+@_id
+@click.argument("reason", default="")
+@project_option
+@_key
+@connected
+def revert(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+    """Undo a merged task, through the merge queue.
+
+    This adds the task revert-TASK, and submits and approves the revert with your key. It is then checked and merged
+    like any other work. If later work is in the way, the task is left open for an agent. Your checkout stays as it is.
+    """
+    from cluster.agents.interfaces import SandboxMode
+    from cluster.agents.merging.repository import GitMergeRepository
+    from cluster.agents.merging.revert import Reverter
+    from cluster.agents.workspace.factory import Workspaces
+    from cluster.agents.workspace.sandbox import choose
+    from cluster.runtime.clock import SystemClock
+
+    home, clock = users_home("task revert"), SystemClock()
+
+    async def go(client: Client) -> Reverted:
+        workspaces = Workspaces(home, clock, await choose(None, SandboxMode.PROTECT, lambda _: None))
+        reverter = Reverter(Board(client, project), key.principal, GitMergeRepository(home, clock), workspaces)
+        return await reverter.revert(task, reason, say)
+
+    result = ask_with_git(connection, go, key)
+    say(result.message)
+    if connection.as_json:
+        print_json({"task": task, "revert": result.task, "state": result.state})
 
 
 def _verdict_command(verdict: str, help_: str, default: str | None) -> None:
@@ -233,13 +234,13 @@ def _verdict_command(verdict: str, help_: str, default: str | None) -> None:
 
         async def judge(client: Client) -> str:
             board = Board(client, project)
-            held = (await board.read()).tasks.get(task)
+            held = (await board.excerpt(task)).board.tasks.get(task)
             work = (held.commit or held.evidence) if held else ""
             judged = work if not commit or names_result(commit, work) else commit
             _accepted(await board.judge(task, judged, verdict, reason))
             return work
 
-        say(f"{verdict}: {task}, {one_line(_ask(connection, judge, key))}")
+        say(f"{verdict}: {task}, {one_line(ask(connection, judge, key))}")
 
 
 def _refuse_inside_attempt(task: str, key: Key) -> None:
@@ -247,7 +248,7 @@ def _refuse_inside_attempt(task: str, key: Key) -> None:
     own_task, role = os.environ.get("SWOOSH_TASK_ID"), os.environ.get("SWOOSH_ROLE")
     if not own_task or not role or (role == AttemptRole.REVIEW and own_task == task):
         return
-    home = _home()
+    home = home_here()
     if home is None or home.identity is None or home.key().principal != key.principal:
         return
     if role == AttemptRole.REVIEW:
@@ -268,7 +269,7 @@ def _step_command(
     @_key
     @connected
     def command(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
-        _accepted(_ask(connection, lambda client: step(Board(client, project), task, reason), key))
+        _accepted(ask(connection, lambda client: step(Board(client, project), task, reason), key))
 
 
 def _command(name: str, help_: str, default: str | None) -> Callable[[Callable[..., None]], click.Command]:

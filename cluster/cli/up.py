@@ -10,7 +10,7 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, RuleOptions
+from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, address, fail, key_option, read_text, run
 from cluster.runtime.clock import SystemClock
@@ -63,6 +63,13 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
     help="Only you can approve a change to this path or pattern. May be repeated; replaces earlier ones; '' for none.",
 )
 @click.option(
+    "--cache",
+    multiple=True,
+    metavar="PATH",
+    help="An ignored folder that is kept from one check to the next, such as node_modules. May be repeated; replaces "
+    "earlier ones; '' for none.",
+)
+@click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
     help="What agents, setup and check can reach: docs/agents.md. Default: protect with --agent, else off.",
@@ -92,6 +99,7 @@ def up(
     check: str | None,
     setup: str | None,
     protect: tuple[str, ...],
+    cache: tuple[str, ...],
     sandbox: str | None,
     base: str | None,
     approvals: int | None,
@@ -105,8 +113,8 @@ def up(
 ) -> None:
     """Let agents work on the tasks of a git REPOSITORY, by default the one you are in.
 
-    Ctrl-C stops it, and the next `swoosh up` goes on from there. The board keeps --check, --setup, --protect, --base,
-    --approvals and --tries.
+    Ctrl-C stops it, and the next `swoosh up` goes on from there. The board keeps --check, --setup, --protect, --cache,
+    --base, --approvals and --tries.
     """
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
@@ -118,6 +126,10 @@ def up(
             raise click.UsageError(f"--{name.replace('_', '-')} needs --agent, such as --agent claude")
     if len(protect) > limits.PROTECTED_PATHS_MAX:
         raise click.UsageError(f"--protect takes at most {limits.PROTECTED_PATHS_MAX} paths; name folders or patterns")
+    if len(cache) > limits.CACHES_MAX:
+        raise click.UsageError(f"--cache takes at most {limits.CACHES_MAX} folders; name one that contains several")
+    if outside := [path for path in cache if path and not is_inside_repository(path)]:
+        raise click.UsageError(f"--cache takes a folder inside the repository, such as .cache, and not {outside[0]}")
     if join and (nodes or port):
         raise click.UsageError("--join uses nodes that run elsewhere: leave out --nodes and --port")
     if join and key is None:
@@ -130,7 +142,7 @@ def up(
     except (Invalid, ValueError) as error:
         fail(str(error))
     plans = {path: read_text(path) for path in lists}
-    rules = RuleOptions(base, check, approvals, tries, setup, protect or None)
+    rules = RuleOptions(base, check, approvals, tries, setup, protect or None, cache or None)
     _run(Request(repository, plans, rules, cluster, agents, SandboxMode(sandbox) if sandbox else None, detach))
 
 

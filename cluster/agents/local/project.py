@@ -110,15 +110,17 @@ async def store_rules(board: Board, stored: TaskRules, rules: TaskRules) -> None
     Raises:
         ValueError: the cluster refused them.
     """
-    if (rules.setup, rules.protected) != (stored.setup, stored.protected):
-        outcome = await board.change_rules(setup=rules.setup or "", protected=rules.protected or ())
+    if (rules.setup, rules.protected, rules.caches) != (stored.setup, stored.protected, stored.caches):
+        outcome = await board.change_rules(
+            setup=rules.setup or "", protected=rules.protected or (), caches=rules.caches or ()
+        )
         if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
             raise ValueError(
-                "this cluster runs an older statechart, which cannot store --setup or --protect. Leave them out, or "
-                "have an admin upgrade all nodes and then run `swoosh upgrade activate`"
+                "this cluster runs an older statechart, which cannot store --setup, --protect or --cache. Leave them "
+                "out, or have an admin upgrade all nodes and then run `swoosh upgrade activate`"
             )
         _require(outcome)
-    if replace(rules, setup=stored.setup, protected=stored.protected) != stored:
+    if replace(rules, setup=stored.setup, protected=stored.protected, caches=stored.caches) != stored:
         _require(await board.configure(rules))
 
 

@@ -44,12 +44,19 @@ class Session:
     """One agent's attempts. Calls are made once: the agent reads the error, and decides whether to try again.
 
     ``inside`` is the workspace in which the server was started, if it was. That attempt has its task already.
+    ``home`` is where the output of checks is looked for.
     """
 
     def __init__(
-        self, agent: Identity, connection: Connection, repository: GitRepository, inside: Path | None = None
+        self,
+        agent: Identity,
+        connection: Connection,
+        repository: GitRepository,
+        inside: Path | None = None,
+        home: Home | None = None,
     ) -> None:
         self.agent, self.connection, self.repository, self.inside = agent, connection, repository, inside
+        self.home = home
         self.held: dict[str, Attempt] = {}
         """The tasks that it has, oldest first."""
         self.lost: dict[str, Attempt] = {}
@@ -160,7 +167,7 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
         name = names.exactly(folder, word) if exactly else names.numbered(folder, word, 1)[0]
         stack.callback(os.close, name.lock)
         agent, client = await stack.enter_async_context(present(home, name, client, POLICY))
-        session = Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository)
+        session = Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, home=home)
         await session.resume()
         stack.push_async_callback(session.leave)
         stack.push_async_callback(end_all, [asyncio.ensure_future(session.keep_claims())])

@@ -9,10 +9,14 @@ from __future__ import annotations
 import os
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 
+from cluster.agents.home import Home
 from cluster.agents.interfaces import Refusal, RepositoryError, Saved, Submission
 from cluster.agents.mcp.session import Session
+from cluster.agents.merging.check_lookup import where_output_is
 from cluster.agents.policy import outcomes, scheduling, status, text
+from cluster.agents.policy.queue_status import check_lines, running_check
 from cluster.agents.policy.replies import GivingUp
+from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import SHORT
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
@@ -20,7 +24,7 @@ from swoosh.client import Accepted, Outcome
 from swoosh.client.tasks import Seen
 from swoosh.hashing import names_result
 from swoosh.regions.tasks import APPROVE, REJECT
-from swoosh.state import AttemptCause, BoardTask, TaskState
+from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
 
 LISTED_MAX = 15
 
@@ -39,12 +43,13 @@ class Tools:
         """See what you can do next: your tasks, open ones, and work that awaits a review. With `task`, read all about
         that one, such as why you cannot claim it."""
         session = await self._session()
-        board = await session.connection.read()
         if not task:
-            return "\n".join(_overview(session, board))
+            return "\n".join(_overview(session, await session.connection.read()))
+        board, queue = await session.connection.board.read_with_queue()
         found = _found(task, board)
         since = (await session.repository.change(found.commit, found.branch, board.rules)).since if found.commit else ""
-        return "\n".join(_about(task, board, since))
+        running = running_check(queue, session.connection.clock.wall_us() // 1000)
+        return "\n".join(_about(task, board, since, running, session.home))
 
     async def claim(self, task: str = "") -> str:
         """Take a task, or the next open one. The answer has its text and the folder to work in."""
@@ -56,7 +61,9 @@ class Tools:
                 session, [task] if task else scheduling.claimable(await session.connection.read())
             )
         workspace = await session.workspace(attempt)
-        prompt = prompts.session(attempt.task, attempt.board.rules.check, workspace.resumed, workspace.folder)
+        prompt = prompts.session(
+            attempt.task, attempt.board.rules.check, workspace.resumed, workspace.folder, attempt.board.tasks
+        )
         return f"{attempt.name} is yours.\n\n{prompt}"
 
     async def progress(self, note: str, task: str = "") -> str:
@@ -200,8 +207,8 @@ def _overview(session: Session, board: Seen) -> Iterator[str]:
     yield from _list("To review", scheduling.reviewable(board, session.connection.principal), board)
     yield from _list("Open, to claim", claimable, board)
     states = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED, TaskState.STUCK)
-    counts = {str(state): len(board.in_state(state)) for state in states}
-    counts["wait for others"] = len(board.in_state(TaskState.OPEN)) - len(claimable)
+    counts = {str(state): board.count_in(state) for state in states}
+    counts["wait for others"] = board.count_in(TaskState.OPEN) - len(claimable)
     yield f"All: {', '.join(f'{number} {what}' for what, number in counts.items() if number) or 'nothing else'}."
 
 
@@ -213,14 +220,17 @@ def _list(title: str, names: list[str], board: Seen) -> Iterator[str]:
         yield f"- and {len(names) - LISTED_MAX} more"
 
 
-def _about(name: str, board: Seen, since: str) -> Iterator[str]:
+def _about(name: str, board: Seen, since: str, running: RunningCheck | None, home: Home | None) -> Iterator[str]:
     task = board.tasks[name]
     by = f" by {task.agent}" if task.agent else ""
     yield f"{name} is {task.state}{by}."
     if waits := task.waits_for(board.tasks):
         yield f"It waits for {', '.join(f'{each} ({board.tasks[each].state})' for each in waits)}."
-    elif task.wait or task.holds:
-        yield f"Why it waits: {status.cause(name, board)}"
+    elif (task.wait or task.holds or task.state == TaskState.ACCEPTED) and (why := status.cause(name, board, running)):
+        yield f"Why it waits: {why}"
+    elif task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
+        yield reverted
+    yield from check_lines(task, board.rules, lambda check: where_output_is(home, check))
     if task.note:
         yield f"Note: {task.note}"
     if task.commit:

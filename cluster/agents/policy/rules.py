@@ -27,11 +27,15 @@ class RuleOptions:
     tries: int | None = None
     setup: str | None = None
     protected: tuple[str, ...] | None = None
+    caches: tuple[str, ...] | None = None
 
 
 def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
     """The stored rules with the options applied. ``base`` and ``target`` are the defaults for a new board."""
     protected = stored.protected if options.protected is None else tuple(dict.fromkeys(filter(None, options.protected)))
+    caches = (
+        stored.caches if options.caches is None else tuple(dict.fromkeys(map(_folder, filter(None, options.caches))))
+    )
     return TaskRules(
         base=options.base or stored.base or base,
         target=stored.target or target,
@@ -40,7 +44,18 @@ def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: st
         tries=options.tries or stored.tries,
         setup=(stored.setup if options.setup is None else options.setup) or UNSET,
         protected=protected or UNSET,
+        caches=caches or UNSET,
     )
+
+
+def _folder(path: str) -> str:
+    """A folder as the board spells it: ``build`` for ``./build/``."""
+    return path.removeprefix("./").rstrip("/")
+
+
+def is_inside_repository(path: str) -> bool:
+    """Whether a folder that the user names can be a cache. The statechart refuses all others."""
+    return not {"", ".", "..", ".git"} & set(_folder(path).lower().split("/"))
 
 
 def reviewers_for(workers: int, approvals: int) -> int:

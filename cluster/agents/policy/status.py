@@ -10,10 +10,13 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from cluster.agents.policy import scheduling
+from cluster.agents.policy.queue_status import has_run, why_not_merged
+from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import SHORT, one_line, short_line
 from swoosh import limits
 from swoosh.hlc import duration_text, time_text
-from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState, Usage
+from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, RunningCheck, TaskState, Usage
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -34,18 +37,21 @@ _CAUSES: Mapping[str, str] = {
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
 
-def cause(name: str, board: Seen) -> str | None:
-    """Why a task waits, in one line. None if it is under way or finished, or simply has not had its turn yet."""
+def cause(name: str, board: Seen, running: RunningCheck | None = None) -> str | None:
+    """Why a task waits, in one line. None if it is under way or finished, or simply has not had its turn yet.
+
+    ``running`` is the check that runs now, if the caller knows it.
+    """
     task = board.tasks[name]
     match task.state:
         case TaskState.OPEN:
-            return _why_open(task, board.tasks)
+            return _why_open(name, board)
         case TaskState.STUCK:
             return _why_returned(task)
         case TaskState.DONE:
             return _why_unapproved(task)
         case TaskState.ACCEPTED:
-            return short_line(task.delay) or None
+            return why_not_merged(name, task, running)
         case _:
             return None
 
@@ -57,12 +63,15 @@ def question(task: BoardTask) -> str | None:
     return None
 
 
-def _why_open(task: BoardTask, tasks: Mapping[str, BoardTask]) -> str | None:
-    needed = ", ".join(task.waits_for(tasks))
+def _why_open(name: str, board: Seen) -> str | None:
+    task = board.tasks[name]
+    needed = ", ".join(task.waits_for(board.tasks))
+    if not needed and (first := scheduling.redone_after(board, name)):
+        return f"redone after {first}, which conflicts in the same files"
     if not task.wait or task.wait.outcome != AttemptOutcome.BLOCKED:
         return f"after {needed}" if needed else _why_returned(task)
     reason = short_line(task.wait.reason)
-    merges = task.wait.until_merges - sum(each.is_finished for each in tasks.values())
+    merges = task.wait.until_merges - scheduling.merges(board)
     if needed:
         return f"after {needed}; blocked: {reason}"
     if merges > 0:
@@ -163,21 +172,23 @@ def diff_command(task: BoardTask, target: str) -> str:
 # --- tables and details -----------------------------------------------------------------------------------------------
 
 
-def summary(name: str, board: Seen) -> str:
+def summary(name: str, board: Seen, running: RunningCheck | None = None) -> str:
     """The title of a task and what to know about its state, for a row of a table."""
     task = board.tasks[name]
-    notes = [cause(name, board)]
+    notes = [cause(name, board, running)]
     if question(task) is not None:
         notes.append(next_step(name, task))
     elif task.state in (TaskState.CLAIMED, TaskState.DROPPED):
         notes.append(short_line(task.note))
     elif task.state == TaskState.DONE and task.commit:
         notes.append(f"look: {diff_command(task, board.rules.target)}")
+    elif task.state == TaskState.MERGED and not any(has_run(each, board.rules) for each in task.checks or ()):
+        notes.append("unchecked")
     told = "; ".join(filter(None, notes))
     return one_line(task.title) + (f" ({told})" if told else "")
 
 
-def details(name: str, board: Seen) -> Iterator[str]:
+def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iterator[str]:
     """All that the board knows about the present state of a task, and what a person can do, line by line."""
     task = board.tasks[name]
     if task.delay or task.note:
@@ -186,6 +197,10 @@ def details(name: str, board: Seen) -> Iterator[str]:
         yield f"The agent asks: {one_line(asked)}"
     elif task.state in (TaskState.OPEN, TaskState.STUCK) and (why := cause(name, board)):
         yield f"Cause: {why}"
+    elif running and name in running.tasks and task.state == TaskState.ACCEPTED:
+        yield f"Cause: {cause(name, board, running)}"
+    if task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
+        yield reverted
     if task.state == TaskState.DONE:
         yield from (f"Only a person can approve it: {one_line(hold)}" for hold in task.holds or ())
         yield from (f"Cause: {_review_trouble(review)}" for review in reviews_without_verdict(task))

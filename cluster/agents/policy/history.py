@@ -1,0 +1,107 @@
+"""What `swoosh log` says about a step: who took it, which tasks it was about, and what came of it.
+
+Under statechart 5, a WAL record has the ids, commits and verdicts of its step in ``logged_inputs``. Older records have
+only the sentences of their guards, most of which name the task.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from cluster.agents.policy.queue_status import checked_text, outcome_text
+from cluster.agents.policy.text import SHORT, listed, one_line
+
+Record = Mapping[str, Any]
+"""A WAL record as ``GET /wal`` sends it."""
+
+_TASK_IN_REASON = re.compile(r"^task ([a-z0-9-]+) (?:is|was|awaits) | has task ([a-z0-9-]+)$")
+_TASKS_NAMED = 5
+_VERBS = {
+    "TASKS_ADDED": "added",
+    "TASK_EDITED": "edited",
+    "TASK_CLAIMED": "claimed",
+    "TASK_RENEWED": "still works on",
+    "TASK_DONE": "submitted",
+    "TASK_RETURNED": "gave back",
+    "TASK_ATTEMPT_RECORDED": "recorded an attempt at",
+    "TASK_ANSWERED": "answered the question of",
+    "TASK_JUDGED": "gave a verdict on",
+    "TASK_DELAYED": "noted the wait of",
+    "TASK_MERGED": "merged",
+    "TASK_REOPENED": "reopened",
+    "TASK_DROPPED": "dropped",
+}
+_MERGER_STEPS = ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED")
+"""The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
+_VERDICTS = {"approve": "approved", "reject": "rejected"}
+
+
+def signer_of(record: Record) -> str:
+    """The principal in whose name a step was taken."""
+    return str(record.get("on_behalf_of") or record["signer"])
+
+
+def tasks_of(record: Record) -> list[str]:
+    """The tasks that a step was about, as far as its record names them."""
+    if (logged := record.get("logged_inputs")) is not None:
+        one = [logged[name] for name in ("task", "fails_with") if name in logged]
+        return [*one, *logged.get("tasks", ()), *logged.get("submissions", ())]
+    if record["transition_name"] not in _VERBS:
+        return []
+    reasons = (reason for outcome in record["guard_outcomes"] for reason in outcome.get("reasons", ()))
+    return [found[1] or found[2] for found in map(_TASK_IN_REASON.search, reasons) if found][:1]
+
+
+def lacks_task(record: Record) -> bool:
+    """Whether a step was about tasks, but its record does not say which."""
+    return record["transition_name"] in _VERBS and not tasks_of(record)
+
+
+def describe(record: Record, names: Mapping[str, str]) -> str:
+    """Who did what, such as ``pat rejected parser``. ``names`` has the registered name of each principal."""
+    who, logged = names.get(signer_of(record), ""), record.get("logged_inputs", {})
+    step, agent = record["transition_name"], logged.get("agent")
+    if step in _MERGER_STEPS or (step == "TASK_REOPENED" and logged.keys() & {"failed", "conflict"}):
+        agent = "merger"
+    if agent and agent != who:
+        who = f"{agent} ({who})" if who else agent
+    return one_line(f"{who} {_action(record)}")
+
+
+def _action(record: Record) -> str:
+    step, logged, tasks = record["transition_name"], record.get("logged_inputs", {}), tasks_of(record)
+    match step:
+        case "CHECK_STARTED":
+            return f"began to check {checked_text(logged['purpose'], tasks)}"
+        case "CHECK_FINISHED":
+            result = outcome_text(logged["outcome"], logged.get("output", ""), logged.get("duration_ms", 0))
+            return f"checked {checked_text(logged['purpose'], tasks)}: {result}"
+        case "TARGET_MOVED":
+            foreign = listed([commit[:SHORT] for commit in logged.get("foreign", ())], _TASKS_NAMED)
+            moved = f"recorded {logged['branch']} at {logged['commit'][:SHORT]}"
+            return f"{moved}; not through the merge queue: {foreign}" if foreign else moved
+        case "TARGET_RESET":
+            reset = f"reset {logged['branch']} from {logged['discarded'][:SHORT]} to {logged['commit'][:SHORT]}"
+            verb = "dropped" if logged.get("drop") else "reopened"
+            return f"{reset} and {verb} {listed(tasks, _TASKS_NAMED)}" if tasks else reset
+        case _ if step in _VERBS:
+            verb = "reviewed" if logged.get("role") == "review" else _VERDICTS.get(logged.get("verdict"), _VERBS[step])
+            named = logged.get("task") or listed(tasks, _TASKS_NAMED)
+            return f"{verb} {named or ('tasks' if step == 'TASKS_ADDED' else 'a task')}{_result(logged)}"
+        case _:
+            return ""
+
+
+def _result(logged: Mapping[str, Any]) -> str:
+    """What else the record of a step about one task says."""
+    if commit := logged.get("merged") or logged.get("commit"):
+        return f" as {commit[:SHORT]}"
+    if other := logged.get("fails_with"):
+        return f": it fails the check together with {other}"
+    if logged.get("role") == "review":
+        return "" if logged["outcome"] == "submitted" else f" without a verdict: {logged['outcome']}"
+    outcome = logged.get("outcome") or next((name for name in ("failed", "conflict") if name in logged), "")
+    cause = f" ({logged['cause']})" if "cause" in logged else ""
+    return f": {outcome}{cause}" if outcome else ""

@@ -1,0 +1,64 @@
+"""Which tasks `swoosh tasks` lists, and in what order: what needs the user, what is under way, and what comes next."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
+
+from cluster.agents.policy.scheduling import needs_a_person
+from swoosh.client.task_index import LISTED_STATES
+from swoosh.state import TaskState
+
+if TYPE_CHECKING:
+    from swoosh.client.tasks import Seen
+
+ROWS_MAX = 50
+"""A board with more unfinished tasks is summarised."""
+ROWS_FOR_USER, ROWS_EACH = 30, 10
+"""How many tasks that need the user a summary shows, and how many others of each state."""
+FETCHED = 2 * ROWS_MAX
+"""Among how many tasks of each state the rows are chosen."""
+
+
+def in_order(board: Seen, names: Iterable[str]) -> list[str]:
+    """These tasks, the most urgent first. Finished ones come last."""
+
+    def rank(name: str) -> tuple[bool, bool, int, bool, int]:
+        task = board.tasks[name]
+        waits = task.state == TaskState.OPEN and bool(task.waits_for(board.tasks))
+        state = LISTED_STATES.index(task.state)
+        return task.is_finished, not needs_a_person(task, board.rules), state, waits, task.number
+
+    return sorted(names, key=rank)
+
+
+def most_urgent(board: Seen, names: Iterable[str]) -> list[str]:
+    """The unfinished ones among these tasks, in order. On a large board, only the first few of each kind."""
+    unfinished = [name for name in in_order(board, names) if not board.tasks[name].is_finished]
+    if _unfinished(board).total() <= ROWS_MAX:
+        return unfinished
+    shown, taken = [], Counter[str | None]()
+    for name in unfinished:
+        kind = None if needs_a_person(board.tasks[name], board.rules) else board.tasks[name].state
+        taken[kind] += 1
+        if taken[kind] <= (ROWS_EACH if kind else ROWS_FOR_USER):
+            shown.append(name)
+    return shown
+
+
+def left_out(board: Seen, shown: Sequence[str]) -> str | None:
+    """How many tasks the board has besides the unfinished ones that are ``shown``, and how to see them."""
+    rest, finished = _unfinished(board) - Counter(board.tasks[name].state for name in shown), board.totals.finished
+    if not rest:
+        return f"{finished:,} more are finished; --all shows them" if finished else None
+    counts = [f"{count:,} {state}" for state, count in rest.items()] + [f"{finished:,} finished"] * bool(finished)
+    return f"Not shown: {', '.join(counts)}; --all shows them"
+
+
+def _unfinished(board: Seen) -> Counter[str]:
+    """How many unfinished tasks are in each state. An accepted task is finished if it has no commit to merge."""
+    totals = board.totals
+    counts = Counter({state: totals.counts.get(state, 0) for state in LISTED_STATES})
+    counts[TaskState.ACCEPTED] -= totals.finished - counts.pop(TaskState.MERGED) - counts.pop(TaskState.DROPPED)
+    return +counts

@@ -1,0 +1,84 @@
+"""What the commands about tasks, the merge queue and the target share."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from pathlib import Path
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from cluster.agents.home import Home, home_of
+from cluster.agents.interfaces import RepositoryError
+from cluster.cli.shared import Connection, chart_in_force, fail
+from cluster.network.ports import is_taken
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Client, Key
+from swoosh.state import MergeQueue
+
+LOOPBACK = ("127.0.0.1", "::1", "localhost")
+OLDER_CHART = (
+    "this cluster runs an older statechart, which records neither checks nor the target's commit. An admin changes "
+    "that by upgrading all nodes and then running `swoosh upgrade activate`"
+)
+
+T = TypeVar("T")
+
+
+def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
+    """Do a command's work. If the cluster would be on this machine and is not, say so instead of waiting for it."""
+    if all(map(_is_free, connection.endpoints)) and not _is_up():
+        fail(f"no cluster runs at {', '.join(connection.endpoints)}; start it with `swoosh up` in your repository")
+    return connection.ask(work, key)
+
+
+def ask_with_git(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key) -> T:
+    """As ``ask``, for work in the repository. Its errors say what to do, and end the command."""
+    try:
+        return ask(connection, work, key)
+    except (RepositoryError, OSError, ValueError) as error:
+        fail(str(error))
+
+
+def _is_free(endpoint: str) -> bool:
+    """Whether an endpoint is on this machine, and nothing listens there."""
+    place = urlsplit(endpoint)
+    return place.hostname in LOOPBACK and not is_taken((place.hostname, place.port or 80))
+
+
+def _is_up() -> bool:
+    """Whether `swoosh up` runs for the repository here. It may be just starting."""
+    home = home_here()
+    return home is not None and home.is_up
+
+
+def home_here() -> Home | None:
+    """The repository around the present folder, if there is one."""
+    try:
+        return asyncio.run(home_of(Path.cwd()))
+    except (RepositoryError, OSError):
+        return None
+
+
+def users_home(command: str) -> Home:
+    """The repository around the present folder, for a command that only a person may run."""
+    from cluster.agents.local.background import refuse_agents
+
+    home = home_here()
+    if home is None:
+        fail(f"`swoosh {command}` needs the project's git repository; run it there")
+    try:
+        refuse_agents(home, command)
+    except PermissionError as error:
+        fail(str(error))
+    return home
+
+
+async def records_merges(client: Client, queue: MergeQueue) -> bool:
+    """Whether the cluster's statechart records checks and the target's commit."""
+    return bool(queue.commit) or "TARGET_MOVED" in (await chart_in_force(client)).project.transitions
+
+
+def now_ms() -> int:
+    """The time, as the board counts it."""
+    return SystemClock().wall_us() // 1000
