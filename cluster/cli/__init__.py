@@ -9,6 +9,8 @@ from __future__ import annotations
 import cluster.runtime.signals  # noqa: F401  (it takes them)
 
 # isort: split
+import atexit
+import gc
 from importlib import import_module
 from importlib.util import find_spec
 
@@ -124,3 +126,4 @@ class _Commands(click.Group):
 @click.version_option(package_name="swoosh", prog_name="swoosh")
 def main() -> None:
     """Put AI coding agents to work on your git repository, on one machine or on a cluster."""
+    atexit.register(gc.freeze)  # collecting the garbage of a process that ends takes a fifth of a short command

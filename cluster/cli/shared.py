@@ -20,17 +20,19 @@ import msgspec
 from click.shell_completion import CompletionItem
 from rich.cells import cell_len
 from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
 from rich.table import Column, Table
 from rich.text import Text
 
 from cluster.cli import known_clusters
+from cluster.network.ports import is_unserved
 from cluster.runtime import exits
+from cluster.runtime.clock import SystemClock, within
 from swoosh import canonical
 from swoosh import text as text_file
 from swoosh.client import Client, ClientError, Invalid, Key, Outcome, Policy, Refused, Rejected, Unavailable, Unknown
 from swoosh.client.answers import State
 from swoosh.client.client import base_url
+from swoosh.client.local_reads import LocalReads
 from swoosh.errors import Corrupt, Malformed
 from swoosh.outcome import Code
 from swoosh.proposal import DEFAULT_PROJECT
@@ -68,7 +70,7 @@ class Connection:
     def client(self, key: Key | None = None, *, attempt: float = 5.0) -> Client:
         """A client for these endpoints. The caller must close it. ``attempt``: how long it waits for one node."""
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
-        return Client(self.endpoints, key=key, token=self.token, policy=policy)
+        return Client(self.endpoints, key=key, policy=policy, transport=LocalReads(bearer=self.token))
 
     def ask(self, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None, attempt: float = 5.0) -> T:
         """Do a command's work with a client, as `run` does it."""
@@ -254,19 +256,31 @@ def complete_transition(_: click.Context, __: click.Parameter, incomplete: str) 
     return [CompletionItem(name) for name in names if name.startswith(incomplete.upper())]
 
 
-def _complete_project(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
-    """The projects that begin so, if a node answers at once."""
-    endpoints = known_clusters.of(ctx).endpoints or ctx.params.get("endpoints") or (DEFAULT_ENDPOINT,)
+def ask_for_completion(
+    ctx: click.Context, work: Callable[[Client], Coroutine[Any, Any, list[CompletionItem]]]
+) -> list[CompletionItem]:
+    """What ``work`` finds for a shell's completion. If no node answers soon, that is nothing, and nothing is said."""
+    endpoints = ctx.params.get("endpoints") or known_clusters.of(ctx).endpoints or (DEFAULT_ENDPOINT,)
     connection = Connection(tuple(endpoints), "json", COMPLETION_SECONDS, ctx.params.get("token"))
 
-    async def ask() -> list[str]:
+    async def ask() -> list[CompletionItem]:
         async with connection.client() as client:
-            return [row["project"] async for row in projects_of(client)]
+            return await within(SystemClock(), COMPLETION_SECONDS, work(client))
 
     try:
-        return [CompletionItem(name) for name in asyncio.run(ask()) if name.startswith(incomplete)]
-    except ClientError:
+        return [] if all(map(is_unserved, endpoints)) else asyncio.run(ask())
+    except (ClientError, Malformed, OSError, ValueError):
         return []
+
+
+def _complete_project(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
+    """The projects that begin so."""
+
+    async def read(client: Client) -> list[CompletionItem]:
+        names = [row["project"] async for row in projects_of(client)]
+        return [CompletionItem(name) for name in names if name.startswith(incomplete)]
+
+    return ask_for_completion(ctx, read)
 
 
 async def projects_of(client: Client, **query: str) -> AsyncIterator[dict[str, Any]]:
@@ -389,6 +403,8 @@ def in_one_line() -> Iterator[None]:
 @contextmanager
 def progress(what: str, size: int | None) -> Iterator[Callable[[int], None]]:
     """Show on a terminal how far a long transfer has come. Call the result with the number of new bytes."""
+    from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
+
     columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
     with Progress(*columns, console=_messages) as shown:
         task = shown.add_task(what, total=size)

@@ -5,8 +5,13 @@ from __future__ import annotations
 import errno
 import socket
 from ipaddress import ip_address
+from urllib.parse import urlsplit
 
 from cluster.runtime import system
+
+_LOOPBACK = ("127.0.0.1", "::1", "localhost")
+_FIRST_UNPRIVILEGED = 1024
+"""Only root may bind a lower port, so ``is_taken`` cannot tell for those."""
 
 
 def is_taken(address: tuple[str, int]) -> bool:
@@ -22,6 +27,13 @@ def is_taken(address: tuple[str, int]) -> bool:
         return False
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     return any(_is_in_use(family, each, port) for each in system.hosts_to_probe(host))
+
+
+def is_unserved(url: str) -> bool:
+    """Whether a URL names this machine, and nothing listens on its port. Nobody needs to wait for an answer then."""
+    place = urlsplit(url)
+    port = place.port or 0
+    return place.hostname in _LOOPBACK and port >= _FIRST_UNPRIVILEGED and not is_taken((place.hostname, port))
 
 
 def _is_in_use(family: socket.AddressFamily, host: str, port: int) -> bool:

@@ -1,0 +1,83 @@
+"""Everyday commands start quickly, because they load little. Shell completion is one of them."""
+
+import asyncio
+import socket
+import subprocess
+import sys
+
+import click
+import pytest
+
+from cluster.cli import main
+from tests.helpers.terminal import swoosh
+
+HEAVY = {
+    *("aiohttp", "markdown_it", "mcp", "nats", "prometheus_client", "psutil", "pysyncobj", "rich.progress"),
+    *("rocksdict", "structlog", "yaml", "swoosh.chart", "swoosh.machine", "swoosh.regions", "cluster.config"),
+    *("cluster.agents.adapters", "cluster.agents.workspace"),
+}
+LISTS_MODULES = """
+import atexit, pathlib, sys
+atexit.register(lambda: pathlib.Path("modules").write_text(" ".join(sys.modules)))
+from cluster.cli import main
+main(prog_name="swoosh")
+"""
+
+
+def started(folder, *words, **variables):
+    """What a new process prints, and the modules that it has loaded."""
+    environment = {"PATH": "/usr/bin:/bin", "HOME": str(folder), **variables}
+    command = [sys.executable, "-c", LISTS_MODULES, *words]
+    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=True)
+    return done.stdout + done.stderr, set((folder / "modules").read_text().split())
+
+
+def completing(*words):
+    return {"_SWOOSH_COMPLETE": "zsh_complete", "COMP_WORDS": " ".join(words), "COMP_CWORD": str(len(words) - 1)}
+
+
+@pytest.fixture
+def url(operator):
+    operator.desk.begins("default")
+    tasks = [{"id": "parser", "title": "Split\nit \x1b[2Jup"}, {"id": "lexer", "title": "Write it"}]
+    operator.desk.does("default", "TASKS_ADDED", {"tasks": tasks})
+    return operator.url
+
+
+async def test_listing_tasks_loads_nothing_heavy(url, tmp_path):
+    printed, modules = await asyncio.to_thread(started, tmp_path, "tasks", "--endpoint", url)
+    assert "lexer" in printed
+    assert not modules & HEAVY, "import it inside the function that needs it; `python -X importtime` shows who loads it"
+
+
+def test_the_list_of_commands_loads_none_of_them(tmp_path):
+    printed, modules = started(tmp_path, "--help")
+    assert "doctor" in printed
+    assert "cluster.cli.shared" not in modules, "give the command's function a docstring, and name it as the command"
+
+
+def test_that_list_has_the_summaries_of_the_real_commands():
+    listed, ctx = " ".join(swoosh("--help", terminal_width=200).stdout.split()), click.Context(main)
+    for name in main.list_commands(ctx):
+        assert f" {name} {main.get_command(ctx, name).get_short_help_str(80)}" in listed
+
+
+def test_commands_and_options_are_completed():
+    assert swoosh(prog_name="swoosh", env=completing("swoosh", "doc")).stdout.startswith("plain\ndoctor\nCheck git")
+    assert "--version" in swoosh(prog_name="swoosh", env=completing("swoosh", "--v")).stdout
+
+
+async def test_task_ids_are_completed_with_a_harmless_title(url):
+    variables = completing("swoosh", "task", "show", "--endpoint", url, "p")
+    printed = (await asyncio.to_thread(swoosh, prog_name="swoosh", env=variables)).stdout
+    kind, name, title = printed.splitlines()
+    assert (kind, name) == ("plain", "parser") and title.startswith("OPEN: Split it") and title.isprintable()
+
+
+def test_without_a_node_completion_is_silent_and_asks_nobody(monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}"
+    monkeypatch.setattr("cluster.cli.shared.is_unserved", lambda each: each == url)  # another test may take the port
+    monkeypatch.setattr("cluster.cli.shared.Client", None)
+    done = swoosh(prog_name="swoosh", env=completing("swoosh", "task", "show", "--endpoint", url, "p"))
+    assert (done.exit_code, done.output.strip()) == (0, "")
