@@ -14,7 +14,15 @@ from typing import Any, ClassVar
 from cluster.agents.adapters.base import Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Error, Event, Message, Progress, Used
-from cluster.agents.adapters.structured import CodingAgent, check_commands, micros, state_folder, tool_call, total
+from cluster.agents.adapters.structured import (
+    CodingAgent,
+    LoginProbe,
+    check_commands,
+    micros,
+    state_folder,
+    tool_call,
+    total,
+)
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -35,6 +43,7 @@ class Claude(CodingAgent):
 
     name, title, package = "claude", "Claude Code", "@anthropic-ai/claude-code@2.1.358"
     login = "Run `claude auth login`, or set ANTHROPIC_API_KEY to a valid key."
+    login_probe = LoginProbe(arguments=("auth", "status"), answer=r'"loggedIn": *true')
     reserved = ("--output-format", "--input-format", "--worktree", "-w", "--bg", "--background")
     messages: ClassVar[KnownMessages] = {
         AttemptCause.LOGIN: r"(?:Invalid API key|Not logged in)(?: ·|\.?$)|Failed to authenticate\. API Error"

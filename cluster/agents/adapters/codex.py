@@ -14,7 +14,7 @@ from typing import ClassVar
 from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Event, Message, Progress, ToolCall, Used
-from cluster.agents.adapters.structured import CodingAgent, state_folder, total
+from cluster.agents.adapters.structured import CodingAgent, LoginProbe, state_folder, total
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -39,6 +39,7 @@ class Codex(CodingAgent):
 
     name, title, package = "codex", "Codex", "@openai/codex@0.177.3"
     login = "Run `codex login`, or set CODEX_API_KEY to a valid key."
+    login_probe = LoginProbe(variables=("CODEX_API_KEY",), arguments=("login", "status"), answer=r"(?m)^Logged in")
     reserved = ("--cd", "-C", "--worktree", "--cloud")
     messages: ClassVar[KnownMessages] = {
         AttemptCause.LOGIN: r"unexpected status 401 Unauthorized|Incorrect API key provided"

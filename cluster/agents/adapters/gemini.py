@@ -15,7 +15,7 @@ from typing import ClassVar
 from cluster.agents.adapters.base import Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Error, Event, Message, Progress, Used
-from cluster.agents.adapters.structured import CodingAgent, check_commands, state_folder, tool_call, total
+from cluster.agents.adapters.structured import CodingAgent, LoginProbe, check_commands, state_folder, tool_call, total
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -37,6 +37,10 @@ class Gemini(CodingAgent):
 
     name, title, package = "gemini", "Gemini CLI", "@google/gemini-cli@0.72.0"
     login = "Run `gemini` and sign in, or set GEMINI_API_KEY to a valid key."
+    login_probe = LoginProbe(
+        variables=("GEMINI_API_KEY", "GOOGLE_API_KEY", "GOOGLE_GENAI_USE_VERTEXAI"),
+        files=("oauth_creds.json", "gemini-credentials.json"),
+    )
     reserved = ("--output-format", "-o", "--prompt-interactive", "-i", "--worktree", "-w", "--acp")
     messages: ClassVar[KnownMessages] = {
         AttemptCause.LOGIN: r"Please set an Auth method|When using (?:Gemini API|Vertex AI), you must specify"

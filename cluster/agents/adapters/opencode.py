@@ -16,7 +16,15 @@ from typing import Any, ClassVar
 from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Error, Event, Message, Progress, Used
-from cluster.agents.adapters.structured import CodingAgent, check_commands, micros, state_folder, tool_call, total
+from cluster.agents.adapters.structured import (
+    CodingAgent,
+    LoginProbe,
+    check_commands,
+    micros,
+    state_folder,
+    tool_call,
+    total,
+)
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -34,6 +42,7 @@ class OpenCode(CodingAgent):
 
     name, title, package = "opencode", "OpenCode", "opencode-ai@1.19.5"
     login = "Run `opencode auth login`, or set a valid key of your provider."
+    login_probe = LoginProbe(arguments=("auth", "list"), answer=r"\b[1-9]\d* (?:credential|environment variable)")
     reserved = ("--format", "--dir", "--attach", "--interactive", "-i")
     messages: ClassVar[KnownMessages] = {
         AttemptCause.LOGIN: r"invalid x-api-key|\w+ API key is missing",

@@ -11,7 +11,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 import msgspec
 
@@ -36,6 +36,22 @@ _SIMPLE = re.compile(
 """A program and its arguments, with nothing that a shell would interpret."""
 
 
+class LoginProbe(NamedTuple):
+    """How to find out, without asking a model, that an agent has a login. Any one of these signs is enough.
+
+    Attributes:
+        variables: environment variables with a key.
+        files: files in the first folder of the agent's ``state``.
+        arguments: make the agent's program tell about its login.
+        answer: a regular expression for what it then prints if it has one.
+    """
+
+    variables: tuple[str, ...] = ()
+    files: tuple[str, ...] = ()
+    arguments: tuple[str, ...] = ()
+    answer: str = ""
+
+
 class CodingAgent(ABC):
     """The adapter of one coding agent. ``flags`` are those that the user has added; they win over the adapter's own.
 
@@ -49,6 +65,7 @@ class CodingAgent(ABC):
     """Its package on npm, with the version that this adapter was tested with."""
     login: ClassVar[str]
     """What the user can do about a login error."""
+    login_probe: ClassVar[LoginProbe]
     reserved: ClassVar[tuple[str, ...]]
     """Flags that the user cannot add."""
     messages: ClassVar[KnownMessages]

@@ -1,0 +1,197 @@
+"""Examines what `swoosh up` needs of this machine. It asks no model, and repeats nothing that could hold a key."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cluster.agents import process
+from cluster.agents.adapters.registry import AGENTS
+from cluster.agents.adapters.structured import CodingAgent
+from cluster.agents.git.command import Git, GitError
+from cluster.agents.home import Home, home_of
+from cluster.agents.interfaces import Command, RepositoryError, SandboxMode
+from cluster.agents.local import membership
+from cluster.agents.local.files import nodes_folder
+from cluster.agents.local.nodes import LocalNodes
+from cluster.agents.policy.text import clean, short_line
+from cluster.agents.workspace import ports, resources, sandbox
+from cluster.network.ports import is_taken
+from cluster.runtime import system
+from cluster.runtime.clock import Clock
+from swoosh.client import ClientError, Policy
+
+GIT_VERSION_MIN = (2, 34)
+PROGRAM_SECONDS, CLUSTER_SECONDS = 30.0, 3.0
+_VERSION = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
+_INSTALL_GIT = "install git {}.{} or newer, for example with `sudo apt install git` or `brew install git`".format(
+    *GIT_VERSION_MIN
+)
+
+
+class Level(StrEnum):
+    """How much a finding matters. With a problem, agents cannot work; with a warning, they can."""
+
+    OK = "ok"
+    WARNING = "warning"
+    PROBLEM = "problem"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """What was found about one topic. Unless all is well, ``text`` ends with what to do."""
+
+    topic: str
+    level: Level
+    text: str
+
+
+async def examine(folder: Path, clock: Clock) -> list[Finding]:
+    """All findings about this machine, and about the repository that contains ``folder``."""
+    found, home = [await _git(clock)], None
+    if found[0].level is Level.OK:
+        try:
+            home = await home_of(folder)
+            found.append(await _repository(home))
+        except GitError as error:
+            found.append(Finding("repository", Level.WARNING, str(error)))
+    found += [await _sandbox(), *await _agents(clock), await _cluster(home, clock), _workspace_ports()]
+    return [*found, *_machine(home.git_folder if home else folder)]
+
+
+async def _git(clock: Clock) -> Finding:
+    if shutil.which("git") is None:
+        return Finding("git", Level.PROBLEM, f"git is not installed; {_INSTALL_GIT}")
+    succeeded, said = await _run(clock, "git", "--version")
+    if not succeeded or not (version := _VERSION.search(said)):
+        return Finding("git", Level.PROBLEM, f"git does not start ({short_line(clean(said))}); {_INSTALL_GIT}")
+    if (int(version[1]), int(version[2])) < GIT_VERSION_MIN:
+        return Finding("git", Level.PROBLEM, f"version {version[0]} is too old; {_INSTALL_GIT}")
+    return Finding("git", Level.OK, f"version {version[0]}")
+
+
+async def _repository(home: Home) -> Finding:
+    if await Git(home.top).resolve("HEAD") is None and not home.remote:
+        text = f"{home.top} has no commit yet; make one with `git commit --allow-empty -m Begin`"
+        return Finding("repository", Level.PROBLEM, text)
+    return Finding("repository", Level.OK, str(home.top))
+
+
+async def _sandbox() -> Finding:
+    said: list[str] = []
+    if await sandbox.choose(None, SandboxMode.PROTECT, said.append) is SandboxMode.OFF:
+        return Finding("sandbox", Level.WARNING, said[0])
+    return Finding("sandbox", Level.OK, "bubblewrap works")
+
+
+# --- agents -----------------------------------------------------------------------------------------------------------
+
+
+async def _agents(clock: Clock) -> list[Finding]:
+    """One finding for each installed agent. It is a problem only if none of them is ready."""
+    installed = [agent for agent in AGENTS.values() if shutil.which(agent.name)]
+    found = await asyncio.gather(*(_agent(agent, clock) for agent in installed))
+    if any(each.level is Level.OK for each in found):
+        return found
+    if found:
+        return [Finding(each.topic, Level.PROBLEM, each.text) for each in found]
+    commands = ", ".join(map(_install_command, AGENTS.values()))
+    return [Finding("agents", Level.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}")]
+
+
+async def _agent(agent: type[CodingAgent], clock: Clock) -> Finding:
+    succeeded, said = await _run(clock, agent.name, "--version")
+    if not succeeded:
+        text = f"{agent.title} does not start ({short_line(clean(said))}); install it again: {_install_command(agent)}"
+        return Finding(agent.name, Level.WARNING, text)
+    version, tested = _VERSION.search(said), agent.package.rpartition("@")[2]
+    title = f"{agent.title} {version[0]}" if version else agent.title
+    if not version or version[0] != tested:
+        title += f" (SWOOSH was tested with {tested})"
+    if await _has_login(agent, clock):
+        return Finding(agent.name, Level.OK, f"{title} has a login or a key")
+    return Finding(agent.name, Level.WARNING, f"{title} shows no login. {agent.login}")
+
+
+async def _has_login(agent: type[CodingAgent], clock: Clock) -> bool:
+    probe = agent.login_probe
+    if any(map(os.environ.get, probe.variables)) or any(
+        os.path.exists(agent.state()[0] / each) for each in probe.files
+    ):
+        return True
+    return bool(probe.arguments and re.search(probe.answer, (await _run(clock, agent.name, *probe.arguments))[1]))
+
+
+def _install_command(agent: type[CodingAgent]) -> str:
+    return f"`npm install -g {agent.package.rpartition('@')[0]}`"
+
+
+async def _run(clock: Clock, *words: str) -> tuple[bool, str]:
+    """Run a program in an empty folder. Returns whether it succeeded, and its output or else how it ended."""
+    try:
+        with TemporaryDirectory() as folder:
+            command, output = Command(words, Path(folder), dict(os.environ)), process.Output(Path(folder, "output"))
+            ended = await process.run(command, output=output, seconds=PROGRAM_SECONDS, clock=clock)
+            return ended.succeeded, output.raw_tail().strip() or f"it {ended}"
+    except OSError as error:
+        return False, str(error)
+
+
+# --- ports, disk and memory -------------------------------------------------------------------------------------------
+
+
+async def _cluster(home: Home | None, clock: Clock) -> Finding:
+    """Whether the repository's cluster answers, or can be started."""
+    if home is None or not home.file.exists():
+        usual = range(membership.FIRST_PORT + 1, membership.LAST_PORT, membership.PORTS_APART)
+        if all(is_taken(("127.0.0.1", port)) for port in usual):
+            return Finding("cluster", Level.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`")
+        return Finding("cluster", Level.OK, "there is none yet, and `swoosh up` has free ports for one")
+    try:
+        if nodes_folder(home).exists() and not home.is_up:
+            return _own_ports(LocalNodes(nodes_folder(home), clock, print).ports)
+        member = home.membership()
+        async with member.client(home.key(), Policy(budget=CLUSTER_SECONDS)) as client:
+            await client.state(member.project, projection=["Meta"])
+    except ClientError as error:
+        advice = f"see the logs in {nodes_folder(home)}" if nodes_folder(home).exists() else "ask who runs it"
+        return Finding("cluster", Level.PROBLEM, f"the cluster does not answer ({error}); {advice}")
+    except (OSError, ValueError, KeyError) as error:
+        text = f"a file in {home.folder} cannot be read ({error}); restore it from a backup"
+        return Finding("cluster", Level.PROBLEM, text)
+    return Finding("cluster", Level.OK, f"it answers at {', '.join(member.endpoints)}")
+
+
+def _own_ports(needed: list[int]) -> Finding:
+    if taken := [port for port in needed if is_taken(("127.0.0.1", port))]:
+        text = f"another program uses its port {taken[0]}; find it with `lsof -i :{taken[0]}`, and stop it"
+        return Finding("cluster", Level.PROBLEM, text)
+    return Finding("cluster", Level.OK, f"it is stopped, and its ports are free: {', '.join(map(str, needed))}")
+
+
+def _workspace_ports() -> Finding:
+    try:
+        ports.reserve().release()
+    except RepositoryError as error:
+        return Finding("ports", Level.PROBLEM, str(error))
+    return Finding("ports", Level.OK, f"workspaces find free ones between {ports.FIRST} and {ports.LAST}")
+
+
+def _machine(folder: Path) -> Iterator[Finding]:
+    if why := resources.shortage([folder, Path.home()]):
+        yield Finding("resources", Level.PROBLEM, why)
+    else:
+        yield Finding("resources", Level.OK, "there is enough disk space and memory to start")
+    if not system.can_sync(folder):
+        text = f"the volume of {folder} may lose written data in a power cut; move the repository to a local disk"
+        yield Finding("disk", Level.WARNING, text)
+    if not system.IS_LINUX:
+        text = "SWOOSH is written for macOS but has not yet been run on it; try it on a copy of your repository first"
+        yield Finding("system", Level.WARNING, text)
