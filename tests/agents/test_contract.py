@@ -86,6 +86,9 @@ class Real:
         self.shared.git("switch", "--quiet", "main")
         return commit
 
+    def rewind_target(self):
+        self.shared.git("branch", "--force", RULES.target, "main")
+
     def lose_remote(self):
         self.git("config", "remote.origin.url", str(self.folder / "gone"))
 
@@ -131,6 +134,9 @@ class Fake:
     def move_target(self, files):
         self.shared[RULES.target] = self.objects.commit(FILES | files, [self.shared["main"]], "Ada", "a story")
         return self.shared[RULES.target]
+
+    def rewind_target(self):
+        self.shared[RULES.target] = self.shared["main"]
 
     def lose_remote(self):
         self.clones[0].is_remote_away = True
@@ -211,6 +217,16 @@ async def test_the_next_attempt_resumes_earlier_work_on_the_newest_target(world)
     assert not saved.changed and saved.snapshot == first.snapshot
     submission = await repository.gate(BOB, "t", saved, "Title", RULES)
     assert world.files(submission.commit) == FILES | {"new": "half\n", "other": "merged\n"}
+
+
+async def test_resumed_work_does_not_bring_back_what_the_target_has_discarded(world):
+    repository = await world.machine(local=True)
+    discarded = world.move_target({"other": "merged\n"})
+    await unfinished(world, repository, {"new": "half\n"})
+    world.rewind_target()
+    workspace = await repository.open(BOB, "t", 2, RULES, [discarded])
+    world.write(workspace, "more", "rest\n")
+    assert world.files((await workspace.save()).snapshot) == FILES | {"new": "half\n", "more": "rest\n"}
 
 
 async def test_a_conflict_with_the_target_is_marked_and_the_gate_refuses_its_markers(world):

@@ -16,6 +16,7 @@ from swoosh.state import AttemptCause, AttemptRole
 
 CALLS_MAX = 10
 """A fault of a pool strikes at once, or within so many of its calls."""
+AMBUSH_SECONDS = 60.0
 
 
 class AgentFaults:
@@ -27,14 +28,23 @@ class AgentFaults:
         """How often each kind of fault struck."""
 
     def aim(self, step: Step, perform: Callable[[Step, Process], None]) -> None:
-        """Perform a step at a merger's next call with the name `at_call`, or so many `calls` later."""
+        """Perform a step at a merger's next call with the name `at_call`, or so many `calls` later. If that call does
+        not come soon, its next look at the branches takes its place.
+        """
 
         def count_down(process: MergerProcess) -> None:
             process.strike_within(1 + step.with_["calls"], partial(perform, step, process))
 
         mergers = [each for each in self._terminals if isinstance(each, MergerTerminal)]
         terminal = self._context.chance.pick(mergers, "merger", step.do, step.at)
-        terminal.ambushes.append((step.with_["at_call"], count_down))
+        ambushes, ambush = terminal.ambushes, (step.with_["at_call"], count_down)
+
+        def give_up_waiting() -> None:
+            if ambush in ambushes:
+                ambushes[ambushes.index(ambush)] = "tips", count_down
+
+        ambushes.append(ambush)
+        self._context.clock.call_later(AMBUSH_SECONDS, give_up_waiting)
 
     def perform(self, step: Step, merger: Process | None = None) -> bool:
         """Do what a step says to this merger, or else to a pool, best one at work. False if it is no such fault."""

@@ -1,8 +1,8 @@
-"""Bugs planted in the statechart's rules, the policies and the drivers: at least two for each guarantee."""
+"""Bugs planted in the statechart's rules, the policies and the drivers. Each guarantee has at least one."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -10,8 +10,15 @@ from typing import Any
 
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
-from cluster.agents.policy import outcomes, replies, scheduling, submission
+from cluster.agents.merging import merger, target
+from cluster.agents.merging.batches import Batches
+from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.reasons import Reasons
+from cluster.agents.merging.target import Progress, TargetKeeper
+from cluster.agents.policy import outcomes, queue, replies, scheduling, submission
 from cluster.agents.policy.availability import Availability
+from cluster.agents.policy.queue import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land, Results
+from cluster.agents.policy.target import Commit, Drift, Remedy, Target
 from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
 from swoosh import catalog
@@ -86,6 +93,107 @@ def _never_wake_blocked_tasks() -> None:
     wrap(scheduling, "claimable", make)
 
 
+# --- the merge queue --------------------------------------------------------------------------------------------------
+
+
+def _answers(owner: Any, name: str, result: object) -> Callable[[], None]:
+    """Plants a coroutine function that always returns this."""
+
+    async def answer(*_: object, **__: object) -> object:
+        return result
+
+    return partial(wrap, owner, name, lambda _: answer)
+
+
+def _decides(change: Callable[[Decision, Sequence[Candidate], Results], Decision]) -> Callable[[], None]:
+    """Plants a change to each decision of the queue that has candidates."""
+
+    def make(original: Any) -> Any:
+        def decide(candidates: Sequence[Candidate], results: Results, **how: Any) -> Any:
+            decision = original(candidates, results, **how)
+            return change(decision, candidates, results) if candidates else decision
+
+        return decide
+
+    return partial(wrap, queue, "decide", make)
+
+
+@_decides
+def _land_one_more(decision: Decision, candidates: Sequence[Candidate], _: Results) -> Decision:
+    return replace(decision, size=min(decision.size + 1, len(candidates))) if isinstance(decision, Land) else decision
+
+
+@_decides
+def _land_one_less(decision: Decision, _: Sequence[Candidate], __: Results) -> Decision:
+    return replace(decision, size=max(decision.size - 1, 1)) if isinstance(decision, Land) else decision
+
+
+@_decides
+def _land_on_an_older_check(decision: Decision, candidates: Sequence[Candidate], _: Results) -> Decision:
+    passed = [each for each in candidates[0].checks if each.passed and each.tasks <= len(candidates)]
+    return Land(passed[-1].tasks, passed[-1]) if passed and not isinstance(decision, Land) else decision
+
+
+@_decides
+def _blame_the_neighbour(decision: Decision, candidates: Sequence[Candidate], results: Results) -> Decision:
+    failures = results.failures(candidates[1].tree) if candidates[1:] else []
+    return Blame(failures[-1]) if failures and decision == CheckBatch(1) else decision
+
+
+@_decides
+def _blame_after_one_failure(decision: Decision, candidates: Sequence[Candidate], results: Results) -> Decision:
+    failures = results.failures(candidates[0].tree)
+    return Blame(failures[-1]) if failures and results.has_passed(results.target) else decision
+
+
+@_decides
+def _blame_without_a_passing_parent(decision: Decision, candidates: Sequence[Candidate], results: Results) -> Decision:
+    failures = results.failures(candidates[0].tree)
+    if not failures or not isinstance(decision, CheckTarget):
+        return decision
+    return Blame(failures[-1]) if failures[1:] else CheckBatch(1)
+
+
+@_decides
+def _never_bisect(decision: Decision, candidates: Sequence[Candidate], _: Results) -> Decision:
+    return CheckBatch(len(candidates)) if isinstance(decision, CheckBatch) else decision
+
+
+def _name_the_latest_task() -> None:
+    async def partner(_self: Reasons, _snapshot: Snapshot, _name: str, since: Sequence[Commit]) -> Commit:
+        return since[-1]
+
+    wrap(Reasons, "_partner", lambda _: partner)
+
+
+def _move_by_force() -> None:
+    def make(original: Any) -> Any:
+        async def move(self: TargetKeeper, snapshot: Snapshot, seen: Target, *more: str) -> Any:
+            return await original(self, snapshot, await self.read(seen.rules), *more)
+
+        return move
+
+    wrap(TargetKeeper, "move", make)
+
+
+def _report_from_ancestry() -> None:
+    async def report(self: merger.Merger, snapshot: Snapshot, seen: Target) -> Progress:
+        for name, task in snapshot.waiting.items():
+            if await self._repository.contains(seen.tip, task.commit):
+                await self._log.merged(name, task, seen.tip)
+                return Progress.CHANGED
+        return Progress.NOTHING
+
+    wrap(merger.Merger, "_report", lambda _: report)
+
+
+def _restore_by_force() -> None:
+    def remedy(drift: Drift, lost: Sequence[str]) -> Remedy:
+        return Remedy.FAST_FORWARD if lost and drift is not Drift.AHEAD else Remedy.RECORD
+
+    wrap(target, "remedy", lambda _: remedy)
+
+
 def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
     """Bugs that break this guarantee, each with its name, a seed that shows it, what it is, and what plants it."""
     return {name: Mutant(what, plant, kind=guarantee, seed=seed) for name, seed, what, plant in bugs}
@@ -114,13 +222,38 @@ MUTANTS = {
         ("forget-the-holds", 9, "a submission with a secret needs no person", _forget_the_holds),
     ),
     **_of(
+        Guarantee.CHECKED,
+        ("land-one-more", 1, "the task behind a batch that has passed lands with it", _land_one_more),
+        ("land-one-less", 1, "a batch that has passed lands without its last task", _land_one_less),
+        ("land-on-an-older-check", 1, "a batch lands on a check of other files or rules", _land_on_an_older_check),
+        ("land-dropped-tasks", 1, "the board is not read before a move", _answers(QueueLog, "still_holds", True)),
+        ("take-in-unchecked", 1, "the user's commits need no check", _answers(TargetKeeper, "_has_passed", True)),
+        ("report-from-ancestry", 1, "whatever the target contains is reported as merged", _report_from_ancestry),
+    ),
+    **_of(
+        Guarantee.MERGED_ONCE,
+        ("overlook-a-merge", 1, "a merger does not find the merges on the target", _always(merger, "landed", None)),
+    ),
+    **_of(
+        Guarantee.TARGET_KEPT,
+        ("move-by-force", 1, "the target moves without compare-and-swap", _move_by_force),
+        ("never-restore", 1, "the log follows a rewind", _always(target, "remedy", Remedy.RECORD)),
+        ("restore-by-force", 1, "a restore drops foreign commits", _restore_by_force),
+        ("merge-discarded-work", 1, "a submission brings it back", _answers(Batches, "_has_discarded_work", False)),
+    ),
+    **_of(
         Guarantee.FAIR_TRIES,
+        ("blame-the-neighbour", 1, "bisection ends one step early", _blame_the_neighbour),
+        ("blame-after-one-failure", 1, "a task that has failed is not checked again", _blame_after_one_failure),
+        ("blame-without-a-passing-parent", 1, "the target is not checked alone", _blame_without_a_passing_parent),
+        ("name-the-latest-task", 1, "a task is said to fail with whatever was merged last", _name_the_latest_task),
         ("charge-for-a-limit", 8, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
         ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduling, "others_can_help", False)),
     ),
     **_of(
         Guarantee.PROGRESS,
+        ("never-bisect", 1, "a batch that has failed is checked again whole", _never_bisect),
         ("fail-for-free", 5, "a failure costs no try", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
         ("never-blame-a-task", 3, "a task that fails at once never stops", _always(Availability, "blames", False)),

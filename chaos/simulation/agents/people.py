@@ -135,7 +135,10 @@ class Person(_Steps):
         world.resetting[commit] = Reset(commit, frozenset(lost))
         world.note("user", f"resets the target from {given_up[:8]} to {commit[:8]}, without [{' '.join(tasks)}]")
         how = {"previous": recorded, "discarded": given_up, "tasks": tasks, "reason": "a bad night", "drop": drop}
-        await self.step(self.board.reset_target, TARGET, commit, **how)
+        is_recorded = await self.step(self.board.reset_target, TARGET, commit, **how)
+        is_interrupted = world.context.chance.at("reset is interrupted", commit) < 0.5  # then a merger moves the branch
+        if is_recorded and not is_interrupted and world.branches.get(TARGET) == tip != commit:
+            self._push(commit)
 
     def _before(self, tip: str, commits: int) -> str:
         return self._objects.first_parents(tip)[-commits - 1 :][0]

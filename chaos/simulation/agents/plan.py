@@ -107,14 +107,14 @@ def _bursts(draft: Draft) -> None:
         draft.add("broken_base", at=0.0)
     odd = [each for each in (Work.BAD, Work.FLAKY, Work.CONFLICTING, Work.UNTIDY) if chance.random() < 0.6]
     usual = chance.choice([[Work.GOOD], [Work.GOOD, Work.LOGGED]])
-    for burst, size in enumerate([chance.randint(12, 36), *(chance.randint(2, 8) for _ in draft.times(0, 2))]):
+    for burst, size in enumerate([chance.randint(12, 36), *(chance.randint(2, 8) for _ in draft.times(1, 2))]):
         work = [chance.choice(odd if odd and chance.random() < 0.15 else usual) for _ in range(size)]
         if chance.random() < 0.5:
             for place in chance.sample(range(size), 2):
                 work[place] = Work.CLASHING
         if is_broken and not burst:
             work[chance.choice([at for at in range(min(size, 6)) if work[at] is not Work.CLASHING])] = Work.MENDING
-        at = draft.between(0.0, 0.6 * plans.SECONDS) if burst else 0.1
+        at = draft.between(0.0, 0.4 * plans.SECONDS) if burst else 0.1
         draft.add("burst", f"b{burst}", at=at, work=[each.value for each in work])
 
 
@@ -126,7 +126,7 @@ def _aimed(
     def add(draft: Draft) -> None:
         chance = draft.chance
         for _ in draft.times(1, most):
-            at = draft.between(0.0, 0.7 * plans.SECONDS) * chance.random()
+            at = draft.between(0.0, 0.45 * plans.SECONDS) * chance.random()
             calls = int(CALLS_LATER * chance.random() ** 2)
             how = {name: chance.choice(among) for name, among in choices.items()}
             draft.add(do, "", draft.between(shortest, longest), at=at, at_call=chance.choice(CALLS), calls=calls, **how)
@@ -173,7 +173,7 @@ def make(seed: int, nodes: int = 3) -> Plan:
     lossy = chance.random() < 0.4
     _mergers(draft)
     for kind in MERGE_KINDS.values():
-        if chance.random() < (0.25 if is_about_merges else 0.05):
+        if chance.random() < (0.3 if is_about_merges else 0.05):
             kind(draft)
     steps = (msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps)
     return Plan(

@@ -166,16 +166,17 @@ class FakeRepository:
         if self.clone.is_setup_broken:
             raise SetupFailed("the setup command failed: the package registry does not answer")
 
-    async def open(self, agent: Identity, task: str, number: int, rules: TaskRules) -> FakeWorkspace:
+    async def open(
+        self, agent: Identity, task: str, number: int, rules: TaskRules, discarded: Sequence[str] = ()
+    ) -> FakeWorkspace:
         await self._reach_branches()
         self._prepare_workspace()
         for other in self.clone.workspaces:
             if other.task == task and not other.is_review:
                 self._publish(task, other.save_now(), None, owner=False)
         base = self.clone.keep(self.clone.tip(rules))
-        work = {
-            name: tip for name, tip in self.clone.branches_of(task).items() if not self._objects.contains(base, tip)
-        }
+        done = self._objects.history(base, *discarded)
+        work = {name: tip for name, tip in self.clone.branches_of(task).items() if tip not in done}
         if not work:
             return FakeWorkspace(self, agent, task, base, dict(self._objects.files(base)), number=number)
         own = work.get(task_branch(task))
@@ -183,7 +184,10 @@ class FakeRepository:
             (tip for tip in work.values() if own is None or self._objects.contains(tip, own)),
             key=list(self._objects.commits).index,
         )
-        files, conflicts = self._objects.apply(base, self.clone.keep(newest))
+        has_discarded = not (done - self._objects.history(base)).isdisjoint(self._objects.history(newest))
+        files, conflicts = (self._objects.apply if has_discarded else self._objects.merge)(
+            base, self.clone.keep(newest)
+        )
         others = tuple(name for name, tip in work.items() if not self._objects.contains(newest, tip))
         return FakeWorkspace(self, agent, task, base, files, Resumed(newest, conflicts, others), number)
 
