@@ -201,11 +201,16 @@ class Repository(Protocol):
     or is cancelled leaves no half-made workspace.
     """
 
-    async def open(self, agent: Identity, task: str, number: int, rules: TaskRules) -> Workspace:
+    async def open(
+        self, agent: Identity, task: str, number: int, rules: TaskRules, discarded: Sequence[str] = ()
+    ) -> Workspace:
         """A workspace for attempt ``number`` at a task, on the newest commit of the target, after the setup command.
 
         It resumes the earlier work on the task. That includes what other workspaces of this machine still hold, since
         their agents may be frozen and not know that they have lost the task.
+
+        Nothing comes back that only the target's ``discarded`` tips contain, and nothing that is left over from before
+        a merge of the task.
 
         Raises:
             SetupFailed: the setup command failed.

@@ -4,8 +4,8 @@ import pytest
 
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode, SetupFailed
-from cluster.agents.merging.checks import trial_run
 from cluster.agents.merging.interfaces import CheckStatus
+from cluster.agents.merging.trial_run import trial_run
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
@@ -60,3 +60,8 @@ async def test_hooks_that_would_refuse_all_work_are_named(atlas):
     files, message = (await trial(atlas)).warnings
     assert "pre-commit hook" in files and "tools/lint" in files and "--setup" in files
     assert "commit-msg hook" in message and "no type" in message
+
+
+async def test_a_cache_in_the_place_of_tracked_files_is_named(atlas):
+    (warning,) = (await trial(atlas, caches=("lock", "tools"))).warnings
+    assert warning.startswith("lock cannot be kept between checks")

@@ -12,10 +12,11 @@ A call that cannot reach the remote raises ``Away``, and may be repeated.
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.git.command import Git, GitError, git, succeeds
 from cluster.agents.interfaces import RemoteAway
 
 _HEADS = "refs/heads/"
@@ -26,6 +27,10 @@ _REFUSED = re.compile(
     re.IGNORECASE,
 )
 """What git, SSH and forges say if the user lacks a permission. Waiting does not help then."""
+_UNKNOWN_COMMIT = re.compile(
+    r"not our ref|unadvertised object|(?:find|no such) remote ref|want \w+ not valid|unable to find", re.IGNORECASE
+)
+"""What they say if they lack a commit that was asked for, or hand out only those of branches."""
 
 
 class Away(GitError, RemoteAway):
@@ -55,6 +60,8 @@ class Branches:
         self.repository, self.remote = repository, remote
         if repository.name == ".git":  # the address of a remote, such as ../atlas.git, is relative to the checkout
             self.repository = repository.parent
+        self.git = Git(self.repository).having(GIT_NO_REPLACE_OBJECTS="1")
+        """Reads commits as every clone has them, whatever `git replace` says here."""
 
     async def tips(self, *patterns: str) -> dict[str, str]:
         """{branch: commit} for the branches that match. Commits of a remote are fetched."""
@@ -140,8 +147,46 @@ class Branches:
         return True
 
     async def contains(self, commit: str, other: str) -> bool:
-        """Whether ``other`` is ``commit`` or one of its ancestors."""
-        return await succeeds(self.repository, "merge-base", "--is-ancestor", other, commit)
+        """Whether ``other`` is ``commit`` or one of its ancestors. One that this repository lacks is not.
+
+        Raises:
+            GitError: git cannot tell.
+        """
+        try:
+            return (await self.git.answer("merge-base", "--is-ancestor", other, commit))[0]
+        except GitError:
+            if await self.has(commit) and not (await self.git.answer("cat-file", "-e", other))[0]:
+                return False
+            raise
+
+    async def outside(self, tips: Mapping[str, str], commits: Sequence[str]) -> dict[str, str]:
+        """Those of ``tips``, {branch: commit}, that none of the commits contains."""
+        if not tips:
+            return {}
+        found = set((await self.git("rev-list", *tips.values(), "--not", *commits, "--")).split())
+        return {branch: tip for branch, tip in tips.items() if tip in found}
+
+    async def has(self, commit: str) -> bool:
+        """Whether this repository has a commit."""
+        return await self.git.resolve(f"{commit}^{{commit}}") is not None
+
+    async def obtain(self, commit: str) -> bool:
+        """Whether this repository has a commit, if need be after fetching it from the remote."""
+        if await self.has(commit):
+            return True
+        if not self.remote:
+            return False
+        try:
+            await self.fetch(commit)
+        except GitError as error:
+            if not _UNKNOWN_COMMIT.search(str(error)):
+                raise _classified(error) from None
+        return await self.has(commit)
+
+    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """The newest ancestors that ``commit`` has in common with any of ``others``, and that no tip contains."""
+        shared = (await self.git.answer("merge-base", "--all", commit, *others))[1].split() if others else []
+        return [each for each in shared if not any([await self.contains(tip, each) for tip in tips])]
 
     async def fork(self, onto: str, work: str) -> str:
         """The merge base of two commits, or ``onto`` if they have no common history."""
@@ -175,7 +220,35 @@ class Branches:
 
     async def forget(self, task: str, merged: str) -> None:
         """Delete those branches of a task that the commit ``merged`` contains. Errors are ignored."""
+        await self.delete_merged([task], merged)
+
+    async def delete_merged(self, tasks: Sequence[str], tip: str) -> None:
+        """Delete the branches of these tasks that ``tip`` contains and nobody has checked out. Errors are ignored."""
+        patterns = [pattern for task in tasks for pattern in task_patterns(task)]
         with suppress(GitError):
-            for branch, commit in (await self.tips(*task_patterns(task))).items():
-                if await self.contains(merged, commit):
-                    await self.move(branch, "", commit)
+            if patterns:
+                await (self._delete_on_remote if self.remote else self._delete_here)(patterns, tip)
+
+    async def _delete_here(self, patterns: Sequence[str], tip: str) -> None:
+        words = ("for-each-ref", f"--merged={tip}", "--format=%(refname) %(objectname) %(worktreepath)%00")
+        listed = await self.git.entries(*words, *(_HEADS + each for each in patterns))
+        rows = (each.removeprefix("\n").split(" ", 2) for each in listed)
+        lines = [f"delete {name} {commit}\n" for name, commit, where in rows if not (where and Path(where).exists())]
+        if lines and not await self._update_refs(lines):  # one of them has moved, or is locked
+            for line in lines:
+                await self._update_refs([line])
+
+    async def _update_refs(self, lines: Sequence[str]) -> bool:
+        try:
+            await self.git("update-ref", "--stdin", send="".join(lines))
+        except GitError:
+            return False
+        return True
+
+    async def _delete_on_remote(self, patterns: Sequence[str], tip: str) -> None:
+        tips = await self.tips(*patterns)
+        unmerged = await self.outside(tips, [tip])
+        if merged := {branch: commit for branch, commit in tips.items() if branch not in unmerged}:
+            leases = [f"--force-with-lease={_HEADS}{branch}:{commit}" for branch, commit in merged.items()]
+            deletions = [f":{_HEADS}{branch}" for branch in merged]
+            await self.git("push", "--quiet", "--no-verify", *leases, self.remote, *deletions)

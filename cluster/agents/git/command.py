@@ -10,11 +10,11 @@ import asyncio
 import os
 import re
 import signal
-from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from tempfile import TemporaryFile, gettempdir
+from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import IO
 
 from cluster.agents.interfaces import RepositoryError
@@ -56,6 +56,8 @@ _CONFIGURED = tuple(word for name, value in _SETTINGS.items() for word in ("-c",
 _SAID_CHARS = 2_000
 AGENTS_AT = "@swoosh.invalid"
 """The end of the e-mail address of agents and mergers in their commits."""
+MERGER = "swoosh"
+"""The name in the commits of mergers."""
 _HALF_MADE, _TRIES = "failed to read worktrees/", 20
 """Git fails with this message while another process is making or deleting a worktree. The command is then repeated."""
 
@@ -88,9 +90,36 @@ class Git:
         """
         code, printed, said = await _run(self.having(**variables), words, send)
         if code:
-            why = (said or printed).strip()[-_SAID_CHARS:] or f"ended with {code}"
-            raise GitError(f"git {_name(words)}: {why.encode(errors='replace').decode()}")
+            raise _failure(words, code, said or printed)
         return printed.rstrip("\n")
+
+    async def answer(self, *words: str) -> tuple[bool, str]:
+        """Yes or no, and the output, of a command that says no by ending with 1.
+
+        Raises:
+            GitError: it failed. Git may also end with 1 after it has reported an error, such as a damaged commit.
+        """
+        code, printed, said = await _run(self, words, "")
+        if code not in (0, 1) or (code and re.search(r"(?m)^(?:error|fatal):", said)):
+            raise _failure(words, code, said)
+        return not code, printed.rstrip("\n")
+
+    async def blobs(self, objects: Iterable[str]) -> list[bytes]:
+        """The exact content of these objects.
+
+        Raises:
+            GitError: one is missing.
+        """
+        words = ("cat-file", "--batch")
+        code, printed, said = await _run(self, words, "".join(f"{each}\n" for each in objects))
+        rest, found = printed.encode(errors="surrogateescape"), []
+        while code or rest:
+            header, _, rest = rest.partition(b"\n")
+            if code or not (size := header.rpartition(b" ")[2]).isdigit():
+                raise _failure(words, code, said or header.decode(errors="replace"))
+            found.append(rest[: int(size)])
+            rest = rest[int(size) + 1 :]
+        return found
 
     async def succeeds(self, *words: str) -> bool:
         """Whether ``git WORDS`` ends with 0, for commands that answer a question by their exit code."""
@@ -104,6 +133,11 @@ class Git:
         """The object that a revision names, or None if there is no such revision."""
         code, printed, _ = await _run(self, ("rev-parse", "--quiet", "--verify", "--end-of-options", revision), "")
         return None if code else printed.strip()
+
+    async def own_folder(self) -> Path:
+        """The git folder that has HEAD and the index."""
+        usual = self.folder / self.variables.get("GIT_DIR", ".git")
+        return usual if (usual / "HEAD").is_file() else self.folder / await self("rev-parse", "--git-dir")
 
     def having(self, **variables: str) -> Git:
         """The same with further environment variables."""
@@ -127,6 +161,13 @@ async def git(where: Path, *words: str, send: str = "", **variables: str) -> str
 async def succeeds(where: Path, *words: str) -> bool:
     """Whether ``git WORDS`` ends with 0 in ``where``."""
     return await Git(where).succeeds(*words)
+
+
+@contextmanager
+def temporary_folder(git_folder: Path) -> Iterator[Path]:
+    """An empty folder that no sandboxed command can write. If this process is killed, `git gc` deletes it later."""
+    with TemporaryDirectory(prefix="tmp_swoosh-", dir=git_folder / "objects") as folder:
+        yield Path(folder)
 
 
 def zero_ended(entries: Iterable[str]) -> str:
@@ -199,6 +240,11 @@ async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[
         if ended.result() > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
             raise GitError(f"git {_name(words)}: the disk of {gettempdir()} is full; free some disk space")
         return ended.result(), _text(printed, "surrogateescape"), _text(said)
+
+
+def _failure(words: tuple[str, ...], code: int, said: str) -> GitError:
+    why = said.strip()[-_SAID_CHARS:] or f"ended with {code}"
+    return GitError(f"git {_name(words)}: {why.encode(errors='replace').decode()}")
 
 
 def _name(words: tuple[str, ...]) -> str:

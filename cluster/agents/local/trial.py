@@ -16,8 +16,9 @@ from cluster.agents.git.command import git
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local.files import no_check_file
-from cluster.agents.merging.checks import Checker, trial_run
 from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.trial_run import trial_run
 from cluster.agents.policy.rules import CHECK_SECONDS, RuleOptions
 from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
 from cluster.agents.workspace.factory import Workspaces
@@ -84,9 +85,9 @@ async def _first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
     tip, newest = await GitRepository(workspaces).base(rules), await missing_commit(workspaces.home, rules)
     if newest is None:
         return tip
-    async with Checker(workspaces) as checker:
-        merged = await checker.merge(tip, newest, rules)
-    return newest if isinstance(merged, Conflict) else merged
+    async with TrialMerges(workspaces) as merges:
+        merged = await merges.merge(tip, newest, rules)
+    return newest if isinstance(merged, Conflict) else merged.commit
 
 
 async def find_check(home: Home, commit: str) -> UsualCheck | None:

@@ -1,20 +1,28 @@
-"""A merger's repository with real git."""
+"""A merger's repository with real git. ``MergeRepository`` describes the methods.
+
+A merger calls most of them for each task, so each starts as few git processes as it can.
+"""
 
 from __future__ import annotations
 
 import fcntl
+import os
+import platform
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import AGENTS_AT, GitError, git, signing_as, succeeds
+from cluster.agents.git.command import MERGER, signing_as
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.checks import NAME, Checker
+from cluster.agents.merging.checks import check
+from cluster.agents.merging.history import read_history
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
-from cluster.agents.policy.target import Commit, Committer
+from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.policy.target import Commit
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import Clock
+from swoosh.hashing import digest_hex, is_commit
 from swoosh.state import TaskRules
 
 RECORDED = "refs/swoosh/target"
@@ -25,9 +33,13 @@ class GitMergeRepository:
     """Implements ``MergeRepository``. ``sandbox`` says what the setup command and the check can reach."""
 
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode = SandboxMode.OFF) -> None:
-        self._home, self._folder = home, home.git_folder
-        self._branches = Branches(home.git_folder, home.remote)
-        self._checker = Checker(Workspaces(home, clock, sandbox))
+        self._home, self._workspaces = home, Workspaces(home, clock, sandbox)
+        self._branches, self._merges = Branches(home.git_folder, home.remote), TrialMerges(self._workspaces)
+        self._git = self._branches.git
+        self._last_tree = ("", "")
+        """The commit whose tree was last asked for, and that tree. Each pass asks for that of the target."""
+        self._former: tuple[object, frozenset[str]] = (None, frozenset())
+        """The version of a reflog, and the former commits that it has."""
 
     @property
     def place(self) -> str:
@@ -38,6 +50,11 @@ class GitMergeRepository:
     def is_remote(self) -> bool:
         """Whether machines share their branches on a remote."""
         return bool(self._home.remote)
+
+    @property
+    def machine(self) -> str:
+        """A short hash of the host's name and the git folder."""
+        return digest_hex("folder", os.fsencode(f"{platform.node()}:{self._home.git_folder}"))[:8]
 
     @asynccontextmanager
     async def reserved(self) -> AsyncIterator[bool]:
@@ -50,8 +67,9 @@ class GitMergeRepository:
                 yield False
                 return
             for left in self._home.worktrees.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
-                await succeeds(self._folder, "worktree", "remove", "--force", "--force", str(left))
-            async with self._checker:
+                await self._git.succeeds("worktree", "remove", "--force", "--force", str(left))
+            await self._workspaces.remove_abandoned()
+            async with self._merges:
                 yield True
 
     async def tips(self, *branches: str) -> Mapping[str, str]:
@@ -72,32 +90,31 @@ class GitMergeRepository:
 
     async def pin(self, commit: str) -> None:
         """See ``MergeRepository.pin``."""
-        await git(self._folder, "update-ref", "--create-reflog", "-m", "swoosh", RECORDED, commit)
+        await self._git("update-ref", "--create-reflog", "-m", "swoosh", RECORDED, commit)
 
     async def forget(self, tasks: Sequence[str], tip: str) -> None:
         """See ``MergeRepository.forget``."""
-        for task in tasks:
-            await self._branches.forget(task, tip)
+        await self._branches.delete_merged(tasks, tip)
 
     async def former_commits(self, branch: str) -> set[str]:
-        """See ``MergeRepository.former_commits``."""
+        """See ``MergeRepository.former_commits``. The answer changes only with the branch's reflog."""
         if self.is_remote:
             return set()
-        versions = await git(self._folder, "log", "--walk-reflogs", "--format=%H", f"refs/heads/{branch}", "--")
-        words = ("rev-list", "--ignore-missing", "--stdin")
-        return set((await git(self._folder, *words, send=f"{versions}\n^refs/heads/{branch}\n")).split())
+        ref, version = f"refs/heads/{branch}", None
+        with suppress(OSError):  # the repository keeps no reflog, or none in this form
+            about = (self._home.git_folder / "logs" / ref).stat()
+            version = branch, about.st_size, about.st_mtime_ns
+        if version is None or version != self._former[0]:
+            tips = await self._git("rev-list", "--walk-reflogs", "--ignore-missing", ref, "--")
+            lost = tips and await self._git("rev-list", "--ignore-missing", "--stdin", send=f"{tips}\n^{ref}\n")
+            self._former = version, frozenset(lost.split())
+        return set(self._former[1])
 
     async def has(self, commit: str, branch: str = "") -> bool:
         """See ``MergeRepository.has``."""
-        words = ("cat-file", "-e", f"{commit}^{{commit}}")
-        if await succeeds(self._folder, *words):
-            return True
-        if branch:
+        if branch and self.is_remote and not await self._branches.has(commit):
             await self._branches.tip(branch)
-        elif self.is_remote:
-            with suppress(GitError):
-                await self._branches.fetch(commit)
-        return await succeeds(self._folder, *words)
+        return await self._branches.obtain(commit)
 
     async def contains(self, tip: str, commit: str) -> bool:
         """See ``MergeRepository.contains``."""
@@ -105,12 +122,13 @@ class GitMergeRepository:
 
     async def shares_beyond(self, one: str, other: str, tip: str) -> bool:
         """See ``MergeRepository.shares_beyond``."""
-        beyond = [set((await git(self._folder, "rev-list", each, f"^{tip}")).split()) for each in (one, other)]
-        return bool(beyond[0] & beyond[1])
+        return bool(await self._branches.shared_beyond(one, [other], [tip]))
 
     async def tree(self, commit: str) -> str:
         """See ``MergeRepository.tree``."""
-        return await git(self._folder, "rev-parse", f"{commit}^{{tree}}")
+        if commit != self._last_tree[0] or not is_commit(commit):
+            self._last_tree = commit, await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
+        return self._last_tree[1]
 
     async def history(
         self,
@@ -122,38 +140,18 @@ class GitMergeRepository:
         most: int = 0,
     ) -> list[Commit]:
         """See ``MergeRepository.history``."""
-        options = ["--first-parent"] * first_parent + [f"--max-count={most}"] * bool(most)
-        words = (
-            "log",
-            "-z",
-            "--topo-order",
-            "--reverse",
-            "--format=%H%n%T%n%P%n%ce%n%B",
-            *options,
-            tip,
-            "--not",
-            *without,
-        )
-        said = await git(self._folder, "--literal-pathspecs", *words, "--", *paths)
-        return [_commit(*each.split("\n", 4)) for each in said.split("\0") if each]
+        return await read_history(self._git, tip, without, first_parent=first_parent, paths=paths, most=most)
 
     async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
         """See ``MergeRepository.merge``."""
-        merged = await self._checker.merge(onto, commit, rules)
-        return merged if isinstance(merged, Conflict) else Merged(merged, await self.tree(merged))
+        return await self._merges.merge(onto, commit, rules)
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         """See ``MergeRepository.commit``."""
         words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
-        return await git(self._folder, "commit-tree", tree, *words, send=message, **signing_as(NAME))
+        variables = signing_as(MERGER, **{"i18n.commitEncoding": "UTF-8"})
+        return await self._git("commit-tree", "--no-gpg-sign", *words, tree, send=message, **variables)
 
     async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
         """See ``MergeRepository.check``."""
-        return await self._checker.check(commit, rules, seconds)
-
-
-def _commit(commit: str, tree: str, parents: str, email: str, message: str = "") -> Commit:
-    committer = Committer.AGENT if email.endswith(AGENTS_AT) else Committer.PERSON
-    return Commit(
-        commit, tree, tuple(parents.split()), message, Committer.MERGER if email == NAME + AGENTS_AT else committer
-    )
+        return await check(self._workspaces, commit, rules, seconds)

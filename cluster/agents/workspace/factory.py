@@ -2,21 +2,25 @@
 
 ROOT/REPOSITORY-DIGITS/agents/NAME/TASK.N           attempt N at a task
 ROOT/REPOSITORY-DIGITS/agents/NAME/review-TASK.N    a review
-ROOT/REPOSITORY-DIGITS/_checks/PURPOSE.N            a check, or the hooks of the gate
+ROOT/REPOSITORY-DIGITS/_checks/PURPOSE.N            a check, a trial merge, or the hooks of the gate
+ROOT/REPOSITORY-DIGITS/_caches/                     what is kept between checks (merging/caches.py)
 """
 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from functools import cached_property
 from itertools import count
 from pathlib import Path
 
+from cluster.agents.git.command import MERGER
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
 from cluster.agents.names import hold
+from cluster.agents.workspace.folders import delete
 from cluster.agents.workspace.location import choose_root
 from cluster.agents.workspace.records import Record, Records
 from cluster.agents.workspace.resume import Earlier
@@ -28,8 +32,7 @@ from swoosh.state import TaskRules
 
 _CHECKS = "_checks"
 """No agent can have this name."""
-_AUTHOR = "swoosh"
-"""The author of commits in a workspace without an agent."""
+_WORKSPACE_NAME = re.compile(r"[a-z]+\.\d+(?:\.scratch)?")
 
 
 class Workspaces:
@@ -98,17 +101,27 @@ class Workspaces:
                     os.close(lock)
         return left
 
+    async def remove_strays(self) -> None:
+        """Delete what checks without a sandbox have written beside their workspaces, such as ``../node_modules``.
+
+        Many tools look for settings and packages in the folders above, so the next check would find it.
+        """
+        if strays := [each for each in (self.root / _CHECKS).glob("*") if not _WORKSPACE_NAME.fullmatch(each.name)]:
+            await delete(*strays)
+
     @asynccontextmanager
     async def _new(self, agent: Identity | None, name: str, first: int, commit: str) -> AsyncIterator[GitWorkspace]:
         """A workspace that the block has to make. If the block fails or is cancelled, nothing is left of it."""
         source = await self._source()
+        if agent is None:  # what is checked must be what every clone gets
+            source = source.without_replacements()
         if not is_commit(commit):
             commit = await source.git("rev-parse", "--verify", "--end-of-options", f"{commit}^{{commit}}")
         try:
             folder, lock = self._free_folder(agent, name, first)
         except OSError as error:
             raise RepositoryError(f"no workspace can be made in {self.root}: {error}") from None
-        owner, author = (agent.name, agent.public_name) if agent else (None, _AUTHOR)
+        owner, author = (agent.name, agent.public_name) if agent else (None, MERGER)
         record = Record(str(folder), str(self.home.git_folder), commit, self.sandbox, owner, author)
         workspace = self._made[folder] = GitWorkspace(self.home, self.clock, source, record, agent)
         workspace.held.callback(self._made.pop, folder, None)
@@ -117,8 +130,7 @@ class Workspaces:
         try:
             yield workspace
         except BaseException:
-            with suppress(RepositoryError):
-                await workspace.remove()
+            await workspace.discard()
             raise
 
     def _free_folder(self, agent: Identity | None, name: str, first: int) -> tuple[Path, int | None]:
@@ -129,7 +141,7 @@ class Workspaces:
         parent = self.root / ("" if self._root else "agents") / agent.name if agent else self.root / _CHECKS
         for number in count(first):
             folder = parent / f"{name}.{number}"
-            if os.path.lexists(folder) or self.records.has(folder):
+            if os.path.lexists(folder) or os.path.lexists(f"{folder}.scratch") or self.records.has(folder):
                 continue
             if agent:
                 return folder, None

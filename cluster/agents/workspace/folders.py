@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import os
 import shutil
 import stat
@@ -11,8 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from subprocess import DEVNULL
 
-_FICLONE = 0x40049409
-"""The request with which Linux shares the blocks of a file instead of copying them: ioctl_ficlone(2)."""
+from cluster.runtime import system
 
 
 def copy_into(folder: Path, name: str, checkout: Path) -> bool:
@@ -28,16 +26,21 @@ def copy_into(folder: Path, name: str, checkout: Path) -> bool:
     except (FileExistsError, NotADirectoryError):  # the commit has a file in the place of a folder
         return False
     if origin.is_symlink():
-        place = Path(os.path.normpath(origin.parent / origin.readlink()))  # ../shared/.env is not beside a workspace
-        target.symlink_to(origin.readlink() if place.is_relative_to(checkout) else place)
+        target.symlink_to(_link_target(origin, folder, checkout))
         return True
-    try:
-        with origin.open("rb") as source, target.open("wb") as copy:
-            fcntl.ioctl(copy, _FICLONE, source.fileno())
-    except OSError:
-        shutil.copyfile(origin, target)
+    system.copy_file(origin, target)
     shutil.copystat(origin, target)
     return True
+
+
+def _link_target(link: Path, folder: Path, checkout: Path) -> Path:
+    """Where the copy of a link leads. One to the project's own files, as `npm link` makes, leads to the workspace's."""
+    place, real = Path(os.path.normpath(link.parent / link.readlink())), Path(os.path.realpath(link))
+    if place.is_relative_to(checkout) and not link.readlink().is_absolute():
+        return link.readlink()
+    if real.is_relative_to(checkout) and os.path.exists(own := folder / real.relative_to(checkout)):
+        return own
+    return place  # ../shared/.env is not beside a workspace
 
 
 def make_accessible(folder: Path, *, files: bool = False) -> None:

@@ -44,8 +44,10 @@ async def gate(
     """
     if saved.problems:
         return Refusal(submission.notes(saved.problems))
+    fork = saved.base
     try:
-        fork = await git(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
+        if saved.head != saved.base:
+            fork = await git(workspaces.home.git_folder, "merge-base", saved.base, saved.head)
     except GitError:
         return Refusal((submission.NO_COMMON_HISTORY,))
     installed = await installed_hooks(workspaces.home, saved.base)
@@ -122,6 +124,8 @@ class _Gate:
         An agent that works in the user's repository makes branches there. So a branch that has the very commit which is
         handed in does not count as the user's, unless it is the one on which agents begin.
         """
+        if self.saved.head == self.saved.base:
+            return []
         listing = ("for-each-ref", "--format=%(objectname) %(refname)")
         without = ("--no-contains", self.saved.head) if is_committed else ()
         refs = (await self._git(*listing, *without, "refs/heads", "refs/remotes")).splitlines()
@@ -167,8 +171,7 @@ class _Gate:
         try:
             yield workspace
         finally:
-            with suppress(RepositoryError):  # what is left is deleted later, like a workspace after a crash
-                await workspace.remove()
+            await workspace.discard()
 
     async def _tree(self, commit: str) -> str:
         return await self._git("rev-parse", f"{commit}^{{tree}}")

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import BinaryIO, NamedTuple
@@ -250,8 +251,9 @@ async def ignored_near(home: Home, changes: Sequence[FileChange]) -> list[str]:
     git = Git(home.top)
     ignored = await _ignored(git, files)
     for folder in folders:
-        words = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--", f":(literal){folder}/")
-        ignored += (await git.entries(*words))[:1]
+        words = ("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--", f":(literal,icase){folder}/")
+        inside = (folder + path[len(folder) :] for path in await git.entries(*words))  # some disks ignore the case
+        ignored += islice((path for path in inside if os.path.lexists(home.top / path)), 1)
     return ignored
 
 

@@ -1,7 +1,8 @@
 """Makes Python import a project's code from the workspace, and not from the user's checkout.
 
-After `pip install -e .`, a virtual environment imports the project from the checkout, wherever it is started. Tests in
-a workspace would then pass or fail by the user's files. ``PYTHONPATH`` takes precedence over such an installation.
+After `pip install -e .`, an environment imports the project from the checkout, wherever it is started. Tests in a
+workspace would then pass or fail by the user's files. ``PYTHONPATH`` takes precedence over such an installation, and
+python_startup/sitecustomize.py takes the checkout off the search path.
 """
 
 from __future__ import annotations
@@ -13,28 +14,48 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-_MAPPED = re.compile(r"'(/[^']+)'")
-"""The path of a package in the import hook that setuptools writes for a project without a ``src`` folder."""
+STARTUP = Path(__file__).with_name("python_startup")
+_HOOKS = ("__editable__*_finder.py", "_editable_impl_*.py", "__editables_*.py")
+"""The import hooks that setuptools, hatch and pdm write where a plain folder on the search path will not do."""
+_MAPPED = re.compile(r"""['"](/[^'"]+?)(?:/__init__\.py)?['"]""")
+"""The path of a package or module in such a hook."""
+_USUAL_NAMES = (".venv", "venv", "env")
 
 
 def python_path(checkout: Path, workspace: Path) -> dict[str, str]:
-    """``PYTHONPATH`` for a workspace; nothing if Python imports nothing from the checkout."""
-    given = [each for each in os.environ.get("PYTHONPATH", "").split(os.pathsep) if each]
-    environments = [workspace / ".venv", workspace / "venv"]  # .worktreeinclude may have copied the user's
-    if python := shutil.which("python3"):
-        environments += [Path(python).parent.parent, Path.home() / ".local"]
-    installed = [folder for each in environments for folder in _editable_folders(each)]
-    own = []
-    for folder in (Path(os.path.realpath(each)) for each in (*given, *installed) if os.path.isabs(each)):
-        if folder.is_relative_to(checkout) and os.path.isdir(copy := workspace / folder.relative_to(checkout)):
-            own.append(str(copy))
-    return {"PYTHONPATH": os.pathsep.join(dict.fromkeys([*own, *given]))} if own else {}
+    """The variables for Python in a workspace; none if it imports nothing from the checkout."""
+    given = [each for each in os.environ.get("PYTHONPATH", "").split(os.pathsep) if each and each != str(STARTUP)]
+    installed = [folder for each in _environments(checkout, workspace) for folder in _editable_folders(each)]
+    real = (Path(os.path.realpath(each)) for each in (*given, *installed) if os.path.isabs(each))
+    copies = [workspace / folder.relative_to(checkout) for folder in real if folder.is_relative_to(checkout)]
+    if not copies:
+        return {}
+    folders = dict.fromkeys([str(STARTUP), *(str(each) for each in copies if os.path.isdir(each)), *given])
+    return {"PYTHONPATH": os.pathsep.join(folders), "SWOOSH_CHECKOUT": str(checkout)}
+
+
+def _environments(checkout: Path, workspace: Path) -> list[Path]:
+    """The environments that a command may use. ``.worktreeinclude`` may have copied the user's to the workspace."""
+    found = [top / name for top in (workspace, checkout) for name in _USUAL_NAMES]
+    found += [Path(python).parent.parent for name in ("python3", "python") if (python := shutil.which(name))]
+    found += [Path(os.environ[name]) for name in ("VIRTUAL_ENV", "CONDA_PREFIX") if os.environ.get(name)]
+    pyenv = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv")
+    if pyenv in found:  # its programs only choose among these
+        found += sorted(pyenv.glob("versions/*"))
+    return list(dict.fromkeys([*found, Path.home() / ".local"]))
 
 
 def _editable_folders(environment: Path) -> Iterator[str]:
     """The folders from which a Python environment imports its editable installations, among other lines of text."""
     for packages in environment.glob("lib/python*/site-packages"):
-        for file in sorted([*packages.glob("*.pth"), *packages.glob("__editable__*_finder.py")]):
-            with suppress(OSError):
-                for line in os.fsdecode(file.read_bytes()).splitlines():
-                    yield from map(os.path.dirname, _MAPPED.findall(line)) if line.startswith("MAPPING") else [line]
+        for file in sorted(packages.glob("*.pth")):
+            yield from _text(file).splitlines()
+        for file in sorted(each for pattern in _HOOKS for each in packages.glob(pattern)):
+            lines = (line for line in _text(file).splitlines() if line.startswith(("MAPPING", "F.map_module")))
+            yield from (os.path.dirname(path) for line in lines for path in _MAPPED.findall(line))
+
+
+def _text(file: Path) -> str:
+    with suppress(OSError):
+        return os.fsdecode(file.read_bytes())
+    return ""

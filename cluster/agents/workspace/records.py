@@ -131,9 +131,12 @@ class Records:
                 record = msgspec.convert(json.loads(path.read_bytes()), Record)
             except (OSError, ValueError):
                 continue
-            original = Path(record.git_folder) / path.relative_to(self._git_folder)
-            if not original.exists() or original.parent.samefile(self.folder):
+            if record.git_folder == str(self._git_folder) or not self._is_copy(record, path):
                 yield record
+
+    def _is_copy(self, record: Record, path: Path) -> bool:
+        original = Path(record.git_folder) / path.relative_to(self._git_folder)
+        return original.exists() and not original.parent.samefile(self.folder)
 
     def _file(self, workspace: Path, suffix: str) -> Path:
         return self.folder / f"{_key(workspace)}{suffix}"

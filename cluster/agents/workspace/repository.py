@@ -15,6 +15,7 @@ from cluster.agents.interfaces import Change, Identity, Refusal, RemoteAway, Rep
 from cluster.agents.names import hold_name
 from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.workspace import resources
+from cluster.agents.workspace.discarded import Discarded
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate import gate
 from cluster.agents.workspace.old_worktrees import OldWorktree, old_worktrees
@@ -34,21 +35,23 @@ class GitRepository:
     def __init__(self, workspaces: Workspaces) -> None:
         self._workspaces, self._home = workspaces, workspaces.home
         self._branches = Branches(self._home.git_folder, self._home.remote)
-        self._git = Git(self._home.top)
+        self._git, self._discarded = Git(self._home.top), Discarded(self._branches)
 
     async def base(self, rules: TaskRules) -> str:
         """The commit on which new work begins: that of the target, else of the base branch, else the user's HEAD."""
         names = _base_branches(rules)
         return await self._base_among(await self._branches.tips(*names) if names else {}, rules)
 
-    async def open(self, agent: Identity, task: str, number: int, rules: TaskRules) -> GitWorkspace:
+    async def open(
+        self, agent: Identity, task: str, number: int, rules: TaskRules, discarded: Sequence[str] = ()
+    ) -> GitWorkspace:
         """A workspace for an attempt, with the earlier work on the task."""
         await self._save_other_workspaces(task)
         tips = await self._branches.tips(*_base_branches(rules), *task_patterns(task))
         base = await self._base_among(tips, rules)
         own, kept = task_branch(task), task_patterns(task)[1].removesuffix("*")
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
-        earlier = await choose_earlier(self._branches, task, work, base)
+        earlier = await choose_earlier(self._branches, task, work, base, await self._discarded.note(discarded))
         return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
 
     async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
@@ -69,7 +72,16 @@ class GitRepository:
     async def gate(
         self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
     ) -> Submission | Refusal:
-        """Inspect saved work, and make the submission."""
+        """Inspect saved work, and make the submission.
+
+        Discarded work is looked for first: if the gate made one commit of it all, no merger could recognize it.
+        """
+        if back := await self._discarded.brought_back(saved.head, saved.base, rules.base):
+            reason = (
+                f"the work contains commit {back[0][:SHORT]}, which was discarded from the target; "
+                "do the task on the target as it is now, and do not merge or check out older branches"
+            )
+            return Refusal((reason,))
         return await gate(self._workspaces, agent, task, saved, title, rules)
 
     async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:

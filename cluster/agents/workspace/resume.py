@@ -2,87 +2,123 @@
 
 HEAD stays at the base. So the commits of an attempt never have a snapshot as an ancestor, and hooks and the gate see
 the earlier work again as part of the new change.
+
+Work that the user has discarded from the target never comes back this way. Of an attempt that began on such work, only
+its own changes are taken, and a task whose merge was discarded or reverted begins afresh.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.agents.git.branches import Branches, task_branch
-from cluster.agents.git.command import Git, GitError, git
+from cluster.agents.git.command import AGENTS_AT, MERGER, Git
+from cluster.agents.git.merge import OURS, THEIRS, Unmerged, merge_into_checkout
 from cluster.agents.interfaces import Resumed
 from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
 from cluster.agents.workspace.snapshot import GITLINK, TRAILER
 from swoosh.text import legible
 
+_MERGERS_COMMITS = ("rev-list", "--merges", "--basic-regexp", f"--committer=<{MERGER}{AGENTS_AT}>", "--max-count=1")
 _MARKER = "^>{3,} [0-9a-f]{40}"
 """The last line of a conflict, after a merge of a commit that was named in full. An attribute may set its length."""
 
 
 @dataclass(frozen=True, slots=True)
 class Earlier:
-    """The commit from which to resume a task, and the branches with work that it does not contain."""
+    """The commit from which to resume a task, and the branches with work that it does not contain.
+
+    ``lost`` are commits of the target on which that work began, and which the target no longer has.
+    """
 
     commit: str
     others: tuple[str, ...]
+    lost: tuple[str, ...] = ()
 
 
-async def choose_earlier(branches: Branches, task: str, tips: Mapping[str, str], base: str) -> Earlier | None:
-    """The newest work among ``tips``, {branch: commit}, that ``base`` does not contain.
+async def choose_earlier(
+    branches: Branches, task: str, tips: Mapping[str, str], base: str, discarded: Sequence[str] = ()
+) -> Earlier | None:
+    """The newest work among ``tips``, {branch: commit}, that neither ``base`` nor a ``discarded`` tip contains.
 
     That is the task's own branch, or a kept branch that continues it. Without an own branch, snapshots go before other
-    commits, which may be a stash or an experiment.
+    commits, which may be a stash or an experiment, and what is older than a merge of the task does not count.
     """
-    tips = {name: commit for name, commit in tips.items() if not await branches.contains(base, commit)}
-    if not tips:
-        return None
+    git, targets = branches.git, (base, *discarded)
+    tips = await branches.outside(tips, targets)
     newest = tips.get(task_branch(task))
     if newest is None:
+        tips = {name: commit for name, commit in tips.items() if not await _is_merged_since(git, task, commit, targets)}
+        if not tips:
+            return None
         newest_first = ("rev-list", "--no-walk=sorted", *tips.values())
-        snapshots = await git(branches.repository, *newest_first, f"--grep=^{TRAILER}:")
-        newest = (snapshots or await git(branches.repository, *newest_first)).split()[0]
+        newest = (await git(*newest_first, f"--grep=^{TRAILER}:") or await git(*newest_first)).split()[0]
     for commit in tips.values():
         if commit != newest and await branches.contains(commit, newest):
             newest = commit
-    others = [name for name, commit in tips.items() if commit != newest and not await branches.contains(newest, commit)]
-    return Earlier(newest, tuple(others))
+    others = await branches.outside({name: commit for name, commit in tips.items() if commit != newest}, [newest])
+    return Earlier(newest, tuple(others), await _lost(branches, newest, base, discarded))
+
+
+async def _is_merged_since(git: Git, task: str, commit: str, targets: Sequence[str]) -> bool:
+    """Whether the task was merged after this work was made. It was then left over from what has been taken back."""
+    seconds = await git("rev-list", "--no-walk", "--no-commit-header", "--format=%ct", commit)
+    trailer = "--grep=^Task: " + task.replace(".", r"\.") + "$"
+    return bool(await git(*_MERGERS_COMMITS, trailer, f"--max-age={seconds or 0}", *targets, f"^{commit}", "--"))
+
+
+async def _lost(branches: Branches, work: str, base: str, discarded: Sequence[str]) -> tuple[str, ...]:
+    """See ``Earlier.lost``. A merger's commit counts too, since this machine may lack the tip that was discarded.
+
+    Only the first parent of a snapshot tells on what its files are based. Another may be the work that it resumed.
+    """
+    git = branches.git
+    while snapshot := await git("rev-list", "--no-walk", "--min-parents=1", f"--grep=^{TRAILER}:", work):
+        work = f"{snapshot}^"
+    merged = (await git(*_MERGERS_COMMITS, "--grep=^Task: ", work, f"^{base}", "--")).split()
+    return tuple(await branches.shared_beyond(work, [*discarded, *merged], [base]))
+
+
+async def _apply(git: Git, earlier: Earlier) -> Unmerged:
+    """Merge the changes of the earlier work, and not those of the lost commits below it.
+
+    For that, HEAD is for a moment a commit with the same files that has the lost commits as parents.
+    """
+    options = ("--squash", "--ff", "--allow-unrelated-histories")
+    if not earlier.lost:
+        return await merge_into_checkout(git, earlier.commit, *options)
+    base, move_head = await git("rev-parse", "HEAD"), (*NO_HOOKS, "update-ref", "--no-deref", "-m", "swoosh", "HEAD")
+    parents = [word for parent in (base, *earlier.lost) for word in ("-p", parent)]
+    await git(*move_head, await git("commit-tree", f"{base}^{{tree}}", *parents, "-m", "Resume earlier work"))
+    unmerged = await merge_into_checkout(git, earlier.commit, *options)
+    await git(*move_head, base)
+    (git.folder / ".git" / "ORIG_HEAD").unlink(missing_ok=True)
+    return unmerged
 
 
 async def resume(git: Git, earlier: Earlier) -> Resumed:
     """Merge earlier work into the files and the index of a fresh checkout."""
-    options = ("--quiet", "--squash", "--ff", "--allow-unrelated-histories")
-    try:
-        await git(*NO_HOOKS, "merge", *options, earlier.commit)
-        unmerged = {}
-    except GitError:
-        if not (unmerged := await _unmerged(git)):
-            raise
+    unmerged = await _apply(git, earlier)
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)
     marked = await git.entries("diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_MARKER}", "HEAD", "--")
-    for name, modes in list(unmerged.items()):
+    for name, stages in list(unmerged.items()):
         original, _, side = name.rpartition("~")
         if side in ("HEAD", earlier.commit) and os.path.lexists(git.folder / name):
             await _rename_to_other_version(git, name, original)
             unmerged[original] = unmerged.pop(name)
-        elif name not in marked and {"2", "3"} <= set(modes) and GITLINK not in modes.values():
+        elif (
+            name not in marked
+            and {OURS, THEIRS} <= set(stages)
+            and all(each.mode != GITLINK for each in stages.values())
+        ):
             await _write_both_versions(git, name)
     beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
     conflicts = sorted({*marked, *unmerged, *beside})
     return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others)
-
-
-async def _unmerged(git: Git) -> dict[str, dict[str, str]]:
-    """{path: {stage: mode}} of the files with conflicts. Stage 2 is the target's version, 3 the earlier work."""
-    found: dict[str, dict[str, str]] = {}
-    for line in await git.entries("ls-files", "-z", "--unmerged"):
-        about, _, name = line.partition("\t")
-        mode, _, stage = about.split()
-        found.setdefault(name, {})[stage] = mode
-    return found
 
 
 async def _rename_to_other_version(git: Git, name: str, original: str) -> None:

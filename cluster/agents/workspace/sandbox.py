@@ -22,8 +22,10 @@ from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
 from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
 from cluster.agents.workspace.private import hooks_folder
+from cluster.agents.workspace.python_path import STARTUP
 from cluster.agents.workspace.records import Record, Records
 from cluster.agents.workspace.source import Source
+from cluster.runtime import system
 
 FORGE_VARIABLES = (
     *("GH_TOKEN", "GITHUB_TOKEN", "GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"),
@@ -65,7 +67,7 @@ async def choose(wanted: SandboxMode | None, default: SandboxMode, say: Callable
 
 
 async def _why_unavailable() -> str | None:
-    if sys.platform != "linux":
+    if not system.IS_LINUX:
         return "it needs Linux; run SWOOSH in a container or a virtual machine"
     if shutil.which("bwrap") is None:
         return "bubblewrap is not installed; install it, for example with `sudo apt install bubblewrap`"
@@ -199,7 +201,7 @@ def _credentials() -> Iterator[Path]:
 
 def _needed_in_temporary(programs: Sequence[str]) -> list[Path]:
     """The home folder and the programs, if they are in a temporary folder that a strict sandbox would cover."""
-    places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix))
+    places = (*map(Path, (*programs, *os.get_exec_path())), Path.home(), Path(sys.prefix), STARTUP)
     found = _existing(*(each for each in places if each.is_absolute()))
     return [path for path in found if _is_below(path.parent, TEMPORARY)]
 

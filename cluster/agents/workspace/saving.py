@@ -92,7 +92,8 @@ class Saver:
         if not is_changed:
             return self._unchanged()
         resumed = start.resumed.commit if start.resumed else None
-        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD"), resumed])]
+        is_merging = (await git.own_folder() / "MERGE_HEAD").exists()
+        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD") if is_merging else None, resumed])]
         if is_committed and len(parents) == 1:
             return Saved(base, head, head, tree, changed=True)
         return Saved(
@@ -114,6 +115,6 @@ class Saver:
 
 
 async def _unfinished(git: Git) -> list[str]:
-    state = git.folder / await git("rev-parse", "--git-dir")
+    state = await git.own_folder()
     begun = dict.fromkeys(what for name, what in _UNFINISHED.items() if (state / name).exists())
     return [f"a {what} is unfinished; end it before you finish, as `git status` says" for what in begun]

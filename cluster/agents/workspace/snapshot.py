@@ -92,7 +92,7 @@ async def _write_tree(git: Git, scratch: Path, base: str, set_up: Mapping[str, t
 
 async def _copy_index(git: Git, copy: Path, base: str) -> tuple[Git, list[Entry]]:
     """Git with a copy of the index, and its entries. In place of a missing or damaged index, it has the last commit."""
-    index = git.folder / await git("rev-parse", "--git-path", "index")
+    index = await git.own_folder() / "index"
     staging = git.having(GIT_INDEX_FILE=str(copy))
     if index.is_file() and not index.is_symlink():
         shutil.copy2(index, copy)  # by its time git knows which files may have changed within the same second

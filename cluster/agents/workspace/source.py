@@ -6,7 +6,7 @@ import asyncio
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError
@@ -41,6 +41,10 @@ class Source:
         rows = [line.split(" ") for line in listed.split("\n") if line]
         refs = {name: held for name, held, target in rows if not target}
         return cls(top.resolve(), git_folder.resolve(), settings, refs, {row[0]: row[2] for row in rows if row[2]})
+
+    def without_replacements(self) -> Source:
+        """The same without the refs of `git replace`, which would give a commit other files."""
+        return replace(self, refs={ref: held for ref, held in self.refs.items() if not ref.startswith("refs/replace/")})
 
     @property
     def git(self) -> Git:

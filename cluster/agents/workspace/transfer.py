@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import shutil
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.command import Git, GitError
+from cluster.agents.git.command import Git, GitError, temporary_folder
+from cluster.agents.workspace.private import create
 from cluster.agents.workspace.source import Source
 from cluster.runtime.durable import sync_tree
 from swoosh.hashing import digest_file, is_hex
 
-_SETTINGS = ("protocol.version=2", "protocol.file.allow=always", "core.fsync=committed")
+_SETTINGS = ("protocol.version=2", "protocol.file.allow=always", "core.fsync=committed", f"core.hooksPath={os.devnull}")
 _OPTIONS = ("--quiet", "--no-tags", "--no-prune", "--no-write-fetch-head", "--no-auto-gc")
+_KNOWN_REFS = ("refs/heads", "refs/tags", "refs/remotes", "refs/swoosh/workspaces")
+_ARRIVED, _NO_HEAD = "refs/arrived", "ref: refs/arrived/none"
 _CHUNK_BYTES = 1 << 20
 
 
@@ -32,17 +38,35 @@ async def transfer(private: Git, source: Source, refs: Mapping[str, str]) -> Non
     Raises:
         GitError, OSError: something is not there yet. Nothing is half written.
     """
-    git_folder = private.folder / await private("rev-parse", "--git-dir")
+    git_folder = await private.own_folder()
     for store in {git_folder / "lfs", private.folder / ".git" / "lfs"}:  # they differ if .git is damaged
         _copy_lfs_objects(store, source.lfs_folder)
     sender = shlex.join((*private.wrapper, "git", "upload-pack"))
-    settings = [word for setting in _SETTINGS for word in ("-c", setting)]
-    wanted = "".join(f"+{commit}:{ref}\n" for ref, commit in refs.items())
+    shared = [f"core.sharedRepository={value or 'true'}" for value in source.values("core.sharedrepository")]
+    settings = [word for setting in (*_SETTINGS, *shared) for word in ("-c", setting)]
+    wanted = "".join(f"+{commit}:{_ARRIVED}/{commit}\n" for commit in dict.fromkeys(refs.values()))
     words = (*_OPTIONS, f"--upload-pack={sender}", "--stdin", str(git_folder))
-    await source.git(*settings, "fetch", *words, send=wanted, GIT_ALLOW_PROTOCOL="file")
-    arrived = await source.git("for-each-ref", "--format=%(objectname)", *refs)
-    if missing := set(refs.values()) - set(arrived.split()):  # git only warns if it lacks a commit's history
+    async with _receiver(source) as receiver:
+        await receiver(*settings, "fetch", *words, send=wanted, GIT_ALLOW_PROTOCOL="file")
+        missing = [commit for commit in refs.values() if not (receiver.folder / _ARRIVED / commit).exists()]
+    if missing:  # git only warns if it lacks a commit's history
         raise GitError(f"the history of commit {min(missing)} is shallow; run `git fetch --unshallow` in the workspace")
+    updates = "".join(f"update {ref} {commit}\n" for ref, commit in refs.items())
+    await source.git("-c", "core.fsync=committed", "update-ref", "--stdin", send=updates)
+
+
+@asynccontextmanager
+async def _receiver(source: Source) -> AsyncIterator[Git]:
+    """A temporary repository that writes to the objects of the source, but has only its branches and workspaces' refs.
+
+    A fetch reads every ref several times, and the source has some for each task that was ever done.
+    """
+    words = ("for-each-ref", "--format=%(refname) %(objectname)", *_KNOWN_REFS)
+    refs = {name: held for line in (await source.git(*words)).split("\n") if line for name, held in [line.split(" ")]}
+    with temporary_folder(source.git_folder) as folder:
+        create(folder, replace(source, refs=refs, symbolic_refs={}), _NO_HEAD)
+        objects = str(source.git_folder / "objects")
+        yield Git(folder).having(GIT_DIR=str(folder), GIT_OBJECT_DIRECTORY=objects)
 
 
 def _copy_lfs_objects(store: Path, target: Path) -> None:

@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.git.command import Git, inherited, signing_as
+from cluster.agents.git.settings import Setting
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Command, Identity, RepositoryError, Resumed, SandboxMode, Saved, SetupFailed
 from cluster.agents.process import Output, run
@@ -69,6 +70,11 @@ class GitWorkspace:
         """A folder for files that are never saved."""
         return self.record.scratch
 
+    @property
+    def settings(self) -> Sequence[Setting]:
+        """The user's git settings when it was made."""
+        return self._source.settings
+
     def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
         """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist."""
         removed = self._sandbox.removed_variables
@@ -86,6 +92,10 @@ class GitWorkspace:
         """Run ``git WORDS`` here, in the sandbox. Raises GitError."""
         with self._explained("cannot be used"):
             return await self._git()(*words, send=send, **variables)
+
+    def sandboxed_git(self) -> Git:
+        """Runs git here, in the sandbox, before any agent or check has. It may download missing files."""
+        return self._git(downloads=True)
 
     async def checkout(self, commit: str) -> None:
         """Make the files those of a commit, on no branch. Of all that was done here, only ignored files stay."""
@@ -132,6 +142,11 @@ class GitWorkspace:
             await self._source.git("update-ref", "--stdin", send="".join(f"delete {ref}\n" for ref in self.record.refs))
             self._records.end_removal(self.folder)
             self._is_removed = True
+
+    async def discard(self) -> None:
+        """Delete the workspace as far as possible. What is left is deleted later, like a workspace after a crash."""
+        with suppress(RepositoryError):
+            await self.remove()
 
     # --- making it ----------------------------------------------------------------------------------------------------
 

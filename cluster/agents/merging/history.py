@@ -1,0 +1,57 @@
+"""Reads the history of a branch with git's plumbing commands, on which the user's settings have no effect."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cluster.agents.git.command import AGENTS_AT, MERGER, Git
+from cluster.agents.policy.target import Commit, Committer
+
+_FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
+_PATHS_MAX = 200
+"""How many paths fit on any command line."""
+
+
+async def read_history(
+    git: Git, tip: str, without: Sequence[str], *, first_parent: bool, paths: Sequence[str], most: int
+) -> list[Commit]:
+    """See ``MergeRepository.history``."""
+    options = ["--first-parent" if first_parent else "--topo-order"]  # the latter reads all commits before it prints
+    if most and not paths:
+        options.append(f"--max-count={most}")
+    revisions = f"{tip}\n" + "".join(f"^{each}\n" for each in without)
+    records = await git.entries("rev-list", *_FORMAT, *options, "--stdin", send=revisions)
+    commits = _without_false_mergers([_parse(each.removeprefix("\n")) for each in records])
+    if paths:
+        changing = await _changing(git, commits, paths)
+        commits = [each for each in commits if each.id in changing]
+    return commits[: most or None][::-1]
+
+
+def _parse(record: str) -> Commit:
+    names, email, message = record.split("\n", 2)
+    commit, tree, *parents = names.split()
+    committer = Committer.AGENT if email.endswith(AGENTS_AT) else Committer.PERSON
+    return Commit(commit, tree, tuple(parents), message, Committer.MERGER if email == MERGER + AGENTS_AT else committer)
+
+
+def _without_false_mergers(newest_first: Sequence[Commit]) -> list[Commit]:
+    """An agent can commit in the merger's name. So a commit that came only with a submission is never a merger's."""
+    outside_submissions, commits = {each.id for each in newest_first[:1]}, []
+    for each in newest_first:
+        if each.id in outside_submissions:
+            outside_submissions.update(each.parents[:1] if each.task else each.parents)
+        is_false = each.committer is Committer.MERGER and each.id not in outside_submissions
+        commits.append(replace(each, committer=Committer.AGENT) if is_false else each)
+    return commits
+
+
+async def _changing(git: Git, commits: Sequence[Commit], paths: Sequence[str]) -> set[str]:
+    """The commits that change one of these paths against their first parent."""
+    pairs = "".join(f"{' '.join((each.id, *each.parents[:1]))}\n" for each in commits)
+    words = ("--literal-pathspecs", "diff-tree", "--stdin", "-r", "--root", "--no-patch", "--ignore-submodules=none")
+    found = set[str]()
+    for start in range(0, len(paths), _PATHS_MAX):
+        found.update((await git(*words, "--", *paths[start : start + _PATHS_MAX], send=pairs)).split())
+    return found

@@ -1,0 +1,153 @@
+"""Makes trial merges: commits on no branch that show what the target would be with a submission.
+
+Most merges need no checkout, and take two git processes. A workspace is used only where the repository names a merge
+driver for a file that both sides have changed, where a submodule conflicts, and with git before 2.38. No setup command
+and no check ever runs in that workspace.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from itertools import islice, takewhile
+from pathlib import Path
+from typing import Self
+
+from cluster.agents.git.command import MERGER, Git, GitError, signing_as, temporary_folder
+from cluster.agents.git.merge import (
+    PLAIN_MERGE,
+    merge_changelogs,
+    merge_into_checkout,
+    parse_unmerged,
+    stage,
+    with_attributes,
+)
+from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.snapshot import GITLINK
+from cluster.agents.workspace.workspace import GitWorkspace
+from swoosh.state import TaskRules
+
+_MESSAGE = "Trial merge"
+_UNRELATED = "refusing to merge unrelated histories"
+_SETTINGS = {
+    "core.attributesFile": os.devnull,  # the user's attributes for all repositories
+    "core.hooksPath": os.devnull,
+    "core.sparseCheckout": "false",
+    "core.splitIndex": "false",
+    "index.sparse": "false",
+}
+_PROGRAMS = re.compile(r"merge\..*\.driver|filter\.(?!lfs\.).*")
+"""Settings that name a program, which may be a script that an agent has written."""
+
+
+class TrialMerges:
+    """Merges in one repository. If that has taken a workspace, it is deleted at the end of ``async with``."""
+
+    def __init__(self, workspaces: Workspaces) -> None:
+        self._workspaces, self._git_folder = workspaces, workspaces.home.git_folder
+        self._variables = {**signing_as(MERGER, **_SETTINGS), "GIT_ATTR_NOSYSTEM": "1", "GIT_NO_REPLACE_OBJECTS": "1"}
+        self._workspace: GitWorkspace | None = None
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._close()
+
+    async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+        """Merge ``commit`` into ``onto``. The result is in the user's repository, on no ref.
+
+        Raises:
+            RepositoryError, OSError: git failed for another reason than a conflict.
+        """
+        try:
+            with temporary_folder(self._git_folder) as empty:
+                merged = await self._without_checkout(empty, onto, commit)
+            return await self._in_workspace(onto, commit, rules) if merged is None else merged
+        except GitError as error:
+            if _UNRELATED in str(error).rpartition("\n")[2]:
+                return Conflict(())
+            raise
+
+    async def _without_checkout(self, empty: Path, onto: str, commit: str) -> Merged | Conflict | None:
+        """None if the merge needs a workspace. In the ``empty`` folder, git reads no attributes of the user's files."""
+        places = {"GIT_DIR": str(self._git_folder), "GIT_WORK_TREE": str(empty), "GIT_INDEX_FILE": str(empty / "index")}
+        git = Git(empty).having(**self._variables, **places)
+        try:
+            words = ("merge-tree", "--write-tree", "--messages", "-z", onto, commit)
+            is_clean, printed = await git.answer(*PLAIN_MERGE, *words)
+        except GitError as error:
+            if _UNRELATED in str(error):
+                raise
+            return None
+        fields = iter(printed.split("\0"))
+        tree, unmerged = next(fields), parse_unmerged(takewhile(bool, fields))
+        if not tree or any(each.mode == GITLINK for stages in unmerged.values() for each in stages.values()):
+            return None
+        notes = _notes(fields)
+        if merged_by_line := {path for kind, paths in notes if kind == "Auto-merging" for path in paths}:
+            await git("read-tree", onto)
+            if await with_attributes(git.having(GIT_ATTR_SOURCE=onto), merged_by_line, "merge", "filter"):
+                return None
+        if not is_clean:
+            resolved = await merge_changelogs(git, unmerged)
+            folders = [paths[0] for kind, paths in notes if "directory rename" in kind and kind.startswith("CONFLICT")]
+            if left := unmerged.keys() - resolved.keys() or folders:
+                return _conflict(left, onto, commit)
+            if not resolved:
+                return None
+            await git("read-tree", tree)
+            await stage(git, resolved)
+            tree = await git("write-tree")
+        return await _commit(git, tree, onto, commit)
+
+    async def _in_workspace(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+        is_reusable = False
+        try:
+            if self._workspace is None:
+                self._workspace = await self._workspaces.open_clean("merge", onto, rules, setup=False)
+            else:
+                await self._workspace.checkout(onto)
+            merged = await self._merge_files(self._workspace, onto, commit)
+            is_reusable = not any(_PROGRAMS.fullmatch(each.key) for each in self._workspace.settings)
+            return merged
+        finally:
+            if not is_reusable:
+                await self._close()
+
+    async def _merge_files(self, workspace: GitWorkspace, onto: str, commit: str) -> Merged | Conflict:
+        git = workspace.sandboxed_git().having(**self._variables)
+        if unmerged := await merge_into_checkout(git, commit, "--no-ff"):
+            return _conflict(unmerged, "HEAD", commit)
+        merged = await _commit(git, await git("write-tree"), onto, commit)
+        ref = f"refs/swoosh/merging/{workspace.folder.name}"
+        await workspace.export(merged.commit, ref)
+        await Git(self._git_folder)("update-ref", "-d", ref)
+        return merged
+
+    async def _close(self) -> None:
+        workspace, self._workspace = self._workspace, None
+        if workspace is not None:
+            await workspace.discard()
+
+
+async def _commit(git: Git, tree: str, *parents: str) -> Merged:
+    words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
+    return Merged(await git("commit-tree", "--no-gpg-sign", "-m", _MESSAGE, *words, tree), tree)
+
+
+def _notes(fields: Iterable[str]) -> list[tuple[str, list[str]]]:
+    """The kind and the paths of each message of ``git merge-tree -z``."""
+    found, rest = [], iter(fields)
+    while (count := next(rest, "")).isdigit():
+        *paths, kind, _ = islice(rest, int(count) + 2)
+        found.append((kind, paths))
+    return found
+
+
+def _conflict(paths: Iterable[str], *sides: str) -> Conflict:
+    """Git names a file ``FILE~SIDE`` if the other side has a folder or a link in its place."""
+    suffix = re.compile(rf"~(?:{'|'.join(map(re.escape, sides))})$")
+    return Conflict(tuple(sorted({suffix.sub("", path) for path in paths})))

@@ -1,0 +1,55 @@
+"""Points a Python's editable installations from the user's checkout to the workspace, as that Python starts.
+
+``PYTHONPATH`` alone only puts the workspace first: a module that a submission has deleted would still be found in the
+checkout. This file runs in the user's Python, 3.7 or later, and so imports nothing of SWOOSH.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from importlib.machinery import PathFinder
+from importlib.util import module_from_spec
+
+
+def _in_workspace(path: str, *, may_be_gone: bool = False) -> str:
+    """The workspace's counterpart of a path in the checkout. An environment, or an ignored folder, has none."""
+    checkout, workspace = os.environ.get("SWOOSH_CHECKOUT"), os.environ.get("SWOOSH_FOLDER")
+    if not checkout or not workspace or not os.path.isabs(path):
+        return path
+    real = os.path.realpath(path) + os.sep
+    environments = [os.path.realpath(each) + os.sep for each in (sys.prefix, sys.base_prefix)]
+    kept = (workspace + os.sep, *(each for each in environments if each.startswith(checkout + os.sep)))
+    if not real.startswith(checkout + os.sep) or real.startswith(kept):
+        return path
+    copy = os.path.normpath(workspace + real[len(checkout) :])
+    return copy if os.path.exists(os.path.dirname(copy) if may_be_gone else copy) else path
+
+
+def _redirect() -> None:
+    sys.path[:] = dict.fromkeys(map(_in_workspace, sys.path))
+    for name, module in list(sys.modules.items()):
+        if name.startswith("__editable__"):  # the import hook of setuptools
+            _redirect_modules(getattr(module, "MAPPING", {}))
+            for folders in getattr(module, "NAMESPACES", {}).values():
+                folders[:] = map(_in_workspace, folders)
+        elif name == "editables.redirector":  # that of hatch and pdm
+            _redirect_modules(getattr(getattr(module, "RedirectingFinder", None), "_redirections", {}))
+
+
+def _redirect_modules(paths: dict[str, str]) -> None:
+    paths.update({name: _in_workspace(path, may_be_gone=True) for name, path in paths.items()})
+
+
+def _run_hidden_file() -> None:
+    """Python runs only the first file of this name, and the user may have one too."""
+    here = os.path.realpath(os.path.dirname(__file__))
+    spec = PathFinder.find_spec(__name__, [each for each in sys.path if os.path.realpath(each) != here])
+    if spec and spec.loader:
+        sys.modules[__name__] = module_from_spec(spec)
+        spec.loader.exec_module(sys.modules[__name__])
+
+
+if __name__ == "sitecustomize":
+    _redirect()
+    _run_hidden_file()
