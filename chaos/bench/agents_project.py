@@ -148,20 +148,26 @@ class Project:
 
     async def until_merged(self, count: int) -> int:
         """Wait until at least so many tasks are on the target, and return how many are."""
+        return await anext(merged async for merged in self._watch_target() if merged >= count)
+
+    async def until_none_is(self, *states: str) -> None:
+        """Wait until no task is in one of these states. Each look costs the node a read of the board."""
+        async with self.board() as board:
+            async for _ in self._watch_target(5 * LOOK_SECONDS):
+                if not (await board.read()).in_state(*states):
+                    break
+
+    async def _watch_target(self, pause: float = LOOK_SECONDS) -> AsyncIterator[int]:
+        """The number of merged tasks, again and again.
+
+        Raises:
+            Trouble: it has stayed the same for too long.
+        """
         before, since = 0, time.monotonic()
-        while (merged := self.merged()) < count:
+        while True:
+            yield (merged := self.merged())
             if merged != before:
                 before, since = merged, time.monotonic()
             elif time.monotonic() > since + PATIENCE_SECONDS:
-                raise self.trouble(f"{merged} of {count} tasks are merged, and none for {PATIENCE_SECONDS:g} s")
-            await asyncio.sleep(LOOK_SECONDS)
-        return merged
-
-    async def until_none_is(self, *states: str) -> None:
-        """Wait until no task is in one of these states. This reads the board, so it is not for measurements of CPU."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        async with self.board() as board:
-            while left := (await board.read()).in_state(*states):
-                if time.monotonic() > deadline:
-                    raise self.trouble(f"{len(left)} tasks are still {' or '.join(states)}, such as {left[0]}")
-                await asyncio.sleep(5 * LOOK_SECONDS)
+                raise self.trouble(f"nothing was merged for {PATIENCE_SECONDS:g} s, after {merged} tasks")
+            await asyncio.sleep(pause)
