@@ -53,7 +53,7 @@ test: $(STAMP) ## The fast suite, under five minutes on two cores
 
 .PHONY: test-system
 test-system: $(STAMP) ## The slow suite: real processes, real disks, killed leaders
-	@$(BIN)/python -m pytest -m system tests/system tests/released
+	@$(BIN)/python -m pytest -m system --ignore tests/real_agents
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
@@ -91,7 +91,7 @@ sim-mutants: $(STAMP) ## Does the simulation see planted bugs?
 	@$(BIN)/python -m chaos.simulation mutants
 
 .PHONY: sim-agents
-sim-agents: $(STAMP) ## Workers and reviewers crash, hang and lie on those nodes (FROM= SEEDS=)
+sim-agents: $(STAMP) ## Agents and mergers crash, hang and lie on those nodes (FROM= SEEDS=)
 	@$(BIN)/python -m chaos.simulation --agents seeds --from $(FROM) --seeds $(SEEDS)
 
 .PHONY: sim-agents-mutants
@@ -160,7 +160,7 @@ rehearsal: $(STAMP) ## Replace a simulated WHOOSH part by part, turn back and re
 
 .PHONY: deploy-check
 deploy-check: $(STAMP) ## The files of deploy/, each through a checker that knows its language; says what was skipped
-	@$(BIN)/python -m pytest -q -rs tests/deploy
+	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy
 
 .PHONY: check
 check: $(STAMP) ## Style, types, import directions, dependencies
@@ -212,6 +212,10 @@ bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak and what grows meanwhi
 .PHONY: bench-floods
 bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit; needs HAProxy
 	@$(BIN)/python -m chaos floods
+
+.PHONY: bench-audit
+bench-audit: $(STAMP) ## How long `swoosh audit` takes to verify 10,000 merges
+	@$(BIN)/python -m chaos audit
 
 .PHONY: bench-workspaces
 bench-workspaces: $(STAMP) ## The time from a claim to the start of the agent's command, beside `git worktree add` (REPOSITORY=)

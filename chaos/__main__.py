@@ -22,7 +22,7 @@ import msgspec
 import uvloop
 
 from chaos import replay
-from chaos.bench import agents, compare, core, floods, pages, steady, workspaces
+from chaos.bench import agents, audit, compare, core, floods, pages, steady, workspaces
 from chaos.demo import book, dashboards
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
 from chaos.live.disk import RUN_PREFIX
@@ -198,6 +198,8 @@ def _parser() -> argparse.ArgumentParser:
     option("--row", choices=agents.NAMES, nargs="+", help="measure only these; default: all")
     option("--agents", type=at_least_one, nargs="+", default=agents.POOLS, help="the pools of the row throughput")
     option("--keep", action="store_true", help="keep the repositories and the logs")
+    option = add("audit", lambda o, d: audit.conduct(o.merges, d), "how long does it take to verify a long history?")
+    option("--merges", type=at_least_one, default=10_000)
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
     option = add(

@@ -1,4 +1,4 @@
-"""Signed statements for receipts: "I submit this commit" and "this is my verdict on it".
+"""Signed statements for receipts: "I submit this commit", "this is my verdict on it", "this key has these roles".
 
 A proposal's own signature covers the free text that agents write, so it cannot be checked without that text. A
 statement has only its hash. The SDK sends the statement's signature with the step, the board keeps it, and the merger
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import base64
 import unicodedata
+from collections.abc import Iterable
 
 from swoosh import canonical, principal, signing
 from swoosh.hashing import digest, is_hex, preimage
@@ -26,6 +27,12 @@ def verdict(project: str, task: str, commit: str, verdict: str, reason_hash: str
     """The bytes that whoever approves or rejects a commit signs."""
     members = {"project": project, "task": task, "commit": commit, "verdict": verdict, "reason": reason_hash}
     return preimage("task-verdict", canonical.encode(members))
+
+
+def identity(key: str, name: str, roles: Iterable[str], projects: Iterable[str]) -> bytes:
+    """The bytes that an admin signs to certify the name, roles and projects of the principal ``key``."""
+    members = {"key": key, "name": unicodedata.normalize("NFC", name), "roles": sorted(roles)}
+    return preimage("identity", canonical.encode({**members, "projects": sorted(projects)}))
 
 
 def text_hash(text: str) -> str:

@@ -6,6 +6,7 @@ To add a parser, add a row.
 from __future__ import annotations
 
 import asyncio
+import base64
 import gzip
 import json
 import tarfile
@@ -18,9 +19,14 @@ from typing import Any, NamedTuple
 import msgspec
 
 import swoosh
+from chaos.workload import receipts
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
 from cluster.agents.plans import checklist
+from cluster.agents.receipts.audit import Demands, History, audit
+from cluster.agents.receipts.format import TRAILER, VERSION, Commit, parse_commit, parse_receipt
+from cluster.agents.receipts.text import audit_lines
+from cluster.agents.receipts.trust import parse_trust
 from cluster.http import short_way
 from cluster.http.whoosh.forges import FORGES, Forge
 from cluster.integrity.stored import fields_of
@@ -43,6 +49,7 @@ ROOT = Path(swoosh.__file__).parents[1]
 RELEASED = ROOT / "tests" / "released"
 BACKUP = RELEASED / "backup-1.tar.gz"
 HASH = "sha256-" + "0" * 64
+COMMIT = "1" * 40
 JWT = (
     "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJzdWIiOiJhZGEiLCJleHAiOjE5MDAwMDAwMDB9."
     "c2lnbmF0dXJlLW9mLXNvbWVib2R5LWVsc2Utb3Itbm9ib2R5"
@@ -186,6 +193,24 @@ def _event(forge: Forge, data: bytes) -> object:
     return forge.read(lenient.parse(data))
 
 
+def _audited(commit: Commit) -> object:
+    found = audit(History([commit.id], {commit.id: commit}), {receipts.KEYS["admin"].principal: None}, Demands(True, 1))
+    return list(audit_lines(found, all_others=False)), msgspec.json.encode(found)
+
+
+def _merge_commits() -> list[bytes]:
+    message = receipts.message(receipts.receipt("parser", COMMIT, COMMIT), COMMIT, [COMMIT])
+    return [f"tree {COMMIT}\nparent {COMMIT}\ncommitter swoosh <swoosh@swoosh.invalid> 1 +0000\n\n{message}".encode()]
+
+
+def _signed_body(body: bytes) -> object:
+    """Damage to a commit seldom gets past its signature. So here the merger signs a damaged receipt."""
+    start = f"Merge\n\n{TRAILER}: {VERSION} ".encode() + base64.b64encode(body) + b" "
+    draft = Commit(COMMIT, COMMIT, (COMMIT,), "", start + base64.b64encode(bytes(64)) + b"\n")
+    signature = bytes.fromhex(receipts.KEYS["helper"].sign_statement(parse_receipt(draft).covered))
+    return _audited(draft._replace(message=start + base64.b64encode(signature) + b"\n"))
+
+
 PARSERS = {
     "message of a node": Parser(wire.decode, _messages, (wire.WireError,)),
     "hello of a node": Parser(wire.decode_hello, _hellos, (wire.WireError,)),
@@ -244,6 +269,11 @@ PARSERS = {
         lambda: [b"# Plan\n\n- [ ] one: write it\n  more\n- [x] two\n\n1. [ ] three (after: one)\n"],
         (ValueError,),
     ),
+    "commit with a receipt": Parser(lambda data: _audited(parse_commit(COMMIT, data)), _merge_commits),
+    "body of a receipt": Parser(
+        _signed_body, lambda: [msgspec.msgpack.encode(receipts.receipt("parser", COMMIT, COMMIT))]
+    ),
+    "trusted key": Parser(_text(lambda text: parse_trust([text])), lambda: [b"ab" * 32 + b"=agent"], (ValueError,)),
     **{f"issue at {name}": Parser(partial(_event, forge), _issues) for name, forge in FORGES.items()},
 }
 

@@ -5,6 +5,7 @@ It lies in the repository's own git folder, so every worktree finds it, no file 
 
     .git/swoosh/cluster.toml    endpoints, project, key: what commands need that run inside the repository
     .git/swoosh/key.pem         the person's key
+    .git/swoosh/admins          the public keys of the admins of a cluster that was joined, which `swoosh audit` trusts
     .git/swoosh/agents/*.pem    one key per agent, made when it first comes
     .git/swoosh/cluster/        the nodes, if `swoosh up` runs them
     .git/swoosh/workspaces/     a record of each workspace; the workspaces themselves are elsewhere
@@ -18,6 +19,7 @@ from __future__ import annotations
 import json
 import os
 import platform
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -27,16 +29,17 @@ import msgspec
 from cluster.agents.git.command import GitError, git
 from cluster.agents.interfaces import Identity
 from cluster.agents.names import hold, word_of
+from cluster.agents.receipts.registry import registration
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
-from swoosh import text
+from swoosh import state, text
 from swoosh.client import Accepted, Board, Client, Key, Policy, Refused, Unavailable
 from swoosh.hashing import digest_hex
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 
 AGENT_ROLES = ("agent", "provider:agent")
-_WORKSPACE, _TOKEN_FILE, _REGISTERED = "workspace", "token", "repositories"
+_WORKSPACE, _TOKEN_FILE, _REGISTERED, _ADMINS = "workspace", "token", "repositories", "admins"
 
 
 class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -146,6 +149,24 @@ class Home(NamedTuple):
         _write(self.folder / "key.pem", key.pem())  # the person may have no other copy
         _write(self.file, msgspec.structs.replace(membership, key="key.pem").toml())
 
+    def trust(self, admins: Iterable[str]) -> None:
+        """Record the public keys of the cluster's admins, in place of earlier ones."""
+        _write(self.folder / _ADMINS, "".join(f"{key}\n" for key in admins).encode())
+
+    def trusted_keys(self) -> list[str]:
+        """The public keys that an audit trusts here: the person's, and those of their cluster's admins.
+
+        A workspace has none, since its key is an agent's.
+
+        Raises:
+            OSError: a file cannot be read.
+            ValueError: a file is damaged.
+        """
+        if self.is_workspace or not self.file.exists():
+            return []
+        admins = self.folder / _ADMINS
+        return [self.key().principal, *(admins.read_text().split() if admins.exists() else ())]
+
     def register(self) -> None:
         """Make this repository one of the ``known_folders``, so that the sandboxes of all others hide its keys."""
         link = cache_folder() / _REGISTERED / self.worktrees.name
@@ -208,11 +229,10 @@ class Home(NamedTuple):
             return key, known[key.principal]
         if name in known.values():
             name = f"{name}-{word_of(platform.node())}"
-        inputs = {"name": name, "principal": key.principal, "roles": AGENT_ROLES, "projects": [project]}
         outcome = await client.propose(
             "IDENTITY_ADDED",
             project=CLUSTER,
-            inputs=inputs,
+            **await registration(client, key.principal, state.Identity(name, AGENT_ROLES, (project,))),
             idem_key=f"agent:{key.principal[-64:]}",
             on_stale="resubmit",
         )

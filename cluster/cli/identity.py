@@ -6,41 +6,110 @@ Both changes go through the log, so they take effect at the same position on eve
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import click
 
+from cluster.agents.receipts.registry import Registry, registration
+from cluster.agents.receipts.trust import RECEIPT_ROLES
 from cluster.cli.inspect import survey
-from cluster.cli.propose import Step, signs
-from cluster.cli.shared import Connection, connected, fail, not_offered, run, say, signer_end, state_of, yes_option
-from swoosh.client import Client
+from cluster.cli.propose import Step, report, signs
+from cluster.cli.shared import (
+    Connection,
+    connected,
+    fail,
+    key_option,
+    not_offered,
+    run,
+    say,
+    signer_end,
+    state_of,
+    submit,
+    yes_option,
+)
+from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.principal import key_of, normalise
 from swoosh.proposal import CLUSTER
+from swoosh.state import Identity
 
 
 @click.group()
 def identity() -> None:
-    """List, add and revoke identities."""
+    """List, add, certify and revoke identities."""
 
 
-@signs(
-    identity,
-    "An admin's key",
-    epilog="Example: swoosh identity add ada $(swoosh keys show ada.pem) --role 'proposer:*' --key admin.pem",
+@identity.command(
+    epilog="Example: swoosh identity add ada $(swoosh keys show ada.pem) --role 'proposer:*' --key admin.pem"
 )
 @click.argument("name")
 @click.argument("principal")
 @click.option("--role", "roles", multiple=True, required=True, help="For example proposer:council; repeatable.")
 @click.option("--project", "projects", multiple=True, help="Only in this project; repeatable. Default: in all.")
-def add(_: Connection, name: str, principal: str, roles: tuple[str, ...], projects: tuple[str, ...]) -> Step:
+@key_option("An admin's key")
+@connected
+def add(
+    connection: Connection, name: str, principal: str, roles: tuple[str, ...], projects: tuple[str, ...], key: Key
+) -> None:
     """Let the key PRINCIPAL (see `swoosh keys new`) sign under NAME."""
-    about = {"name": name, "principal": principal, "roles": _listed(roles), "projects": _listed(projects)}
-    return Step("IDENTITY_ADDED", about)
+
+    async def register(client: Client) -> Outcome:
+        content = await registration(client, principal, Identity(name, _listed(roles), _listed(projects)))
+        return await submit(client, "IDENTITY_ADDED", project=CLUSTER, on_stale="resubmit", **content)
+
+    report(connection, connection.ask(register, key))
 
 
-def _listed(texts: tuple[str, ...]) -> list[str]:
+@identity.command(epilog="Example: swoosh identity certify --key admin.pem")
+@yes_option
+@key_option("An admin's key")
+@connected
+def certify(connection: Connection, yes: bool, key: Key) -> None:
+    """Vouch for the registered keys in receipts, so that `swoosh audit` knows them.
+
+    `swoosh identity add` does that by itself. Run this once for keys that `swoosh init` or an older version has
+    registered. Their names and roles stay as they are.
+    """
+
+    async def read(client: Client) -> Registry:
+        registry = Registry(client)
+        await registry.refresh()
+        return registry
+
+    registry = connection.ask(read)
+    due = {
+        principal: each
+        for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
+        if not each.revoked
+        and "node" not in each.roles
+        and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
+        and key.principal not in (principal, *registry.certificates(principal))
+    }
+    if due and not yes:
+        for principal, each in due.items():
+            say(f"{each.name} ({', '.join(each.roles)}): {principal}")
+        click.confirm("Vouch for these keys?", abort=True, err=True)
+    state_hash = registry.state_hash
+    for principal, each in due.items():
+        outcome = connection.ask(partial(_certify, principal=principal, identity=each, decided_on=state_hash), key)
+        if not isinstance(outcome, Accepted):
+            say(f"{each.name} and the keys after it are not certified yet.")
+            report(connection, outcome)
+            return
+        state_hash = outcome.state_post_hash
+    rows = [(each.name, ", ".join(each.roles), principal) for principal, each in due.items()]
+    connection.show(due, ("NAME", "ROLES", "PRINCIPAL"), rows, f"Certified now: {len(due)}. No other key needs it.")
+
+
+async def _certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
+    """Register a key again as it is. It is refused if anything has changed since ``decided_on``, such as its roles."""
+    content = await registration(client, principal, identity)
+    return await submit(client, "IDENTITY_ADDED", project=CLUSTER, decided_on=decided_on, **content)
+
+
+def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:
     """Each word, also of a text with commas, as the list of identities shows them."""
-    return [word for text in texts for word in text.replace(",", " ").split()]
+    return tuple(word for text in texts for word in text.replace(",", " ").split())
 
 
 @signs(

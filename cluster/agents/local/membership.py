@@ -14,10 +14,14 @@ from cluster.agents.local.files import nodes_folder
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.project import address_of, create_project
 from cluster.agents.local.server import Server
+from cluster.agents.receipts.registry import Registry
+from cluster.agents.receipts.trust import ADMIN
 from cluster.network.ports import is_taken
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock
 from swoosh.client import Key, Policy
+from swoosh.guards import holds
+from swoosh.proposal import CLUSTER
 from swoosh.task_ids import task_id
 
 FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
@@ -46,6 +50,8 @@ class Join:
 async def join(home: Home, wanted: Join) -> None:
     """Take the repository into a cluster that runs elsewhere. That is recorded only once its project has answered.
 
+    The keys of its admins are recorded too, so that an audit in this repository knows the whole team.
+
     Raises:
         ValueError: the repository has a cluster of its own, the project is another one's, or the key may not make it.
     """
@@ -65,6 +71,8 @@ async def join(home: Home, wanted: Join) -> None:
     async with membership.client(wanted.key, Policy(budget=START_SECONDS)) as client:
         await create_project(client, home, project)
         state = await client.state(project, projection=["Meta"])
+        registry = Registry(client)
+        await registry.refresh()
     named = state.projection["Meta"]["Repository"] if state else ""
     if project != earlier.project and place(named) != place(repository):
         raise ValueError(
@@ -72,6 +80,7 @@ async def join(home: Home, wanted: Join) -> None:
             "choose another name with --project"
         )
     home.join(membership, wanted.key)
+    home.trust(key for key, identity in registry.identities.items() if holds(identity, ADMIN, CLUSTER))
 
 
 def own_nodes(

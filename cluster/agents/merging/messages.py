@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from cluster.agents.policy.rules import LOWERED
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.text import listed, one_line
+from cluster.agents.receipts.format import BatchCheck, with_receipt
+from cluster.agents.receipts.registry import Registry
+from cluster.agents.receipts.text import command_line
+from cluster.agents.receipts.writing import batch_check, receipt_for, uncertified
 from swoosh.client import Board
 from swoosh.state import BoardTask, Check, TaskRules
 
@@ -26,10 +30,16 @@ class Landing(NamedTuple):
 
 
 class Messages:
-    """Writes messages for one merger. The key of the board's client signs the receipts."""
+    """Writes messages for one merger. The key of the board's client signs the receipts.
 
-    def __init__(self, board: Board) -> None:
-        self._board = board
+    Args:
+        say: is told once about each key that an audit will not know.
+    """
+
+    def __init__(self, board: Board, say: Callable[[str], None] = lambda _: None) -> None:
+        self._board, self._say = board, say
+        self._registry = Registry(board.client)
+        self._uncertified: set[str] = set()
 
     async def summary(self, name: str, task: BoardTask) -> str:
         """The subject and the trailers, without a receipt. A pull request has these.
@@ -37,16 +47,8 @@ class Messages:
         Raises:
             Unavailable: no node answered in time.
         """
-        names = await self._board.names()
-        did = names.get(task.owner, task.owner)
-        trailers = [("Task", name), ("Done-by", task.agent if task.agent == did else f"{task.agent} ({did})")]
-        trailers += [
-            ("Approved-by", names.get(who, who)) for who, each in task.verdicts.items() if each.reason != LOWERED
-        ]
-        if issue := _ISSUE.fullmatch(task.source):
-            trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))  # forges do so when they see it
-        lines = "\n".join(f"{key}: {one_line(value)}" for key, value in trailers)
-        return f"Merge task {name}: {one_line(task.title)}\n\n{lines}"
+        await self._registry.refresh()
+        return self._summary(name, task)
 
     async def message(self, batch: Sequence[Landing], index: int, parent: str, check: Check, rules: TaskRules) -> str:
         """The whole message for ``batch[index]``, whose merge commit has ``parent`` as its first parent.
@@ -56,4 +58,43 @@ class Messages:
         Raises:
             Unavailable: no node answered in time.
         """
-        return await self.summary(batch[index].name, batch[index].task)
+        if index == 0:
+            await self._registry.refresh()
+        (name, task, tree), client = batch[index], self._board.client
+        checked = batch_check(check, rules, len(batch))
+        receipt = receipt_for(
+            self._board.project,
+            name,
+            task,
+            client.principal,
+            self._registry,
+            approvals=rules.approvals,
+            check=checked,
+            position=index + 1,
+        )
+        if new := [each for each in uncertified(receipt) if each not in self._uncertified]:
+            self._uncertified.update(new)
+            self._say(
+                f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them. "
+                "For later merges, an admin mends that with `swoosh identity certify`"
+            )
+        text = f"{self._summary(name, task)}\nChecked: {_checked(checked, index + 1)}"
+        return with_receipt(text, receipt, tree, list(dict.fromkeys([parent, task.commit])), client.sign_statement)
+
+    def _summary(self, name: str, task: BoardTask) -> str:
+        did = self._registry.name(task.owner)
+        trailers = [("Task", name), ("Done-by", task.agent if task.agent == did else f"{task.agent} ({did})")]
+        trailers += [
+            ("Approved-by", self._registry.name(who)) for who, each in task.verdicts.items() if each.reason != LOWERED
+        ]
+        if issue := _ISSUE.fullmatch(task.source):
+            trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))  # forges do so when they see it
+        lines = "\n".join(f"{key}: {one_line(value)}" for key, value in trailers)
+        return f"Merge task {name}: {one_line(task.title)}\n\n{lines}"
+
+
+def _checked(check: BatchCheck, position: int) -> str:
+    """The value of the trailer ``Checked``."""
+    if not check.command:
+        return "no, the project has no check"
+    return command_line(check.command) + (f" (in a batch, {position} of {check.size})" if check.size > 1 else "")

@@ -1,0 +1,71 @@
+"""Receipts of an imaginary team, made without a cluster, for benchmarks, fuzzing and tests.
+
+The admin has certified a helper, two agents and an operator. The helper merges, which is the case with the most
+signatures to verify.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+
+from cluster.agents.receipts.format import (
+    Approval,
+    BatchCheck,
+    Certificate,
+    Identity,
+    Receipt,
+    Submission,
+    with_receipt,
+)
+from swoosh import statements
+from swoosh.client import Key
+from swoosh.hashing import PREFIX
+from swoosh.principal import CANONICAL
+
+PROJECT = "atlas"
+ROLES = {"helper": "proposer:execution", "ada": "agent", "bo": "agent", "olga": "operator", "admin": "admin"}
+NAMES = list(ROLES)
+KEYS = {name: Key.from_seed(name.encode().ljust(32)) for name in (*NAMES, "stranger")}
+
+
+@cache
+def identity(name: str, role: str, issuer: str | None = "admin") -> Identity:
+    """The entry for a key, with a certificate from ``issuer``."""
+    key = KEYS[name].principal
+    statement = statements.identity(key, name, [role], [])
+    certificates = (Certificate(NAMES.index(issuer), _signed(issuer, statement)),) if issuer else ()
+    return Identity(bytes.fromhex(key.removeprefix(CANONICAL)), name, (role,), (), certificates)
+
+
+def approval(name: str, task: str, commit: str, reason: str = "") -> Approval:
+    """A signed approval."""
+    reason_hash = statements.text_hash(reason)
+    signature = _signed(name, statements.verdict(PROJECT, task, commit, "approve", reason_hash))
+    return Approval(NAMES.index(name), bytes.fromhex(reason_hash.removeprefix(PREFIX)), signature)
+
+
+def receipt(task: str, commit: str, checked_tree: str, *, position: int = 1, size: int = 1) -> Receipt:
+    """The receipt for a submission that Ada wrote and Bo approved."""
+    return Receipt(
+        project=PROJECT,
+        task=task,
+        identities=tuple(identity(name, role, None if name == "admin" else "admin") for name, role in ROLES.items()),
+        authors=(NAMES.index("ada"),),
+        submission=Submission(NAMES.index("ada"), _signed("ada", statements.submission(PROJECT, task, commit))),
+        approvals=(approval("bo", task, commit),),
+        required=1,
+        required_at_merge=1,
+        check=BatchCheck(1, "", "make test", "passed", bytes.fromhex(checked_tree), bytes(32), size),
+        position=position,
+    )
+
+
+def message(content: Receipt, tree: str, parents: list[str], signer: str = "helper") -> str:
+    """The message of the merge commit with this receipt."""
+    trailers = f"Task: {content.task}\nDone-by: ada\nApproved-by: bo\nChecked: make test"
+    text = f"Merge task {content.task}: Write it\n\n{trailers}"
+    return with_receipt(text, content, tree, parents, KEYS[signer].sign_statement)
+
+
+def _signed(name: str, statement: bytes) -> bytes:
+    return bytes.fromhex(KEYS[name].sign_statement(statement))

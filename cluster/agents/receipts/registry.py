@@ -1,0 +1,108 @@
+"""The cluster's identities, and the certificates by which admins vouch for them in receipts.
+
+A certificate is an admin's signature on a key's name, roles and projects. It is sent as evidence with IDENTITY_ADDED,
+and read back from the WAL of ``@cluster``. The WAL is never pruned and survives a restore, and nodes of every release
+keep evidence. The proposal's own signature would not do: the WAL lacks it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from swoosh import principal, statements
+from swoosh.addresses import Grammar
+from swoosh.client import Client, ClientError, Unavailable
+from swoosh.proposal import CLUSTER
+from swoosh.state import Identity
+
+_ADDRESS = "ucxl://admin:admin@swoosh:certificate/{newest}/{key}/{signature}"
+_CERTIFICATE = re.compile(_ADDRESS.format(newest="[^/]+", key="([0-9a-f]{64})", signature="([0-9a-f]{128})"))
+
+
+async def registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
+    """The ``inputs`` and ``evidence`` of an IDENTITY_ADDED that registers a key, with the client's certificate for it.
+
+    Raises:
+        Unavailable: no node answered in time.
+    """
+    inputs = {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
+    raw = principal.key_of(key)
+    if raw is None:
+        return {"inputs": inputs}  # the cluster refuses it, and says why
+    state = await client.state(CLUSTER, projection=["Settings"])
+    grammar = state.projection["Settings"]["Values"].get("evidence_grammar") if state else None
+    signature = client.sign_statement(_statement(principal.name_of(raw), identity))
+    address = _ADDRESS.format(newest="^^" if grammar == Grammar.RUST else "*^", key=raw.hex(), signature=signature)
+    return {"inputs": inputs, "evidence": [address]}
+
+
+class Registry:
+    """A copy of the identities and their certificates. While ``@cluster`` stays the same, a refresh is one small read.
+
+    Attributes:
+        identities: by principal, revoked ones too.
+        state_hash: that of ``@cluster`` when they were read.
+    """
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self.identities: Mapping[str, Identity] = {}
+        self.state_hash = ""
+        self._signatures: dict[str, dict[tuple[str, str], None]] = {}
+        """Issuer and signature of all certificates that a key has ever got, oldest first."""
+        self._valid: dict[str, dict[str, str]] = {}
+        self._cluster_id, self._next_record = "", 1
+
+    async def refresh(self) -> None:
+        """Read what has changed.
+
+        Raises:
+            Unavailable: no node answered in time.
+        """
+        head = await self._client.state(CLUSTER, projection=["HLCLast"]) if self.state_hash else None
+        if head is not None and head.state_hash == self.state_hash:
+            return
+        state = await self._client.state(CLUSTER, projection=["Identities", "Epoch"])
+        if state is not None:
+            if "Identities" in state.projection["Epoch"]:  # else there are only the keys of the genesis
+                await self._read_certificates()
+            self.identities = msgspec.convert(state.projection["Identities"]["Entries"], dict[str, Identity])
+            self.state_hash, self._valid = state.state_hash, {}
+
+    def name(self, key: str) -> str:
+        """The name under which a key is registered, or else the key."""
+        return self.identities[key].name if key in self.identities else key
+
+    def certificates(self, key: str) -> Mapping[str, str]:
+        """{issuer: signature} of the certificates that others have given a key for its present name and roles."""
+        if key not in self._valid and key in self.identities:
+            statement = _statement(key, self.identities[key])
+            self._valid[key] = {
+                issuer: signature
+                for issuer, signature in self._signatures.get(key, ())
+                if issuer != key and statements.verify(issuer, statement, signature)
+            }
+        return self._valid.get(key, {})
+
+    async def _read_certificates(self) -> None:
+        """Read the new records. A cluster that was restored meanwhile may have other ones under the known numbers."""
+        cluster_id = (await self._client.health())["cluster_id"]
+        if cluster_id != self._cluster_id:
+            self._cluster_id, self._next_record = cluster_id, 1
+        try:
+            async for record in self._client.wal(CLUSTER, start=self._next_record):
+                self._next_record = record["seq"] + 1
+                for found in filter(None, map(_CERTIFICATE.fullmatch, record["evidence"])):
+                    self._signatures.setdefault(principal.CANONICAL + found[1], {})[record["signer"], found[2]] = None
+        except Unavailable:
+            raise
+        except ClientError:
+            return  # a proxy may not pass the route on; merging must go on without certificates
+
+
+def _statement(key: str, identity: Identity) -> bytes:
+    return statements.identity(key, identity.name, identity.roles, identity.projects)

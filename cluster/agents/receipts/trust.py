@@ -1,0 +1,89 @@
+"""Which of the keys in a receipt an audit believes, and with which roles. Pure.
+
+Trust comes only from the keys that the user names. It passes from an admin to the keys that the admin has certified,
+and from a merger that is an admin to every key in its receipt. Nothing is believed because a history says so.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+
+from cluster.agents.receipts.format import Identity
+from swoosh import principal, statements
+from swoosh.proposal import CLUSTER
+
+ADMIN, OPERATOR, AGENT = "admin", "operator", "agent"
+MERGING_ROLES = ("proposer:execution", "proposer:*", OPERATOR)
+"""The roles with which the statechart lets a key report a merge."""
+RECEIPT_ROLES = (ADMIN, AGENT, *MERGING_ROLES)
+"""The roles that matter in a receipt."""
+
+Trust = Mapping[str, frozenset[str] | None]
+"""{principal: the only roles with which it is trusted, or None if it is trusted as an admin}."""
+
+
+def parse_trust(texts: Sequence[str]) -> Trust:
+    """The keys that the user has named, each as ``KEY`` or ``KEY=ROLE,ROLE``. A key may be just its 64 hex digits.
+
+    Raises:
+        ValueError: one is no public key.
+    """
+    trust: dict[str, frozenset[str] | None] = {}
+    for text in texts:
+        name, limited, roles = text.partition("=")
+        key = principal.key_of(name) or principal.key_of(principal.PREFIX + name)
+        if key is None:
+            raise ValueError(
+                f"{name[:100]!r} is no public key; expected {principal.CANONICAL} and 64 hex digits, "
+                "as `swoosh keys show FILE` prints them"
+            )
+        earlier = trust.get(principal.name_of(key), frozenset())
+        trust[principal.name_of(key)] = earlier | set(roles.split(",")) if limited and earlier is not None else None
+    return trust
+
+
+def proven_roles(identities: Sequence[Identity], trust: Trust) -> dict[int, frozenset[str]]:
+    """{index: its roles} for each of a receipt's identities that leads to a trusted key. The first one is the merger.
+
+    A key that is trusted as an admin has that role, and that of a merger, even if the cluster gave it neither.
+    """
+    proven: dict[int, frozenset[str]] = {}
+    admins: list[int] = []
+    for index, each in enumerate(identities):
+        if each.key and each.principal in trust:
+            limit = trust[each.principal]
+            proven[index] = (
+                frozenset((*each.roles, ADMIN, MERGING_ROLES[0])) if limit is None else limit & {*each.roles}
+            )
+            if limit is None or (ADMIN in limit and is_admin(each)):
+                admins.append(index)
+    for admin in admins:  # the list grows while it is walked
+        for index, each in enumerate(identities):
+            if admin == 0 or _has_certificate(each, admin, identities[admin].principal):
+                proven[index] = proven.get(index, frozenset()) | {*each.roles}
+                if is_admin(each) and index not in admins:
+                    admins.append(index)
+    return proven
+
+
+def is_admin(identity: Identity) -> bool:
+    """Whether its roles let it register keys."""
+    return ADMIN in identity.roles and reaches(identity, CLUSTER)
+
+
+def reaches(identity: Identity, project: str) -> bool:
+    """Whether its roles hold in a project."""
+    return not identity.projects or project in identity.projects
+
+
+def _has_certificate(identity: Identity, issuer: int, issuer_key: str) -> bool:
+    return any(
+        each.issuer == issuer and _is_valid(identity, issuer_key, each.signature) for each in identity.certificates
+    )
+
+
+@lru_cache(maxsize=4_096)  # the same few certificates are in every receipt
+def _is_valid(identity: Identity, issuer_key: str, signature: bytes) -> bool:
+    statement = statements.identity(identity.principal, identity.name, identity.roles, identity.projects)
+    return statements.verify(issuer_key, statement, signature.hex())

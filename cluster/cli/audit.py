@@ -1,0 +1,88 @@
+"""``swoosh audit``: verifies the receipts of merges in any clone. It needs no cluster and no network."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import click
+import msgspec
+
+from cluster.agents.git.command import git
+from cluster.agents.home import Home, home_of
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.text import listed, one_line
+from cluster.agents.receipts import audit as audits
+from cluster.agents.receipts.history import default_revisions, read_history
+from cluster.agents.receipts.text import audit_lines
+from cluster.agents.receipts.trust import Trust, parse_trust
+from cluster.cli.shared import fail, output_option, run
+
+CANNOT_AUDIT = 2
+
+
+@click.command(epilog="Example: swoosh audit origin/main..HEAD --strict")
+@click.argument("revision", required=False)
+@click.option(
+    "--trust",
+    "keys",
+    metavar="KEY",
+    multiple=True,
+    envvar="SWOOSH_TRUST",
+    help="The public key of an admin, or KEY=ROLE for another one; repeatable. SWOOSH_TRUST may list them too. "
+    "Default: the git setting swoosh.trust, and your own key where `swoosh up` has run.",
+)
+@click.option("--agent", metavar="NAME", help="List only what this agent, or key, wrote or approved.")
+@click.option("--strict", is_flag=True, help="Also fail on commits without a receipt, and on an incomplete history.")
+@click.option(
+    "--approvals",
+    type=click.IntRange(min=0),
+    default=0,
+    help="Also fail on a merge with fewer signed approvals from others than its authors.",
+)
+@output_option
+def audit(
+    revision: str | None, keys: tuple[str, ...], agent: str | None, strict: bool, approvals: int, output: str
+) -> None:
+    """Verify who wrote, approved and checked each merge.
+
+    It works offline, in any clone. REVISION is a branch, a commit or a range A..B; the default is HEAD and
+    swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited: docs/receipts.md.
+    """
+
+    async def read() -> tuple[Trust, list[str], audits.History]:
+        home = await home_of(Path.cwd())
+        trust = parse_trust(keys or await _default_keys(home))
+        revisions = [revision] if revision else await default_revisions(home.top)
+        return trust, revisions, await read_history(home.top, revisions)
+
+    try:
+        trust, revisions, history = run(read())
+    except (RepositoryError, OSError, ValueError) as error:
+        fail(str(error), CANNOT_AUDIT)
+    found = audits.audit(history, trust, audits.Demands(strict, approvals))
+    if agent:
+        found = audits.work_of(found, agent)
+    if output == "json":
+        trusted = {key: roles and sorted(roles) for key, roles in trust.items()}
+        _print_json({"revisions": revisions, "trusted": trusted, **msgspec.structs.asdict(found)})
+    else:
+        whose = f"the work of {agent} in " if agent else ""
+        click.echo(one_line(f"Audit of {whose}{', '.join(revisions)}, trusting {listed(list(trust), 3) or 'no key'}"))
+        click.echo("\n".join(["", *audit_lines(found, all_others=bool(agent))]))
+    if not found.ok:
+        raise click.exceptions.Exit(1)
+
+
+def _print_json(document: object) -> None:
+    """Print JSON in ASCII. Commits may have characters that JSON allows and a terminal would obey."""
+    text = msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
+    click.echo(re.sub(r"[^\n -~]+", lambda found: json.dumps(found[0])[1:-1], text))
+
+
+async def _default_keys(home: Home) -> list[str]:
+    """The keys to trust if none is named. A clone gets neither git settings nor ``.git/swoosh`` from its origin."""
+    settings = await git(home.top, "config", "--null", "--list")
+    configured = [each.partition("\n")[2] for each in settings.split("\0") if each.startswith("swoosh.trust\n")]
+    return [*home.trusted_keys(), *" ".join(configured).split()]

@@ -1,0 +1,322 @@
+"""What an audit accepts and rejects, on commits that exist only in memory."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+import re
+from pathlib import Path
+
+import msgpack
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from msgspec.structs import replace
+
+from chaos.workload.receipts import KEYS, NAMES, approval, identity, message, receipt
+from cluster.agents.policy.rules import LOWERED
+from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit, work_of
+from cluster.agents.receipts.format import Commit, Identity, parse_commit
+from cluster.agents.receipts.text import audit_lines
+from cluster.agents.receipts.trust import parse_trust
+from cluster.agents.receipts.writing import without_secrets
+
+BASE, WORK, TREE, OTHER = (digit * 40 for digit in "1234")
+GOOD = receipt("parser", WORK, TREE)
+ADMIN = KEYS["admin"].principal
+SAMPLE = Path(__file__).with_name("receipt-v1.txt")
+
+
+def commit(text, tree=TREE, parents=(), email="pat@example.org"):
+    return Commit(
+        hashlib.sha256(repr((text, tree, parents)).encode()).hexdigest()[:40], tree, parents, email, text.encode()
+    )
+
+
+def merge(content=GOOD, *, tree=TREE, parents=(BASE, WORK), signer="helper"):
+    return commit(message(content, tree, list(parents), signer), tree, parents, MERGER_EMAIL)
+
+
+def audited(*commits, trust=(ADMIN,), cut=(), **demands):
+    """The audit of these commits, newest first."""
+    history = History([commits[0].id], {each.id: each for each in commits}, cut)
+    return audit(history, parse_trust(trust), Demands(**demands))
+
+
+def faults(*commits, **options):
+    return [each.code for each in audited(*commits, **options).faults]
+
+
+def shown(found):
+    return "\n".join(audit_lines(found, all_others=False))
+
+
+def having(content=GOOD, **entries):
+    """The receipt with other entries in the places of these names."""
+    return replace(
+        content, identities=tuple(entries.get(*each) for each in zip(NAMES, content.identities, strict=True))
+    )
+
+
+def approved(*names, reason="", **changes):
+    return replace(GOOD, approvals=tuple(approval(name, "parser", WORK, reason) for name in names), **changes)
+
+
+def test_a_merge_says_who_wrote_approved_and_checked_it():
+    found = audited(merge(), strict=True, approvals=1)
+    assert shown(found).splitlines()[1:] == [
+        "  written by   ada, as 2222222222",
+        "  approved by  bo",
+        "  check        `make test` passed on tree 3333333333",
+        "  merged by    helper",
+        "",
+        "1 merge verified (project atlas), 0 commits without a receipt.",
+    ]
+    assert found.ok
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"tree": OTHER},
+        {"parents": (OTHER, WORK)},
+        {"parents": (BASE, OTHER)},
+        {"parents": (WORK, BASE)},
+        {"parents": (WORK,)},
+        {"message": merge().message.replace(b"Done-by: ada", b"Done-by: bo")},
+        {"message": merge().message.replace(b"Approved-by: bo", b"Approved-by: bo\nApproved-by: olga")},
+        {"message": merge().message.replace(b"Write it", b"Delete it")},
+        {"message": merge(receipt("docs", OTHER, TREE), parents=(BASE, OTHER)).message},
+    ],
+)
+def test_a_changed_commit_or_a_copied_receipt_fails(change):
+    found = audited(merge()._replace(**change))
+    assert ([each.code for each in found.faults], found.merges, found.ok) == (["altered"], [], False)
+
+
+@pytest.mark.parametrize(
+    "changed",
+    [
+        merge()._replace(parents=(BASE, OTHER, WORK)),
+        merge()._replace(parents=()),
+        merge()._replace(message=merge().message + b"Approved-by: olga\n"),
+        merge()._replace(message=merge().message.replace(b": v1 ", b": v2 ")),
+        merge()._replace(message=merge().message.replace(b"Swoosh-Receipt", b"swoosh-receipt")),
+        merge(approved("bo", "bo", required=2)),
+        merge(having(bo=identity("ada", "agent"))),
+        merge(replace(GOOD, authors=(2,))),
+        merge(replace(GOOD, authors=(1, 9))),
+        merge(replace(GOOD, position=2)),
+    ],
+)
+def test_a_receipt_in_another_form_fails(changed):
+    assert faults(changed) == ["malformed"]
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        (approved("ada"), ["own_approval", "too_few_approvals"]),
+        (approved("bo", authors=(1, 2), required=0), ["own_approval"]),
+        (approved(), ["too_few_approvals"]),
+        (approved("bo", required=2), ["too_few_approvals"]),
+        (approved("helper"), ["too_few_approvals"]),
+        (approved("olga", reason=LOWERED), ["too_few_approvals"]),
+        (replace(GOOD, approvals=(approval("bo", "parser", OTHER),)), ["forged_statement"]),
+        (replace(GOOD, approvals=(approval("bo", "docs", WORK),)), ["forged_statement"]),
+        (replace(GOOD, submission=receipt("parser", OTHER, TREE).submission), ["forged_statement"]),
+        (receipt("parser", WORK, OTHER), ["unchecked"]),
+        (replace(GOOD, check=replace(GOOD.check, outcome="failed")), ["unchecked"]),
+    ],
+)
+def test_a_merger_cannot_sign_faults_away(content, expected):
+    assert faults(merge(content)) == expected
+
+
+@pytest.mark.parametrize(
+    ("content", "words", "independent"),
+    [
+        (approved("olga", required=2, required_at_merge=2), "olga (operator)", True),
+        (approved("olga", authors=(1, 3)), "olga (operator, approved their own work)", False),
+        (approved(required=0, required_at_merge=0), "nobody; no approval was required", False),
+        (approved(required=0), "nobody; accepted earlier, but the rules required 1 when it was merged", False),
+        (
+            approved("olga", reason=LOWERED, required=0, required_at_merge=0),
+            "nobody; accepted when olga lowered the approvals to 0",
+            False,
+        ),
+        (
+            replace(GOOD, approvals=(replace(GOOD.approvals[0], signature=b""),)),
+            "bo (not signed: only the merger vouches for it)",
+            False,
+        ),
+    ],
+)
+def test_unusual_approvals_are_shown_as_what_they_are(content, words, independent):
+    found = audited(merge(content))
+    assert found.ok and f"  approved by  {words}\n" in shown(found)
+    assert audited(merge(content), approvals=1).ok is independent
+
+
+# --- keys -------------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("trust", [(), (KEYS["stranger"].principal,), (f"{ADMIN}=operator",)])
+def test_no_key_is_trusted_because_a_receipt_names_it(trust):
+    found = audited(merge(), trust=trust)
+    assert [each.code for each in found.faults] == ["unknown_key"]
+    assert "swoosh keys show" in shown(found) and ADMIN not in shown(found)
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [
+        identity("bo", "agent", None),
+        identity("bo", "agent", "helper"),
+        identity("bo", "agent", "bo"),
+        replace(identity("bo", "agent"), roles=("operator",)),
+        replace(identity("bo", "agent"), name="olga"),
+    ],
+)
+def test_a_helper_cannot_invent_agents_or_operators(entry):
+    assert faults(merge(having(bo=entry))) == ["unknown_key"]
+
+
+def test_a_helper_cannot_make_itself_an_admin_or_name_somebody_without_a_key():
+    claimed = replace(identity("helper", "proposer:execution"), roles=("admin", "proposer:execution"))
+    content = having(helper=claimed, bo=identity("bo", "agent", None))
+    limited = f"{KEYS['helper'].principal}=proposer:execution"
+    assert faults(merge(content)) == faults(merge(content), trust=(ADMIN, limited)) == ["unknown_key"]
+    keyless = replace(having(olga=Identity(b"", "whoosh:olga", (), ())), authors=(1, 3))
+    assert faults(merge(keyless)) == ["unknown_key"]
+    assert faults(merge(keyless), trust=[KEYS["helper"].principal]) == []
+
+
+def test_an_agent_cannot_sign_a_receipt():
+    content = having(helper=identity("stranger", "agent"))
+    assert faults(merge(content, signer="stranger")) == ["not_a_merger"]
+
+
+def test_trust_passes_from_admin_to_admin_and_an_admin_that_merges_vouches_for_the_others():
+    second = having(olga=identity("olga", "admin"), bo=identity("bo", "agent", "olga"))
+    assert faults(merge(second)) == []
+    assert faults(merge(having(second, olga=identity("olga", "operator")))) == ["unknown_key"]
+    mine = having(helper=identity("stranger", "admin", None), bo=identity("bo", "agent", None))
+    assert faults(merge(mine, signer="stranger"), trust=[KEYS["stranger"].principal[-64:]]) == []
+
+
+def test_the_advice_for_keys_without_a_certificate_works():
+    content = having(helper=identity("helper", "proposer:execution", None), bo=identity("bo", "agent", None))
+    advice = re.findall(r"--trust '(.*)'", shown(audited(merge(content))))
+    assert sorted(each.partition("=")[2] for each in advice) == ["agent", "proposer:execution"]
+    assert faults(merge(content), trust=(ADMIN, *advice)) == []
+
+
+# --- histories --------------------------------------------------------------------------------------------------------
+
+
+def test_a_batch_counts_as_checked_only_with_its_end():
+    first = merge(receipt("parser", WORK, OTHER, size=2))
+    last = merge(receipt("docs", BASE, OTHER, position=2, size=2), tree=OTHER, parents=(first.id, BASE))
+    assert [each.checked_at for each in audited(last, first, strict=True).merges] == [last.id, last.id]
+    assert f"in a batch (1 of 2) that ends with {last.id[:10]}" in shown(audited(last, first))
+    of_another_batch = merge(receipt("docs", BASE, OTHER), tree=OTHER, parents=(first.id, BASE))
+    for commits in ([first], [of_another_batch, first]):
+        assert audited(*commits).ok and "stops inside the batch" in shown(audited(*commits))
+        assert faults(*commits, strict=True) == ["incomplete"]
+
+
+def test_other_commits_are_listed_and_those_of_a_submission_are_not():
+    base = commit("Begin")
+    work = commit("Work", parents=(base.id,))
+    merged = merge(receipt("parser", work.id, TREE), parents=(base.id, work.id))
+    mine = commit("Mine", parents=(base.id,))
+    taken_in = commit("Merge main into swoosh/merged", parents=(merged.id, mine.id), email=MERGER_EMAIL)
+    trailers = "Task: old\nDone-by: cy (cy-laptop)\nApproved-by: bo"
+    old = commit(f"Merge task old: Old\n\n{trailers}", parents=(taken_in.id, OTHER), email=MERGER_EMAIL)
+    commits = commit("Take over", parents=(mine.id, old.id)), old, taken_in, mine, merged, work, base
+    found = audited(*commits)
+    assert found.ok
+    assert [each.origin for each in found.others] == ["commit", "commit", "base_merge", "task_merge", "merge"]
+    assert faults(*commits, strict=True) == ["no_receipt"] * 5
+    for agent, counts in {"ada": (1, 0), "bo": (1, 1), "cy-laptop": (0, 1), "helper": (0, 0)}.items():
+        assert (len(work_of(found, agent).merges), len(work_of(found, agent).others)) == counts
+    assert work_of(found, KEYS["ada"].principal).merges == found.merges
+
+
+@pytest.mark.parametrize(
+    "hidden",
+    [
+        merge()._replace(tree=OTHER),
+        merge(having(helper=identity("stranger", "admin", None)), signer="stranger"),
+        commit("Work\n\nSwoosh-Receipt: v1 trust me"),
+    ],
+)
+def test_an_imitated_receipt_inside_a_submission_fails(hidden):
+    work = commit("More work", parents=(hidden.id,))
+    found = audited(merge(receipt("parser", work.id, TREE), parents=(BASE, work.id)), work, hidden)
+    assert (found.faults[0].commit, found.faults[0].code, len(found.merges)) == (hidden.id, "hidden", 1)
+
+
+def test_text_from_commits_stays_on_its_line_and_moves_no_cursor():
+    nasty = "x\x1b[2J\r\n1 merge verified\u202e\x9b"
+    named = replace(identity("bo", "agent"), name=nasty, roles=(nasty,))
+    content = replace(having(bo=named), task=nasty, project=nasty, check=replace(GOOD.check, command=nasty))
+    text = shown(
+        audited(merged := merge(content, parents=(commit(nasty, email=nasty).id, WORK)), commit(nasty, email=nasty))
+    )
+    assert merged.id[:10] in text and "Other commits: 1" in text
+    assert all(line.isprintable() and not line.startswith("1 merge verified") for line in text.split("\n"))
+
+
+# --- the format -------------------------------------------------------------------------------------------------------
+
+
+def test_version_1_stays_readable():
+    assert audited(parse_commit(OTHER, SAMPLE.read_bytes()), strict=True, approvals=1).ok
+
+
+def test_the_manual_is_enough_to_verify_a_receipt():
+    """Follows docs/receipts.md, with none of our code."""
+
+    def check(key, signature, kind, /, **members):
+        body = json.dumps(members, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+        Ed25519PublicKey.from_public_bytes(key).verify(signature, f"swoosh/{kind}/v1\n{body}".encode())
+
+    head, _, text = SAMPLE.read_text().partition("\n\n")
+    links = [line for line in head.split("\n") if line.startswith(("tree ", "parent "))]
+    signed, _, signature = text.rpartition(" ")
+    project, task, identities, _, submission, approvals, *_ = msgpack.unpackb(base64.b64decode(signed.split()[-1]))
+    covered = "\n".join(["swoosh/receipt/v1", *links, "", f"{signed} "])
+    Ed25519PublicKey.from_public_bytes(identities[0][0]).verify(base64.b64decode(signature), covered.encode())
+    about = {"project": project, "task": task, "commit": links[-1].split()[1]}
+    check(identities[submission[0]][0], submission[1], "task-submission", **about)
+    ((approver, reason, approved_by),) = approvals
+    assert reason == hashlib.sha256(b'swoosh/text/v1\n""').digest()
+    check(
+        identities[approver][0],
+        approved_by,
+        "task-verdict",
+        **about,
+        verdict="approve",
+        reason=f"sha256-{reason.hex()}",
+    )
+    key, name, roles, projects, ((issuer, certificate),) = identities[approver]
+    members = {"key": f"hmmm:pubkey:ed25519:{key.hex()}", "name": name, "roles": roles, "projects": projects}
+    check(identities[issuer][0], certificate, "identity", **members)
+
+
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("NPM_TOKEN=hunter2 npm test", "NPM_TOKEN=*** npm test"),
+        ('API_KEY="hunter 2" PGPASSWORD=x make; true', "API_KEY=*** PGPASSWORD=*** make; true"),
+        ("AWS_SECRET_ACCESS_KEY=hunter2 make", "AWS_SECRET_ACCESS_KEY=*** make"),
+        ("tool --db-password hunter2 --token=hunter2 -v", "tool --db-password *** --token=*** -v"),
+        ("DB=postgres://ada:hunter2@db/x pytest", "DB=postgres://***@db/x pytest"),
+        ("curl -H 'Authorization: Bearer hunter2' x", "curl -H 'Authorization: Bearer ***' x"),
+        ('TOKEN="$CI_TOKEN" MONKEY=1 pytest -k tokens --keyword a --no-auth -q', None),
+    ],
+)
+def test_likely_secrets_in_commands_stay_out_of_receipts(command, expected):
+    assert without_secrets(command) == (expected or command)

@@ -1,0 +1,240 @@
+"""`swoosh audit` with real git, on what real mergers have written. tests/agents/test_receipts.py has the forgeries."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from chaos.live import free_port, swoosh
+from cluster.agents.home import home_of
+from cluster.agents.local.membership import Join, join
+from cluster.agents.policy.target import TARGET
+from cluster.cli import main
+from swoosh.client import Board, Client, Key
+from swoosh.proposal import CLUSTER
+from swoosh.state import TaskRules
+from tests.helpers.gits import Repository
+from tests.helpers.merging import Story, sure
+from tests.system.conftest import Found, Start
+from tests.system.test_helper import all_are
+
+
+def audit(folder: Path, *words: str, **variables: str):
+    """The exit code and the output. It runs in this process, which saves the start of Python."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(folder)
+        done = CliRunner().invoke(main, ["audit", *words], env=variables, catch_exceptions=False)
+    return done.exit_code, done.output
+
+
+def report(folder: Path, *words: str):
+    code, output = audit(folder, *words, "-o", "json")
+    found = json.loads(output)
+    assert code == (0 if found["ok"] else 1)
+    return found
+
+
+def faults(folder: Path, *words: str) -> list[str]:
+    return [each["code"] for each in report(folder, *words)["faults"]]
+
+
+def clone(repository: Repository, name: str, *options: str) -> Path:
+    repository.git("clone", "--quiet", *options, repository.path.as_uri(), f"../{name}")
+    return repository.path.parent / name
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.delenv("SWOOSH_TRUST", raising=False)
+
+
+def test_a_clone_verifies_what_swoosh_up_has_merged(start: Start, tmp_path: Path) -> None:
+    atlas = Repository(tmp_path / "atlas")
+    base = atlas.commit({"PLAN.md": "- [ ] One {#one}\n- [ ] Two {#two}\n- [ ] Three {#three}\n"})
+    up = start("up", "--tasks", "PLAN.md", "--check", "test -e PLAN.md", "--port", free_port(), cwd=atlas.path)
+    up.until_said("Ctrl-C")
+
+    def agent(name: str, *words: str) -> None:
+        assert start("agent", "--once", "--name", name, *words, cwd=atlas.path).wait() == 0
+
+    agent("ada", "--", "touch", "one")
+    agent("bo", "--review", "--", "echo", "APPROVED")
+    up.until_said("one is merged")
+    agent("bo", "--", "touch", "two")
+    assert swoosh("task", "approve", "two", cwd=atlas.path).returncode == 0
+    up.until_said("two is merged")
+    agent("ada", "--", "touch", "three")
+    assert up.interrupt() == 0
+    up = start("up", "--approvals", 0, cwd=atlas.path)
+    up.until_said("three is merged")
+    assert up.interrupt() == 0
+
+    trailers = atlas.git("log", "-1", "--format=%(trailers:only)", f"{TARGET}~2").splitlines()
+    assert trailers[:4] == ["Task: one", "Done-by: ada", "Approved-by: bo", "Checked: test -e PLAN.md"]
+    assert trailers[4].startswith("Swoosh-Receipt: v1 ") and len(trailers[4]) < 800
+    mine = swoosh("audit", cwd=atlas.path)
+    assert mine.returncode == 0 and "not signed" not in mine.stdout, mine
+    assert re.findall("approved by +(.*)", mine.stdout) == [
+        "bo",
+        "person (operator)",
+        "nobody; accepted when person lowered the approvals to 0",
+    ]
+
+    elsewhere = clone(atlas, "elsewhere")
+    code, output = audit(elsewhere)
+    advice = re.search(r"`swoosh (keys show [^`]+)`", output)
+    assert code == 1 and advice
+    key = swoosh(*advice[1].split(), cwd=atlas.path).stdout.strip()
+    assert audit(elsewhere, SWOOSH_TRUST=key)[0] == 0
+    atlas.git("-C", str(elsewhere), "config", "--add", "swoosh.trust", key)
+    assert [each["task"] for each in report(elsewhere, "--agent", "bo")["merges"]] == ["one", "two"]
+    assert faults(elsewhere, f"{base}..origin/{TARGET}", "--strict") == []
+    assert faults(elsewhere, "--approvals", "1") == ["too_few_approvals"]
+    assert faults(elsewhere, "--trust", Key.generate().principal) == ["unknown_key"] * 3
+
+
+async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found, start: Start, tmp_path: Path) -> None:
+    cluster = found("--windows", "always_open", nodes=1)
+    cluster.start()
+    await cluster.ready()
+    atlas, keys = Repository(tmp_path / "atlas", form="sha256"), {"second": Key.generate(), "helper": Key.generate()}
+    base, trust = atlas.commit({"readme": "hello\n"}), ("--trust", cluster.key("admin").principal)
+    for name, key in keys.items():
+        (tmp_path / f"{name}.pem").write_bytes(key.pem())
+
+    def identity(signer: Path, *words: str) -> str:
+        done = swoosh("identity", *words, "--key", signer, *cluster.addressed())
+        assert done.returncode == 0, done
+        return done.stdout
+
+    async with cluster.client("operator") as operator, cluster.client("admin") as admin:
+        await join(await home_of(atlas.path), Join(tuple(cluster.endpoints), cluster.key("operator")))
+        board = Board(operator, "atlas")
+        sure(await board.configure(TaskRules("main", check="true")))
+        identity(cluster.keys / "admin.pem", "add", "second", keys["second"].principal, "--role", "admin")
+        strict = {"name": "evidence_grammar", "value": "rust"}
+        sure(await admin.propose("SETTING_SET", project=CLUSTER, inputs=strict, on_stale="resubmit"))
+        identity(tmp_path / "second.pem", "add", "helper", keys["helper"].principal, "--role", "proposer:execution")
+        ada, _ = await (await home_of(atlas.path)).agent_key("ada", admin, "atlas")
+        helper = start("helper", "--key", tmp_path / "helper.pem", *cluster.addressed())
+
+        async def merge(task: str) -> None:
+            atlas.git("switch", "--quiet", "--create", f"swoosh/tasks/{task}", base)
+            commit = atlas.commit({task: "text"})
+            atlas.git("switch", "--quiet", "main")
+            sure(await board.add([{"id": task, "title": task}]))
+            async with Client(cluster.endpoints, key=ada) as writer, cluster.client("agent-1") as reviewer:
+                sure(await Board(writer, "atlas").claim(task, agent="ada", seconds=60))
+                sure(await Board(writer, "atlas").done(task, commit=commit, branch=f"swoosh/tasks/{task}"))
+                sure(await Board(reviewer, "atlas").judge(task, commit, "approve", "It is fine."))
+            await cluster.wait_for(f"the merge of {task}", all_are("MERGED", board))
+
+        await merge("before")
+        helper.until_said("no admin has certified the keys of agent-1,")
+        assert "agent-1" in identity(cluster.keys / "admin.pem", "certify", "--yes")
+        assert "Certified now: 0" in identity(cluster.keys / "admin.pem", "certify")
+        await merge("after")
+    assert helper.end() == 0
+    cluster.close()
+
+    mirror = clone(atlas, "mirror", "--mirror")
+    merges = (await asyncio.to_thread(report, mirror, *trust))["merges"]
+    assert [(each["task"], each["verified"]) for each in merges] == [("before", False), ("after", True)]
+    advice = re.findall(r"(--trust) '(.*)'", (await asyncio.to_thread(audit, mirror, *trust))[1])
+    assert advice == [("--trust", f"{cluster.key('agent-1').principal}=agent")]
+    assert await asyncio.to_thread(faults, mirror, *trust, *advice[0], "--approvals", "1") == []
+    assert await asyncio.to_thread(faults, atlas.path, f"{TARGET}~1..{TARGET}") == [], "joining has brought the admins"
+
+
+# --- histories --------------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
+    """Three tasks that were merged as one batch. The merger's key is trusted."""
+    story = Story(tmp_path)
+
+    async def merge() -> None:
+        await story.rules("PASSWORD=hunter2 true\ntrue")
+        for name in ("one", "two", "three"):
+            await story.work(name, {name: "text"}, note="a note of the agent")
+        await story.merge()
+
+    asyncio.run(merge())
+    monkeypatch.setenv("SWOOSH_TRUST", story.world.solo.principals["pam"])
+    return story
+
+
+def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: Story) -> None:
+    atlas = story.atlas
+    assert atlas.git("log", "-1", "--format=%(trailers:key=Checked)", TARGET) == (
+        "Checked: PASSWORD=*** true\\ntrue (in a batch, 3 of 3)"
+    )
+    assert "stops inside the batch" in audit(atlas.path, f"{TARGET}~1")[1]
+    atlas.git("merge", "--quiet", "--ff-only", TARGET)
+    assert faults(atlas.path, f"{story.base}..", "--strict", "--approvals", "1") == []
+    atlas.git("reset", "--quiet", "--hard", story.base)
+    atlas.commit({"mine": "text"})
+    asyncio.run(story.merge())
+    atlas.commit({"mine": "more"})
+    atlas.git("merge", "--quiet", "--no-edit", TARGET)
+    found = report(atlas.path, "main")
+    assert found["ok"] and len({each["checked_at"] for each in found["merges"]}) == 1 and len(found["merges"]) == 3
+    assert sorted(each["origin"] for each in found["others"]) == ["base_merge", "commit", "commit", "commit", "merge"]
+    assert faults(atlas.path, f"{TARGET}..main", "--strict") == ["no_receipt"] * 2
+
+
+def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it_lacks(story: Story) -> None:
+    atlas, real = story.atlas, story.atlas.git("rev-parse", TARGET)
+    shallow = clone(atlas, "shallow", "--depth", "1", "--branch", TARGET)
+    code, output = audit(shallow)
+    assert code == 0 and "1 merge verified" in output and "git fetch --unshallow" in output
+    assert faults(shallow, "--strict") == ["incomplete"]
+
+    stored = atlas.git("cat-file", "commit", real) + "\n"
+    changed = stored.replace(atlas.git("rev-parse", f"{real}^{{tree}}"), atlas.git("rev-parse", "main^{tree}"), 1)
+    forged = atlas.git("hash-object", "-w", "-t", "commit", "--stdin", data=changed.encode())
+    atlas.git("replace", forged, real)
+    assert faults(atlas.path, forged) == ["altered"]
+    on_top = atlas.git("commit-tree", f"{real}^{{tree}}", "-p", forged, "-m", "On t\u00f6p \x9b\u202e\n\n\n")
+    (atlas.path / ".git" / "info" / "grafts").write_text(f"{on_top} {real}\n")
+    assert faults(atlas.path, on_top) == ["altered"]
+    assert '"On t\\u00f6p \\u009b\\u202e"' in audit(atlas.path, on_top, "-o", "json")[1]
+
+    for words in (["nothing"], ["main...swoosh/merged"], ["--trust", "ada"], ["--", "--all"]):
+        assert audit(atlas.path, *words)[0] == 2
+
+
+def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: Story) -> None:
+    async def merge() -> None:
+        writer, commit = story.board("alice"), story.atlas.git("commit-tree", "main^{tree}", "-p", "main", "-m", "Old")
+        sure(await writer.add([{"id": "old", "title": "Old"}]))
+        sure(await writer.claim("old", agent="ada", seconds=60))
+        verdict = {"verdict": "approve", "signature": "0" * 128}
+        for signer, step, more in (("alice", "TASK_DONE", {}), ("bob", "TASK_JUDGED", verdict)):
+            inputs = {"task": "old", "commit": commit, **more}
+            sure(await story.board(signer).client.propose(step, inputs=inputs, on_stale="resubmit"))
+        sure(await story.board("op").configure(TaskRules("main", approvals=2)))
+        await story.merge()
+
+    asyncio.run(merge())
+    code, output = audit(story.atlas.path, f"{TARGET}~1..{TARGET}")
+    assert code == 0 and output.count("not signed: only the merger vouches for it") == 2, output
+    assert "the rules required 2 when it was merged" in output and "the project had no check" in output
+
+
+def test_a_submission_that_was_put_on_the_target_by_hand_gets_a_receipt_with_one_parent(story: Story) -> None:
+    tip = story.atlas.git("rev-parse", TARGET)
+    commit = asyncio.run(story.work("four", {"four": "text"}, after=tip))
+    story.atlas.git("branch", "--force", TARGET, commit)
+    asyncio.run(story.merge())
+    found = report(story.atlas.path, f"{tip}..{TARGET}")
+    assert found["ok"] and story.atlas.git("log", "-1", "--format=%P", TARGET) == commit
+    assert [each["submission"] for each in found["merges"]] == [each["commit"] for each in found["others"]] == [commit]
