@@ -328,6 +328,56 @@ paths:
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /board:
+    get:
+      tags: [reads]
+      operationId: board
+      summary: What has changed on a project's board since a version that the caller has
+      description: >-
+        Send the `version` of the last answer as `since`, to any node. A node keeps the 4,096 latest versions of the
+        boards that were read there. If it does not know the version, it sends the whole board.
+      parameters:
+        - {name: since, in: query, description: "The `version` of an earlier answer", schema: {type: string}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses:
+        "200":
+          description: "The changed tasks, or all"
+          content: {application/json: {schema: {$ref: "#/components/schemas/BoardChanges"}}}
+        "400": {$ref: "#/components/responses/Refused"}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "404":
+          description: The project does not exist
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
+        "500": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /board/excerpt:
+    get:
+      tags: [reads]
+      operationId: boardExcerpt
+      summary: Some tasks of a project's board, with the others that explain why they wait
+      parameters:
+        - {name: tasks, in: query, description: "Ids, separated by commas. Unknown ones are left out", schema: {type: string}}
+        - {name: each, in: query, description: "Also the first so many of each state, in the order of `/tasks`", schema: {type: integer, maximum: 1000, default: 0}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses:
+        "200":
+          description: "The tasks, and the counts of the whole board"
+          content: {application/json: {schema: {$ref: "#/components/schemas/BoardExcerpt"}}}
+        "400": {$ref: "#/components/responses/Refused"}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "404":
+          description: The project does not exist
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
+        "500": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /windows:
     get:
       tags: [reads]
@@ -2079,6 +2129,40 @@ components:
                       additionalProperties: false
                 additionalProperties: false
 
+    BoardPart:
+      allOf:
+        - {$ref: "#/components/schemas/Provenance"}
+        - type: object
+          required: [project, version, hlc_last, rules, tasks]
+          properties:
+            project: {type: string}
+            version: {type: string, description: "The hash of the region Tasks, or `unused` before its first step"}
+            hlc_last: {type: string}
+            rules: {type: object, description: "As `Tasks.Rules` in `/state`"}
+            queue: {type: object, description: "As `Tasks.Queue` in `/state`"}
+            tasks:
+              description: "By id, as `Tasks.Entries` in `/state`. Null for a task that the caller's version has and this one lacks"
+              type: object
+              additionalProperties: {type: [object, "null"]}
+
+    BoardChanges:
+      allOf:
+        - {$ref: "#/components/schemas/BoardPart"}
+        - type: object
+          required: [whole]
+          properties:
+            whole: {type: boolean, description: "If true, this replaces what the caller has. If false, `tasks` has the changed ones, and `queue` is there only if it has changed"}
+
+    BoardExcerpt:
+      allOf:
+        - {$ref: "#/components/schemas/BoardPart"}
+        - type: object
+          required: [shown, counts, finished, queue]
+          properties:
+            shown: {type: array, items: {type: string}, description: "The tasks that were asked for. `tasks` also has those in their `After` and `FailsWith`, and if one has had a conflict, all unfinished tasks that have"}
+            counts: {type: object, additionalProperties: {type: integer}, description: "Of the whole board, by state"}
+            finished: {type: integer, description: "How many tasks of the whole board are merged, dropped, or accepted without a commit"}
+
     Tasks:
       allOf:
         - {$ref: "#/components/schemas/Provenance"}
@@ -2100,6 +2184,7 @@ components:
                   State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "STUCK waits for a person: the task has used up its tries, or an agent has asked a question"}
                   Owner: {type: string}
                   WaitsFor: {type: array, items: {type: string}}
+                  CheckStatus: {enum: [checked, flaky, unchecked], description: "Of a merged task. Flaky: the check failed, and then passed on the same tree"}
                   Wait:
                     description: Why an open or stuck task waits, other than for its dependencies or because it failed
                     type: object

@@ -18,6 +18,7 @@ from aiohttp import web
 from cluster.http import (
     access,
     admin,
+    board,
     earlier,
     health,
     hmmm,
@@ -69,7 +70,7 @@ if TYPE_CHECKING:
 
 routes = web.RouteTableDef()
 MODULES = (
-    *(admin, earlier, health, hmmm, members, next_steps, outboxes),
+    *(admin, board, earlier, health, hmmm, members, next_steps, outboxes),
     *(page, records, state, tasks, transition, watch, windows),
 )
 """Each names its routes above their handlers."""
@@ -112,6 +113,7 @@ def public_app(
     app[whoosh.webhooks.TURNS] = WeakValueDictionary()
     watchers = app[watch.WATCHERS] = watch.Watchers(limits.watchers)
     node.on_applied += [watchers.see, *(each.on_applied for each in (metrics, traces) if each), logs.transitions]
+    board.follow(app, node)
     node.on_leader.append(lambda: watchers.lead(node.raft.leader))
     metrics.observe(lambda: health.gauges(node, watchers=watchers.count))
     app.on_shutdown.append(watchers.stop)

@@ -164,6 +164,12 @@ class State(msgspec.Struct, frozen=True):
         return hash_of_entries({name: entries.get(name) for name in names})
 
 
+class Stamped(msgspec.Struct, frozen=True):
+    """Base of answers that tell the HLC of the project's last step."""
+
+    hlc_last: str
+
+
 class Opening(msgspec.Struct, frozen=True):
     """One time class of a project: whether it is open, the window a proposal has to name (None: the caller chooses),
     and in how many milliseconds it opens (None: not known)."""

@@ -21,7 +21,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from itertools import count
 from types import TracebackType
-from typing import Any, Literal, NamedTuple, Self
+from typing import Any, Literal, NamedTuple, Self, TypeVar
 from unicodedata import normalize
 from urllib.parse import urlencode, urlsplit
 
@@ -48,6 +48,7 @@ from swoosh.hashing import GENESIS
 from swoosh.outcome import CONDITIONS, SETTLING, Code
 from swoosh.proposal import DEFAULT_PROJECT, PREVIOUS, inputs_hash
 
+T = TypeVar("T", bound=answers.Stamped)
 OnStale = Literal["refuse", "resubmit"]
 WATCH_IDLE_SECONDS = 60.0
 READY_SECONDS = 0.1
@@ -631,6 +632,12 @@ class Client:
         state = answers.read(reply, State)
         self._stamps.hear(state.hlc_last)
         return state
+
+    async def _read(self, kind: type[T], path: str, query: Mapping[str, str]) -> T:
+        """The answer of a route that tells the project's ``hlc_last``, which later proposals then follow."""
+        answer = answers.read(await self._get(_with_query(path, query), self._deadline()), kind)
+        self._stamps.hear(answer.hlc_last)
+        return answer
 
     async def _cluster(self, deadline: float) -> str:
         if self._cluster_id is None:

@@ -17,8 +17,10 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import statements
-from swoosh.client.answers import Outcome, Refused, Rejected, State
+from swoosh.client.answers import Outcome, Refused, Rejected, Stamped, State
+from swoosh.client.board_view import BoardView, in_order_of_addition
 from swoosh.client.client import AT_ONCE, Client
+from swoosh.client.task_index import LISTED_STATES, Group, IndexedTasks, Totals, index_of, listing_rank, totals_of
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import BoardTask, MergeQueue, TaskRules, Usage
@@ -46,7 +48,11 @@ def held(project: State | None) -> tuple[str, str]:
 
 
 class Seen(NamedTuple):
-    """The board as it was read: the rules, and the tasks by id in the order in which they were added."""
+    """The board as it was read: the rules, and the tasks by id in the order in which they were added.
+
+    Later reads do not change it. The dict is the caller's own, but the tasks in it are shared and must not be changed.
+    The lists and counts below come from an index, unless the caller has made or changed the dict.
+    """
 
     rules: TaskRules
     tasks: dict[str, BoardTask]
@@ -54,11 +60,50 @@ class Seen(NamedTuple):
     @property
     def ready(self) -> list[str]:
         """The tasks that an agent can claim now."""
-        return [name for name, task in self.tasks.items() if task.state == "OPEN" and not task.waits_for(self.tasks)]
+        return list(index_of(self.tasks).names(Group.READY))
+
+    @property
+    def unfinished(self) -> list[str]:
+        """The tasks to which something can still happen."""
+        return list(index_of(self.tasks).names(Group.UNFINISHED))
+
+    @property
+    def active(self) -> list[str]:
+        """The unfinished tasks that are not open: claimed, in review, waiting to be merged, or stuck."""
+        return list(index_of(self.tasks).names(Group.ACTIVE))
 
     def in_state(self, *states: str) -> list[str]:
         """The tasks in one of these states."""
-        return [name for name, task in self.tasks.items() if task.state in states]
+        return index_of(self.tasks).in_states(states)
+
+    def count_in(self, *states: str) -> int:
+        """How many tasks are in one of these states. An excerpt gives the number of the whole board."""
+        counts = self.totals.counts
+        return sum(counts.get(state, 0) for state in set(states))
+
+    @property
+    def totals(self) -> Totals:
+        """How many tasks are in each state, and how many are finished. An excerpt has the numbers of its board."""
+        return totals_of(self.tasks)
+
+
+class Excerpt(NamedTuple):
+    """A part of a board. ``board`` has the tasks in ``shown``, and the others that explain why those wait."""
+
+    board: Seen
+    shown: list[str]
+    queue: MergeQueue
+
+
+class _ExcerptAnswer(Stamped, frozen=True):
+    """An answer to ``GET /board/excerpt``."""
+
+    rules: TaskRules
+    tasks: dict[str, BoardTask]
+    queue: MergeQueue
+    shown: list[str]
+    counts: dict[str, int]
+    finished: int
 
 
 class Report(NamedTuple):
@@ -111,6 +156,7 @@ class FinishedCheck(NamedTuple):
     duration_ms: int = 0
     output: str = ""
     failure: str = ""
+    machine: str = ""
 
     def inputs(self) -> dict[str, Any]:
         """The check as it is sent."""
@@ -124,13 +170,17 @@ def _given(**inputs: Any) -> dict[str, Any]:
 
 
 class Board:
-    """The tasks of one project. The client's key signs every step."""
+    """The tasks of one project. The client's key signs every step.
 
-    def __init__(self, client: Client, project: str) -> None:
-        self.client, self.project = client, project
+    Args:
+        view: what earlier reads have shown. Boards of the same project may share one.
+    """
+
+    def __init__(self, client: Client, project: str, view: BoardView | None = None) -> None:
+        self.client, self.project, self._view = client, project, view or BoardView()
 
     async def read(self) -> Seen:
-        """The rules and all tasks.
+        """The rules and all tasks. Only the first read fetches them all; later ones fetch what has changed.
 
         Raises:
             Rejected: there is no such project.
@@ -140,14 +190,31 @@ class Board:
 
     async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
         """As ``read``, together with what the log knows of the target and its checks at the same moment."""
-        state = await self.client.state(self.project, projection=["Tasks"])
-        if state is None:
-            raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {self.project}",))
-        region = state.projection["Tasks"]
-        tasks = msgspec.convert(region["Entries"], dict[str, BoardTask])
-        rules = msgspec.convert(region["Rules"], TaskRules)
-        queue = msgspec.convert(region.get("Queue", {}), MergeQueue)
-        return Seen(rules, dict(sorted(tasks.items(), key=lambda item: item[1].number))), queue
+        board = await self._view.read(self.client, self.project)
+        return Seen(board.rules, IndexedTasks.of(board.tasks)), board.queue
+
+    async def excerpt(self, *names: str, each: int = 0) -> Excerpt:
+        """Those of the named tasks that exist, and the first ``each`` of every state, at most 1,000.
+
+        States that need somebody come first. Merged and dropped tasks are listed newest first, others as they were
+        added. This fetches little, however large the board is. It raises what ``read`` raises.
+        """
+        query = {
+            "project": self.project,
+            "tasks": ",".join(name for name in names if "," not in name),
+            "each": str(each),
+        }
+        try:
+            answer = await self.client._read(_ExcerptAnswer, "/board/excerpt", query)
+        except Rejected:  # a node of an earlier release; if the refusal had another reason, the read raises it again
+            board, queue = await self.read_with_queue()
+            shown = [name for name in names if name in board.tasks]
+            for state in LISTED_STATES:
+                shown += sorted(board.in_state(state), key=lambda name: (listing_rank(board.tasks[name]), name))[:each]
+            return Excerpt(board, list(dict.fromkeys(shown)), queue)
+        tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
+        tasks.totals = Totals(answer.counts, answer.finished)
+        return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue)
 
     async def hold(self) -> str:
         """Why the project takes no step on its tasks now; empty if it does.
@@ -319,11 +386,21 @@ class Board:
         return await self._step("CHECK_FINISHED", idem_key, **check.inputs())
 
     async def target_moved(
-        self, branch: str, commit: str, *, previous: str, foreign: Sequence[str] = (), idem_key: str | None = None
+        self,
+        branch: str,
+        commit: str,
+        *,
+        previous: str,
+        foreign: Sequence[str] = (),
+        resets: int = 0,
+        idem_key: str | None = None,
     ) -> Outcome:
-        """Record the target's commit in place of ``previous``. No merger made the ``foreign`` commits."""
+        """Record the target's commit in place of ``previous``. No merger made the ``foreign`` commits.
+
+        ``resets`` is that member of the queue as it was read, so that a reset since then is not overwritten.
+        """
         inputs = {"branch": branch, "commit": commit, "previous": previous, "foreign": list(foreign)}
-        return await self._step("TARGET_MOVED", idem_key, **inputs)
+        return await self._step("TARGET_MOVED", idem_key, **inputs, **_given(resets=resets))
 
     async def reset_target(
         self,

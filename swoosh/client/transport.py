@@ -3,6 +3,8 @@
 Each is a small protocol with a real implementation. A simulation passes its own and can then replay a run. A transport
 must distinguish a request that was certainly not sent (``NotSent``) from one whose answer is missing (``Lost``): the
 client relies on this to decide whether a request may have been applied.
+
+Loading aiohttp takes longer than many a command does, so it is imported only where it is used.
 """
 
 from __future__ import annotations
@@ -18,9 +20,10 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, I
 from contextlib import contextmanager, suppress
 from functools import partial
 from io import BytesIO
-from typing import Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-import aiohttp
+if TYPE_CHECKING:
+    import aiohttp
 
 CONNECT_SECONDS = 2.0
 _BY_GET = (301, 302, 303)
@@ -117,12 +120,16 @@ def cause(error: Exception) -> str:
 
 def is_quoting(error: Exception) -> bool:
     """Whether aiohttp quotes an answer that it could not read. It may hold a secret, such as a cookie."""
+    import aiohttp
+
     return type(error) in (aiohttp.ClientResponseError, aiohttp.ClientPayloadError)
 
 
 @contextmanager
 def told_apart(url: str) -> Iterator[None]:
     """Turns aiohttp's exceptions into NotSent or Lost, and keeps them as the cause."""
+    import aiohttp
+
     try:
         yield
     except aiohttp.ClientConnectorError as error:
@@ -175,11 +182,15 @@ def _apart(look_up: Callable[[], Any]) -> asyncio.Future[Any]:
 
 def resolver() -> aiohttp.ThreadedResolver:
     """Looks up names without holding up the threads of the loop, which may have disk work to do."""
+    import aiohttp
+
     names: Any = _Names()
     return aiohttp.ThreadedResolver(names)
 
 
 def _connector() -> aiohttp.TCPConnector:
+    import aiohttp
+
     return aiohttp.TCPConnector(resolver=resolver())
 
 
@@ -195,6 +206,8 @@ class HttpTransport:
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> Reply:
+        import aiohttp
+
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_SECONDS))
         with told_apart(url):
             async with (await self._open()).request(method, url, headers=headers, data=body, timeout=limits) as answer:
@@ -203,6 +216,8 @@ class HttpTransport:
                 return heard(answer, await answer.read())
 
     async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
+        import aiohttp
+
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=idle)
         with told_apart(url):
             async with (await self._open()).get(url, headers=headers, timeout=limits) as answer:
@@ -231,6 +246,8 @@ class HttpTransport:
         return self._session
 
     async def _opened(self) -> AsyncGenerator[aiohttp.ClientSession]:
+        import aiohttp
+
         headers = {"Authorization": f"Bearer {self._bearer}"} if self._bearer else None
         jar = aiohttp.DummyCookieJar()
         async with aiohttp.ClientSession(headers=headers, connector=_connector(), cookie_jar=jar) as session:
@@ -245,6 +262,8 @@ class Upstream:
 
     def __init__(self) -> None:
         """Needs a running loop."""
+        import aiohttp
+
         self.session = aiohttp.ClientSession(
             connector=_connector(),
             cookie_jar=aiohttp.DummyCookieJar(),
@@ -261,6 +280,8 @@ class Upstream:
         Raises:
             NotSent, Lost: there is no answer.
         """
+        import aiohttp
+
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=idle)
         data = BytesIO(body) if body else None
         with told_apart(url):

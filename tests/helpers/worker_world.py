@@ -11,14 +11,15 @@ import json
 from collections.abc import AsyncIterator, Callable, Mapping
 from itertools import cycle
 from typing import Any
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 import msgspec
 
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
-from cluster.http import responses
+from cluster.http import board, responses
 from cluster.http.windows import outlook
+from cluster.node.boards import BoardVersions, TaskLists
 from cluster.runtime.clock import SystemClock
 from cluster.worker.common import Decider, Done, work
 from swoosh import state
@@ -58,6 +59,7 @@ class World(SystemClock):
         self.sent: list[dict[str, Any]] = []
         self.busy = True
         self.forbidden = "\0"
+        self.versions, self._lists = BoardVersions(), TaskLists()
         self._beats = cycle(BEATS)
         self._slept = 0.0
 
@@ -117,6 +119,8 @@ class World(SystemClock):
             case "GET", "/windows":
                 active = self.regions.execution.active_window_id
                 return 200, outlook(active, self.solo.machine.registry, self.solo.now_ms)
+            case "GET", "/board" | "/board/excerpt":
+                return self._board(parts.path, dict(parse_qsl(parts.query)))
             case _:
                 query = parse_qs(parts.query)
                 return 200, self._state(query["project"][0], query.get("projection", [""])[0])
@@ -127,6 +131,15 @@ class World(SystemClock):
             return responses.document(Refused(Code.QUARANTINED, ("a secret",), findings=({"rule": "secret"},)))
         (outcome,) = self.solo.apply(ProposalItem(msgspec.json.encode(sent, order="sorted"))).outcomes
         return responses.document(outcome)
+
+    def _board(self, path: str, query: dict[str, str]) -> tuple[int, dict[str, Any]]:
+        project = self.solo.machine.project(query["project"])
+        assert project is not None
+        if path == "/board":
+            pieces = board.changes(self.versions, project, query.get("since", ""), {})
+        else:
+            pieces = board.excerpt(self._lists, project, query.get("tasks", "").split(","), int(query["each"]), {})
+        return 200, json.loads(b"".join(pieces))
 
     def _state(self, project: str, asked: str) -> dict[str, Any]:
         """The regions asked for, as a node serves them, or all."""

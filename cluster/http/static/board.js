@@ -15,6 +15,7 @@ const COLUMNS = [
   { title: "Finished", states: ["MERGED", "DROPPED"] },
 ];
 const COMMIT_DIGITS = 10;
+const CHECKS = { checked: "Checked", flaky: "Flaky: the check failed, and then passed", unchecked: "Unchecked" };
 // The commands word the same causes in cluster/agents/policy/status.py.
 const CAUSES = {
   login: "not logged in",
@@ -117,6 +118,7 @@ function told(task) {
   if (task.Delay) lines.push(brief(task.Delay));
   if (task.Note) lines.push(brief(task.Note));
   if (commit && task.State !== "OPEN") lines.push(`${isMerged ? "Merged as" : "Commit"} ${commit}`);
+  if (task.CheckStatus) lines.push(CHECKS[task.CheckStatus]);
   return (task.State === "OPEN" ? lines : [...lines, ...verdicts]).filter(Boolean);
 }
 

@@ -1,0 +1,135 @@
+"""A client's copy of a board. Each read asks a node what has changed since the copy's version, and applies that.
+
+So a read is linearizable like any other, and a missed event does no harm. A version is the hash of the region Tasks,
+which means the same on every node. A node that does not know it sends the whole board.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import NamedTuple
+
+import msgspec
+
+from swoosh.client.answers import ClientError, Rejected, Stamped
+from swoosh.client.client import Client
+from swoosh.client.task_index import IndexedTasks
+from swoosh.outcome import Code
+from swoosh.state import BoardTask, MergeQueue, TaskRules
+
+READS_UNTIL_RETRY = 50
+"""After a node has lacked ``GET /board``, so many reads use ``GET /state``. By then it may have been upgraded."""
+
+
+class BoardVersion(NamedTuple):
+    """The board at one version. Nobody may change ``tasks``."""
+
+    version: str
+    rules: TaskRules
+    tasks: IndexedTasks
+    queue: MergeQueue
+
+
+class _Changes(Stamped, frozen=True):
+    """An answer to ``GET /board``. A task that is None is gone; a queue that is None is unchanged."""
+
+    version: str
+    whole: bool
+    rules: TaskRules
+    tasks: dict[str, BoardTask | None]
+    queue: MergeQueue | None = None
+
+
+_EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue())
+
+
+class BoardView:
+    """What is known of one project's board. ``Board`` objects with different keys may share it.
+
+    It makes one request at a time. All who ask while a request is under way share the next one.
+    """
+
+    def __init__(self) -> None:
+        self._latest = _EMPTY
+        self._request: asyncio.Future[ClientError | None] | None = None
+        """The request that is under way. Its result is the error with which it has ended, if any."""
+        self._begun = self._answered = 0
+        """How many requests have begun, and the number of the last one that was answered."""
+        self._reads_without_route = 0
+
+    async def read(self, client: Client, project: str) -> BoardVersion:
+        """The board, with all steps that were accepted before this call.
+
+        Raises:
+            Rejected: there is no such project.
+            Unavailable: no node answered in time.
+        """
+        first_useful = self._begun + 1
+        while self._answered < first_useful:
+            if self._request is None:
+                await self._ask(client, project)
+                continue
+            is_useful, error = self._begun >= first_useful, await asyncio.shield(self._request)
+            if error is not None and is_useful:
+                raise error
+        return self._latest
+
+    async def _ask(self, client: Client, project: str) -> None:
+        request = self._request = asyncio.get_running_loop().create_future()
+        self._begun += 1
+        failure = None
+        try:
+            self._latest = _applied(self._latest, await self._changes(client, project))
+            self._answered = self._begun
+        except ClientError as error:
+            failure = error
+            raise
+        finally:  # if this was cancelled, one of those who wait asks again
+            self._request = None
+            request.set_result(failure)
+
+    async def _changes(self, client: Client, project: str) -> _Changes:
+        if not self._reads_without_route:
+            try:
+                return await client._read(_Changes, "/board", {"project": project, "since": self._latest.version})
+            except Rejected as error:
+                if error.code == Code.UNKNOWN_PROJECT:
+                    raise
+        changes = await _whole_state(client, project)  # if the refusal had another reason, this raises it again
+        self._reads_without_route = (self._reads_without_route or READS_UNTIL_RETRY + 1) - 1
+        return changes
+
+
+async def _whole_state(client: Client, project: str) -> _Changes:
+    """The board from a node of an earlier release."""
+    state = await client.state(project, projection=["Tasks"])
+    if state is None:
+        raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
+    region = state.projection["Tasks"]
+    members = {"rules": region["Rules"], "tasks": region["Entries"], "queue": region.get("Queue")}
+    about = {"hlc_last": state.hlc_last, "version": state.region_hashes.get("Tasks", ""), "whole": True}
+    return msgspec.convert(about | members, _Changes)
+
+
+def _applied(known: BoardVersion, changes: _Changes) -> BoardVersion:
+    base = _EMPTY if changes.whole else known
+    tasks = _with_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
+    return BoardVersion(changes.version, changes.rules, tasks, changes.queue or base.queue)
+
+
+def _with_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:
+    changed = in_order_of_addition(changes)
+    last = next(reversed(tasks.values())).number if tasks else -1
+    keeps_order = all(
+        task.number == tasks[name].number if name in tasks else task.number > last for name, task in changed.items()
+    )
+    if keeps_order and len(changed) == len(changes):
+        return tasks.with_changes(changed)
+    return IndexedTasks.of(in_order_of_addition({**tasks, **changes}))
+
+
+def in_order_of_addition(tasks: Mapping[str, BoardTask | None]) -> dict[str, BoardTask]:
+    """The tasks that exist, sorted by their numbers."""
+    existing = ((name, task) for name, task in tasks.items() if task is not None)
+    return dict(sorted(existing, key=lambda item: item[1].number))

@@ -1,0 +1,189 @@
+"""Lists of a board's tasks, so that a question such as "what can begin?" need not look at every task.
+
+An index never changes. ``with_changes`` makes the next one: it examines the changed tasks and those that wait for them,
+and shares all lists that stay the same.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, insort
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from functools import wraps
+from itertools import chain, compress
+from operator import is_not
+from typing import Any
+
+from swoosh.state import BoardTask
+
+LISTED_STATES = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
+"""The order in which states are shown to a person: those first that need somebody."""
+
+
+def listing_rank(task: BoardTask) -> int:
+    """Sorts the tasks of one state for a person: merged and dropped ones newest first, others as they were added."""
+    return -task.since_ms if task.state in ("MERGED", "DROPPED") else task.number
+
+
+class Group(Enum):
+    """The lists of an index, besides one for each state."""
+
+    UNFINISHED = auto()
+    ACTIVE = auto()
+    """Unfinished, and not open."""
+    READY = auto()
+    """Open, and all tasks that must come first are finished."""
+    WAITING = auto()
+    """Ready, and with a ``wait`` from its last attempt."""
+    CONFLICTED = auto()
+    """Unfinished, and with ``conflicts``."""
+
+
+@dataclass(frozen=True, slots=True)
+class Totals:
+    """How many tasks of a board are in each state, and how many are finished."""
+
+    counts: Mapping[str, int]
+    finished: int
+
+
+@dataclass(frozen=True, slots=True)
+class TaskIndex:
+    """The tasks of each state and group, in the order in which they were added. Callers must not change the lists."""
+
+    _lists: Mapping[str | Group, list[str]] = field(default_factory=dict)
+    _positions: Mapping[str, int] = field(default_factory=dict)
+    _dependents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """For each task, those that have or had it in ``after``."""
+
+    def names(self, key: str | Group) -> Sequence[str]:
+        """The tasks of one state or group."""
+        return self._lists.get(key, ())
+
+    def in_states(self, states: Iterable[str]) -> list[str]:
+        """A new list of the tasks in these states."""
+        lists = [self._lists[state] for state in dict.fromkeys(states) if self._lists.get(state)]
+        return list(lists[0]) if len(lists) == 1 else sorted(chain(*lists), key=self._positions.__getitem__)
+
+    @property
+    def totals(self) -> Totals:
+        """The numbers of the indexed tasks."""
+        counts = {key: len(names) for key, names in self._lists.items() if isinstance(key, str)}
+        return Totals(counts, len(self._positions) - len(self.names(Group.UNFINISHED)))
+
+    def with_changes(
+        self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
+    ) -> TaskIndex:
+        """The index of ``after``, if this is the one of ``before``. New tasks are added in the order of ``changed``."""
+        positions = self._positions
+        if added := [name for name in changed if name not in before]:
+            positions = {**positions, **{name: place for place, name in enumerate(added, len(positions))}}
+        dependents = self._with_dependencies(before, after, changed)
+        affected = dict.fromkeys(changed)
+        for name in changed:
+            if name in before and before[name].is_finished != after[name].is_finished:
+                affected.update(dict.fromkeys(dependents.get(name, ())))
+
+        copies: dict[str | Group, list[str]] = {}
+
+        def copy_of(key: str | Group) -> list[str]:
+            return copies[key] if key in copies else copies.setdefault(key, list(self.names(key)))
+
+        for name in affected:
+            old = set(_keys(before[name], before)) if name in before else set()
+            new = set(_keys(after[name], after))
+            for names in map(copy_of, old - new):
+                del names[bisect_left(names, positions[name], key=positions.__getitem__)]
+            for names in map(copy_of, new - old):
+                insort(names, name, key=positions.__getitem__)
+        return TaskIndex({**self._lists, **copies}, positions, dependents)
+
+    def _with_dependencies(
+        self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
+    ) -> Mapping[str, tuple[str, ...]]:
+        new: dict[str, list[str]] = {}
+        for name in changed:
+            for needed in after[name].after:
+                if name not in before or needed not in before[name].after:
+                    new.setdefault(needed, []).append(name)
+        known = self._dependents
+        return (
+            {**known, **{needed: (*known.get(needed, ()), *names) for needed, names in new.items()}} if new else known
+        )
+
+
+def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str | Group]:
+    """The lists that have this task. In an excerpt of a board, a task that it needs may be missing."""
+    yield task.state
+    if task.is_finished:
+        return
+    yield Group.UNFINISHED
+    if task.conflicts:
+        yield Group.CONFLICTED
+    if task.state != "OPEN":
+        yield Group.ACTIVE
+    elif all(name in tasks and tasks[name].is_finished for name in task.after):
+        yield Group.READY
+        if task.wait:
+            yield Group.WAITING
+
+
+def _drops_index(method: Callable[..., Any]) -> Any:
+    @wraps(method)
+    def changing(self: IndexedTasks, /, *arguments: Any, **named: Any) -> Any:
+        self.index = self.totals = None
+        return method(self, *arguments, **named)
+
+    return changing
+
+
+class IndexedTasks(dict[str, BoardTask]):
+    """A dict of tasks that carries its index. A caller may change it like any dict, and it then loses the index."""
+
+    index: TaskIndex | None = None
+    totals: Totals | None = None
+    """The numbers of the whole board, if this is an excerpt."""
+
+    @classmethod
+    def of(cls, tasks: Mapping[str, BoardTask]) -> IndexedTasks:
+        """A copy of the tasks, with an index."""
+        made = cls(tasks)
+        made.index = index_of(tasks)
+        return made
+
+    def with_changes(self, changed: Mapping[str, BoardTask]) -> IndexedTasks:
+        """A copy in which these tasks are replaced, or added at the end."""
+        made = IndexedTasks(self)
+        made.update(changed)
+        made.index = index_of(self).with_changes(self, made, list(changed))
+        return made
+
+    __setitem__ = _drops_index(dict.__setitem__)
+    __delitem__ = _drops_index(dict.__delitem__)
+    __ior__ = _drops_index(dict.__ior__)
+    clear = _drops_index(dict.clear)
+    pop = _drops_index(dict.pop)
+    popitem = _drops_index(dict.popitem)
+    setdefault = _drops_index(dict.setdefault)
+    update = _drops_index(dict.update)
+
+
+def index_of(tasks: Mapping[str, BoardTask]) -> TaskIndex:
+    """The index that the tasks carry, or else a new one, for which every task is examined."""
+    if isinstance(tasks, IndexedTasks) and tasks.index is not None:
+        return tasks.index
+    return TaskIndex().with_changes({}, tasks, list(tasks))
+
+
+def changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
+    """The tasks that are new or different in ``after``. Two reads of one view share the objects of all others."""
+    replaced = compress(after, map(is_not, map(before.get, after), after.values()))
+    return {name: after[name] for name in replaced if before.get(name) != after[name]}
+
+
+def totals_of(tasks: Mapping[str, BoardTask]) -> Totals:
+    """The numbers of the board that these tasks are, or are an excerpt of."""
+    if isinstance(tasks, IndexedTasks) and tasks.totals is not None:
+        return tasks.totals
+    return index_of(tasks).totals

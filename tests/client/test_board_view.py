@@ -1,0 +1,247 @@
+"""A board that is read by its changes is the same as one that is read whole, and costs only what has changed."""
+
+import asyncio
+import copy
+import json
+import random
+from urllib.parse import urlsplit
+
+import msgspec
+import pytest
+
+from chaos.workload.steer import drive
+from cluster.agents.policy import scheduling
+from cluster.node import boards
+from swoosh.client import Board, Client, Key, Rejected, Unavailable, board_view
+from swoosh.client.board_view import BoardView
+from swoosh.client.task_index import Group, index_of
+from swoosh.client.tasks import Seen
+from swoosh.outcome import Accepted
+from swoosh.state import BoardTask, MergeQueue, TaskState
+from tests.helpers.desk import KEYS, Desk
+from tests.helpers.terminal import listening
+from tests.helpers.worker_world import PROJECT, World, sdk
+
+WORK = "1" * 40
+
+
+class Node(World):
+    """Notes what it answers. With ``is_old``, it lacks the routes below /board, as earlier releases do."""
+
+    def __init__(self):
+        super().__init__()
+        self.busy, self.is_old, self.answers = False, False, []
+        drive(self.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
+
+    def answer(self, method, url, body):
+        path = urlsplit(url).path
+        is_missing = self.is_old and path.startswith("/board")
+        status, document = (404, {"code": "NOT_FOUND"}) if is_missing else super().answer(method, url, body)
+        self.answers.append((path, document))
+        return status, document
+
+    def does(self, transition, signer="op", **inputs):
+        return isinstance(self.solo.propose(transition, inputs, signer=signer), Accepted)
+
+    def add(self, *names, **more):
+        return self.does("TASKS_ADDED", tasks=[{"id": name, "title": name, **more} for name in names])
+
+    def whole(self):
+        region = self.regions.tasks
+        tasks = dict(sorted(region.entries.entries(), key=lambda item: item[1].number))
+        return Seen(region.rules, tasks), region.queue or MergeQueue()
+
+    def random_step(self, chance):
+        tasks = self.whole()[0].tasks
+        name = chance.choice(list(tasks) or ["none"])
+        if not tasks or chance.random() < 0.1:
+            self.add(f"t{len(tasks)}", after=chance.sample(list(tasks), min(len(tasks), chance.randrange(3))))
+        elif chance.random() < 0.1:
+            self.does("TASK_DROPPED", task=name, reason="not needed")
+        elif chance.random() < 0.05:
+            self.does("CHECK_STARTED", purpose="target", tasks=[], timeout_ms=chance.randrange(1_000, 9_000))
+        else:
+            self._move(name, tasks, chance)
+
+    def _move(self, name, tasks, chance):
+        match tasks[name].state, chance.random() < 0.6:
+            case "OPEN", _:
+                self.does("TASK_CLAIMED", "alice", task=name, agent="ada", lease_ms=60_000)
+            case "CLAIMED", True:
+                self.does("TASK_DONE", "alice", task=name, commit=WORK)
+            case "CLAIMED", False:
+                needs = [chance.choice(list(tasks))]
+                self.does("TASK_RETURNED", "alice", task=name, reason="later", outcome="blocked", needs=needs)
+            case "DONE", _:
+                self.does("TASK_JUDGED", "bob", task=name, commit=WORK, verdict="approve", reason="")
+            case "ACCEPTED", True:
+                self.does("TASK_REOPENED", task=name, reason="it conflicts", commit=WORK, conflict=True, files=["x"])
+            case "ACCEPTED", False:
+                self.does("TASK_MERGED", task=name, commit=WORK, merged="2" * 40)
+            case _:
+                self.does("TASK_REOPENED", task=name, reason="once more")
+
+
+def assert_same(read, whole):
+    """The board is the same, and its index says what a look at every task says."""
+    board, tasks = read[0], whole[0].tasks
+    assert read == whole and list(board.tasks) == list(tasks)
+    ready = [name for name, task in tasks.items() if task.state == "OPEN" and not task.waits_for(tasks)]
+    unfinished = [name for name, task in tasks.items() if not task.is_finished]
+    assert (board.ready, board.unfinished, board.totals.finished) == (ready, unfinished, len(tasks) - len(unfinished))
+    assert board.active == [name for name in unfinished if tasks[name].state != "OPEN"]
+    assert list(index_of(board.tasks).names(Group.WAITING)) == [name for name in ready if tasks[name].wait]
+    assert list(index_of(board.tasks).names(Group.CONFLICTED)) == [name for name in unfinished if tasks[name].conflicts]
+    for states in (*zip(TaskState), ("MERGED", "OPEN", "DONE")):
+        names = [name for name, task in tasks.items() if task.state in states]
+        assert (board.in_state(*states), board.count_in(*states)) == (names, len(names))
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(seed, monkeypatch):
+    monkeypatch.setattr(boards, "VERSIONS_MAX", 3)
+    monkeypatch.setattr(board_view, "READS_UNTIL_RETRY", 2)
+    node, chance, earlier, backup = Node(), random.Random(seed), [], None
+    readers = [Board(sdk(node, "op"), PROJECT) for _ in range(3)]
+    for step in range(120):
+        for _ in range(chance.randrange(5)):
+            node.random_step(chance)
+        node.is_old = chance.random() < 0.05
+        if chance.random() < 0.05:
+            node.versions = boards.BoardVersions()
+        if step == 70:
+            backup = node.solo.fork()
+        elif step == 100:
+            node.solo = backup
+        reader, whole = chance.choice(readers), node.whole()
+        earlier.append((await reader.read_with_queue(), whole))
+        assert_same(*earlier[-1])
+        part = await reader.excerpt(chance.choice([*whole[0].tasks, "nothing"]), each=chance.randrange(2))
+        assert (part.queue, scheduling.merges(part.board)) == (whole[1], scheduling.merges(whole[0]))
+        for name in part.shown:
+            assert part.board.tasks[name].waits_for(part.board.tasks) == whole[0].tasks[name].waits_for(whole[0].tasks)
+            assert scheduling.redone_after(part.board, name) == scheduling.redone_after(whole[0], name)
+    for read, whole in earlier:
+        assert_same(read, whole)
+    assert {document.get("whole") for path, document in node.answers if path == "/board"} == {True, False, None}
+    assert any(task.conflicts for _, (board, _) in earlier for task in board.tasks.values())
+
+
+async def test_tasks_that_are_gone_leave_the_view():
+    node = Node()
+    board = Board(sdk(node, "op"), PROJECT)
+    node.add("a")
+    backup = node.solo.fork()
+    node.add("b", after=["a"])
+    await board.read()
+    node.solo = backup
+    node.add("c")
+    assert_same(await board.read_with_queue(), node.whole())
+    assert node.answers[-1][1]["tasks"]["b"] is None
+
+
+async def test_a_read_fetches_and_examines_only_what_has_changed(monkeypatch):
+    node = Node()
+    node.add(*(f"t{number}" for number in range(100)))
+    board = Board(sdk(node, "op"), PROJECT)
+    await board.read()
+    assert node.does("TASK_CLAIMED", "alice", task="t7", agent="ada", lease_ms=60_000)
+    seen = await board.read()
+    assert list(node.answers[-1][1]["tasks"]) == ["t7"] and "queue" not in node.answers[-1][1]
+    assert node.does("CHECK_STARTED", purpose="target", tasks=[], timeout_ms=1_000)
+    assert (await board.read_with_queue())[1].running and not node.answers[-1][1]["tasks"]
+
+    examined = set()
+    monkeypatch.setattr(BoardTask, "is_finished", property(lambda task: examined.add(task.title)))
+    assert node.does("TASK_RENEWED", "alice", task="t7", lease_ms=60_000, note="at work")
+    examined.clear()
+    seen = await board.read()
+    assert len(scheduling.claimable(seen)) == 99 and not scheduling.only_a_person_can_help(seen)
+    assert examined == {"t7"}
+
+
+async def test_a_caller_may_change_what_it_has_read():
+    node = Node()
+    node.add("a", "b")
+    board = Board(sdk(node, "op"), PROJECT)
+    for change in (lambda tasks: tasks.pop("a"), lambda tasks: tasks.update(a=BoardTask("", state="DONE"))):
+        seen = await board.read()
+        assert copy.deepcopy(seen).ready == ["a", "b"] == list(json.loads(msgspec.json.encode(seen.tasks)))
+        change(seen.tasks)
+        assert seen.ready == seen.in_state("OPEN") == ["b"]
+    assert_same(await board.read_with_queue(), node.whole())
+
+
+async def test_a_node_of_an_earlier_release_gives_the_same_answers():
+    node = Node()
+    node.add("a", "b", "c", "d")
+    for name in "ab":
+        node.solo.tick(5)
+        assert node.does("TASK_DROPPED", task=name, reason="not needed")
+    board = Board(sdk(node, "op"), PROJECT)
+    part = await board.excerpt("d", "nothing", each=1)
+    assert (part.shown, list(part.board.tasks), part.board.count_in("DROPPED")) == (["d", "c", "b"], ["b", "c", "d"], 2)
+    node.is_old, node.answers = True, []
+    assert (await board.excerpt("d", "nothing", each=1)).shown == part.shown
+    assert_same(await board.read_with_queue(), node.whole())
+    assert [path for path, _ in node.answers] == ["/board/excerpt", "/board", "/state", "/state"]
+
+
+class Slow:
+    """A client whose reads are answered when the test says so."""
+
+    def __init__(self, node):
+        self._client, self.requests = sdk(node, "op"), asyncio.Queue()
+
+    async def _read(self, *arguments):
+        answer, sent = await self._client._read(*arguments), asyncio.get_running_loop().create_future()
+        self.requests.put_nowait(sent)
+        await sent
+        return answer
+
+
+async def test_readers_share_a_request_but_none_that_began_before_they_asked():
+    node = Node()
+    client, view = Slow(node), BoardView()
+
+    def read():
+        return asyncio.ensure_future(Board(client, PROJECT, view).read())
+
+    first = read()
+    request = await client.requests.get()
+    node.add("a")
+    cancelled, *later = [read() for _ in range(4)]
+    request.set_result(None)
+    assert not (await first).tasks
+    await client.requests.get()
+    cancelled.cancel()
+    (await client.requests.get()).set_result(None)
+    assert [each.ready for each in await asyncio.gather(*later)] == [["a"]] * 3 and client.requests.empty()
+
+    failing = [read() for _ in range(4)]
+    for _ in range(2):
+        (await client.requests.get()).set_exception(Unavailable("no answer"))
+    assert {type(each) for each in await asyncio.gather(*failing, return_exceptions=True)} == {Unavailable}
+
+
+async def test_a_node_knows_versions_that_it_has_not_served():
+    """So behind a load balancer, each node sends the whole board once at most."""
+    desk = Desk()
+    desk.begins("default")
+    async with (
+        listening(desk) as one,
+        listening(desk) as other,
+        Client([one], key=Key(KEYS["operator"].private)) as first,
+        Client([other]) as second,
+    ):
+        version, answers = "", []
+        for number, client in enumerate((first, second) * 3):
+            await Board(first, "default").add([{"id": f"t{number}", "title": "Do it"}])
+            answers.append(await client.get("/board", project="default", since=version))
+            version = answers[-1]["version"]
+        assert [each["whole"] for each in answers] == [True, True, False, False, False, False]
+        assert [list(each["tasks"]) for each in answers[2:]] == [["t2"], ["t3"], ["t4"], ["t5"]]
+        assert (await Board(second, "default").excerpt("t4", each=1)).shown == ["t4", "t0"]
+        for read in (Board(second, "nowhere").read, Board(second, "nowhere").excerpt):
+            with pytest.raises(Rejected, match="UNKNOWN_PROJECT"):
+                await read()
