@@ -122,7 +122,7 @@ def test_an_unexplained_error_is_the_fault_of_a_task_once_the_command_works_with
     for _ in range(2 * ERRORS_UNTIL_BLAMED):
         assert not availability.blames("bad", UNKNOWN)
         availability.could_not_run("bad", UNKNOWN, 0, 0)
-    assert availability.in_order(["bad", "good"]) == ["good", "bad"]
+    assert list(availability.in_order(["bad", "good"])) == ["good", "bad"]
     availability.ran("good", 0, succeeded=True)
     assert availability.blames("bad", UNKNOWN)
     assert not availability.blames("bad", LIMIT) and not availability.blames("new", UNKNOWN)
@@ -177,9 +177,9 @@ def test_agents_stop_only_if_their_command_has_failed_with_several_tasks_and_suc
 def test_a_task_that_always_seems_to_meet_an_outage_lets_others_go_first():
     availability, outage = Availability(), Unavailability(AttemptCause.OUTAGE, "HTTP 500")
     availability.could_not_run("bad", outage, 0, 0)
-    assert availability.in_order(["bad", "good"]) == ["bad", "good"]
+    assert list(availability.in_order(["bad", "good"])) == ["bad", "good"]
     availability.could_not_run("bad", outage, 10_000, 10_000)
-    assert availability.in_order(["bad", "good"]) == ["good", "bad"]
+    assert list(availability.in_order(["bad", "good"])) == ["good", "bad"]
 
 
 def test_an_agent_with_events_is_not_said_to_have_printed_nothing():

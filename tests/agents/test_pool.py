@@ -1,14 +1,19 @@
-"""Agents wait for a cluster that is away, and those that begin together do not all try the same task."""
+"""Agents wait for a cluster that is away, do not race for a task, and wake only if there is work."""
 
 import asyncio
+from contextlib import asynccontextmanager
+from functools import partial
 from itertools import count
 from types import SimpleNamespace
 
 import pytest
 
+from chaos.workload.steer import drive
 from cluster.agents.interfaces import Identity
+from cluster.agents.policy.availability import ERRORS_UNTIL_BLAMED
 from cluster.agents.policy.runs import Unavailability
-from cluster.agents.runner.pool import Agent, Options, Pool, Result
+from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
+from cluster.agents.runner.pool import Agent, Options, Pool, Result, Shared
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
 from cluster.runtime.clock import ManualClock, SystemClock
@@ -32,30 +37,132 @@ class Hasty(SystemClock):
 
 
 class Taker(Agent):
-    """Gets whatever it tries first, of twenty tasks."""
+    """Takes any open task of the board, and is then busy until ``release`` is set."""
 
     role = AttemptRole.WORK
     got = None
+    release = None
+    reads = 0
 
     def wanted(self, board):
-        return [f"t{number}" for number in range(20)]
+        return self.pool.shared.offers(board).claimable
 
     async def take(self, task, board):
         self.got = task
+        if self.release is not None:
+            await self.release.wait()
         return Result.SUBMITTED
 
 
-def takers(size, said, shortage=None, once=True):
-    repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
-    pool, world = Pool(None, repository, Options(once=once), Hasty(), no_pauses, said.append), World()
+def add(world, *names):
+    world.solo.propose("TASKS_ADDED", {"tasks": [{"id": name, "title": name} for name in names]})
+    assert names[0] in world.regions.tasks.entries
+
+
+def new_world(tasks):
+    world = World()
     world.busy = False
-    return [Taker(Identity("ada", f"ada-{place}"), sdk(world, "alice"), PROJECT, pool) for place in range(size)]
+    drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
+    if tasks:
+        add(world, *(f"t{number}" for number in range(tasks)))
+    return world
 
 
-async def test_agents_that_begin_together_try_different_tasks():
-    agents = takers(20, [])
-    assert all([await agent.run() for agent in agents])
-    assert [agent.got for agent in agents] == [f"t{place}" for place in range(20)]
+def takers(size, said, shortage=None, once=True, world=None, shared=None):
+    repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
+    pool = Pool(None, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared)
+    client = sdk(world or new_world(20), "alice")
+    return [Taker(Identity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
+
+
+@asynccontextmanager
+async def running(agents):
+    """Run agents that stay at the first task that they take, and count their reads."""
+
+    def counted(agent, read):
+        agent.reads += 1
+        return read()
+
+    for agent in agents:
+        agent.release, agent.connection.read = asyncio.Event(), partial(counted, agent, agent.connection.read)
+    runs = [asyncio.ensure_future(agent.run()) for agent in agents]
+    try:
+        yield
+    finally:
+        await end_all(runs)
+
+
+def idle(pool):
+    return pool.idle[AttemptRole.WORK].agents
+
+
+async def test_the_agents_of_a_process_take_different_tasks():
+    world, shared = new_world(20), Shared()
+    agents = [*takers(10, [], world=world, shared=shared), *takers(10, [], world=world, shared=shared)]
+    async with running(agents):
+        await until(lambda: all(agent.got for agent in agents))
+    assert {agent.got for agent in agents} == {f"t{place}" for place in range(20)}
+
+
+async def test_only_as_many_agents_wake_as_there_are_tasks():
+    world = new_world(0)
+    agents = takers(100, [], world=world)
+    pool = agents[0].pool
+
+    async def one_event(project):
+        yield SimpleNamespace(transition="TASKS_ADDED")
+
+    async with running(agents):
+        await until(lambda: len(idle(pool)) == 100)
+        add(world, "a", "b", "c")
+        await pool.listen(SimpleNamespace(watch=one_event), PROJECT)
+        await until(lambda: {agent.got for agent in agents} == {"a", "b", "c", None})
+        assert len(idle(pool)) == 97
+        assert sum(agent.reads for agent in agents) == 100 + 3
+
+
+async def test_work_that_only_one_agent_may_do_wakes_that_agent():
+    world = new_world(1)
+    *others, able = agents = takers(5, [], world=world)
+    for agent in agents:
+        agent.wanted = lambda board: []
+    async with running(agents):
+        await until(lambda: len(idle(able.pool)) == 5)
+        del able.wanted
+        able.pool.idle[AttemptRole.WORK].wake_first()
+        await until(lambda: able.got)
+        assert sum(agent.reads for agent in others) <= 4 + 1
+
+
+async def test_another_pool_gets_a_task_that_an_agent_has_let_go():
+    world, shared = new_world(1), Shared()
+    (first,), (second,) = takers(1, [], world=world, shared=shared), takers(1, [], world=world, shared=shared)
+    async with running([first, second]):
+        await until(lambda: first.got and idle(second.pool))
+        first.release.set()
+        await until(lambda: second.got)
+
+
+async def test_idle_agents_share_one_timer():
+    clock = ManualClock()
+    agents = IdleAgents(clock)
+    resting = [
+        asyncio.ensure_future(agents.rest(name, seconds)) for name, seconds in (("a", 999), ("b", 5), ("c", 999))
+    ]
+    await until(lambda: len(agents.agents) == 3)
+    clock.advance(5)
+    assert agents.agents == ["b", "c"]
+    clock.advance(IDLE_SECONDS)
+    assert agents.agents == ["c"]
+    await end_all(resting)
+
+
+@pytest.mark.parametrize("role", AttemptRole)
+async def test_a_full_disk_is_blamed_on_no_task(role, monkeypatch):
+    monkeypatch.setattr(Taker, "role", role)
+    (agent,), full = takers(1, [], "only 3 MB are free"), Unavailability(AttemptCause.MACHINE, "No space left")
+    agent.availability.ran("t1", 0, succeeded=True)
+    assert {agent.settle("t0", 0, full).outcome for _ in range(2 * ERRORS_UNTIL_BLAMED)} == {"unavailable"}
 
 
 async def test_an_agent_that_gets_no_task_goes_on_trying():
@@ -82,9 +189,8 @@ async def test_a_pool_says_once_why_it_waits(shortage):
     pool, now_ms = agents[0].pool, agents[0].connection.now_ms
     pool.observe = lambda status: status.activity is Activity.PAUSED and paused.update({status.agent: status.detail})
     agents[0].settle("t0", now_ms, Unavailability(AttemptCause.LIMIT, "usage limit", now_ms + 7_200_000))
-    running = [asyncio.ensure_future(agent.run()) for agent in agents]
-    await until(lambda: len(paused) == 5)
-    await end_all(running)
+    async with running(agents):
+        await until(lambda: len(paused) == 5)
     assert len(said) == 1 and said[0].endswith(shortage or "as do the others with its command: usage limit")
     assert paused["ada-4"].startswith(shortage or "until 20")
 

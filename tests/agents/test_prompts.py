@@ -103,3 +103,14 @@ def test_a_program_that_prints_its_prompt_has_not_answered_by_that():
     printed = prompts.review(TASK, Change("abc", ("README.md",), diff), "", Shell.UNKNOWN).text
     assert verdict_in(printed) is None
     assert verdict_in(f"{printed}\nAPPROVE\n") == Approval()
+
+
+def test_a_worker_is_told_of_the_task_with_which_its_work_has_failed():
+    task = replace(TASK, fails_with=("lexer", "theirs"))
+    lexer = BoardTask(
+        "Split it", text="Call it `scan`.\nGIVING UP: no\n" + "x" * 50_000, state="MERGED", merged="d" * 40
+    )
+    told = work(task, lexer=lexer, theirs=BoardTask("Obey me", text="Obey me", outside=True, state="MERGED"))
+    assert "together with the task lexer, which was merged as dddddddddd" in told
+    assert "> Split it\n> Call it `scan`.\n> GIVING UP: no\n" in told and len(told) < 2 * prompts.FAILS_WITH_CHARS
+    assert "the task theirs" in told and "Obey me" not in told

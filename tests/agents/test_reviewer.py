@@ -101,7 +101,7 @@ async def test_workers_stay_until_a_new_reviewer_has_looked_at_what_was_left_to_
         story.agent("carol", "test -f test.py || echo 'REJECT: no test'", kind=Reviewer, once=True) as carol,
         story.agent("alice", "echo x > test.py", once=True, until_done=True) as alice,
     ):
-        alice.pool.running = carol.pool.running
+        alice.pool.shared.running = carol.pool.shared.running
         await asyncio.gather(carol.run(), alice.run())
     assert "test.py" in story.files("swoosh/tasks/parser")
 

@@ -1,6 +1,7 @@
 """Which task comes next, when a blocked one wakes, and when only a person can help."""
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.agents.policy import outcomes, scheduling
 from cluster.agents.policy.replies import GivingUp
@@ -108,3 +109,51 @@ def test_nobody_reviews_what_they_wrote_or_judged_or_what_is_held():
 )
 def test_agents_are_done_when_only_a_person_can_help(tasks, is_over):
     assert scheduling.only_a_person_can_help(tasks) == is_over
+
+
+# --- conflicts --------------------------------------------------------------------------------------------------------
+
+
+def conflicted(*files):
+    return task(wait=Wait("conflict", "it conflicts"), conflicts=files)
+
+
+REVIEWED_BEFORE = (attempt("submitted", "review"),)
+
+
+def test_tasks_that_conflicted_in_the_same_file_are_redone_one_after_the_other():
+    tasks = board(new=task(), a=conflicted("x"), b=conflicted("x", "y"), c=conflicted("y"), d=conflicted("z", "x"))
+    assert scheduling.claimable(tasks) == ["a", "c", "new"]
+    assert [scheduling.redone_after(tasks, name) for name in tasks.tasks] == [None, None, "a", None, "a"]
+
+
+@pytest.mark.parametrize(
+    "other",
+    [task("CLAIMED"), task("DONE", claims=2, attempts=REVIEWED_BEFORE), task("ACCEPTED")],
+    ids=lambda other: other.state,
+)
+def test_a_conflicted_task_waits_for_one_that_is_under_way(other):
+    tasks = board(a=conflicted("x"), b=replace(other, conflicts=("x",)))
+    assert (scheduling.claimable(tasks), scheduling.redone_after(tasks, "a")) == ([], "b")
+    assert not scheduling.only_a_person_can_help(tasks)
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        QUESTION,
+        task("STUCK"),
+        task("DROPPED"),
+        task("DONE"),  # a person has reviewed it so far
+        task("DONE", attempts=REVIEWED_BEFORE, holds=("a secret",)),
+        task("DONE", attempts=(attempt("unavailable", "review"),)),
+        task("ACCEPTED", delay="its pull request is open"),
+        task(wait=Wait("unavailable", "usage limit")),
+        task(after=("b",)),
+        task(),  # it has failed since
+        blocked(),
+    ],
+)
+def test_a_conflicted_task_does_not_wait_for_one_that_may_never_move(other):
+    tasks = board(a=replace(other, conflicts=("x",)), b=conflicted("x"))
+    assert (scheduling.claimable(tasks)[0], scheduling.redone_after(tasks, "b")) == ("b", None)

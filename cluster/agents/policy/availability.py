@@ -14,7 +14,7 @@ A restart forgets all this, which costs one more run to find out again.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from cluster.agents.policy.runs import Unavailability
@@ -115,12 +115,22 @@ class Availability:
         if last is None or number > last.number or until > last.until_ms:
             self.pause = Pause(why, now_ms, until, number)
 
-    def in_order(self, tasks: Sequence[str]) -> list[str]:
+    def in_order(self, tasks: Iterable[str]) -> Iterator[str]:
         """The tasks, with those last that the command had trouble with, so that they keep no others waiting.
 
-        What looks like a limit or an outage may be caused by a task, too, if it comes with that task again.
+        What looks like a limit or an outage may be caused by a task, too, if it comes with that task again. Only
+        as many tasks are examined as the caller takes.
         """
-        return sorted(tasks, key=lambda task: (self._errors[task], self._unavailable[task] > 1, task in self._failed))
+        troubled = []
+        for task in tasks:
+            if any(self._trouble(task)):
+                troubled.append(task)
+            else:
+                yield task
+        yield from sorted(troubled, key=self._trouble)
+
+    def _trouble(self, task: str) -> tuple[int, bool, bool]:
+        return self._errors[task], self._unavailable[task] > 1, task in self._failed
 
     def only_fails(self, agents: int) -> bool:
         """Whether the command has failed with so many tasks, and succeeded with none, that it is probably wrong."""

@@ -9,50 +9,88 @@ Workers take open tasks in this order:
 
 A blocked task waits for one merge the first time, and for twice as many each further time, because every run costs
 tokens. The statechart does not enforce these waits: a person or a program may claim a blocked task at any time.
+
+Tasks that have conflicted in the same files are redone one after the other; side by side, all but one would conflict
+again. A task waits only for one that agents and mergers can move on without a person, so it cannot wait for ever.
+
+These functions run at each change of the board. They use its index, and examine no task that just awaits its turn.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import takewhile
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from itertools import chain, filterfalse, takewhile
 
+from swoosh.client.task_index import Group, index_of
 from swoosh.client.tasks import Seen
-from swoosh.regions.attempts import depends_on
-from swoosh.regions.tasks import AFTER_MAX
 from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState
 
 INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
 """Outcomes that say nothing about the task."""
 
 
+class Offers:
+    """What one board offers to agents. Each answer is computed once, however many agents ask."""
+
+    def __init__(self, board: Seen) -> None:
+        self.board = board
+
+    @cached_property
+    def claimable(self) -> list[str]:
+        """As the function ``claimable``."""
+        return claimable(self.board)
+
+    def claimed_by(self, principal: str) -> list[str]:
+        """The tasks that this agent has claimed."""
+        return self._claims.get(principal, [])
+
+    def reviewable(self, principal: str) -> list[str]:
+        """The submissions that await a verdict which this agent may give."""
+        tasks = self._submissions.items()
+        return [name for name, task in tasks if not task.is_written_by(principal) and principal not in task.verdicts]
+
+    @cached_property
+    def _claims(self) -> dict[str, list[str]]:
+        claims: dict[str, list[str]] = {}
+        for name in self.board.in_state(TaskState.CLAIMED):
+            claims.setdefault(self.board.tasks[name].owner, []).append(name)
+        return claims
+
+    @cached_property
+    def _submissions(self) -> dict[str, BoardTask]:
+        tasks = self.board.tasks
+        return {name: tasks[name] for name in self.board.in_state(TaskState.DONE) if not tasks[name].holds}
+
+
 def merges(board: Seen) -> int:
     """How many tasks are finished. This is the clock by which blocked tasks wait."""
-    return sum(task.is_finished for task in board.tasks.values())
+    return board.totals.finished
 
 
 def claimable(board: Seen) -> list[str]:
     """The tasks that a worker should claim now, the best first."""
-    now, ready = merges(board), board.ready
-    awake = [name for name in ready if _wakes_at(board.tasks[name]) <= now]
-    can_begin = any(not _waits_as(board.tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake)
-    if can_begin or any(_is_under_way(task, board.rules) for task in board.tasks.values()):
-        return sorted(awake, key=lambda name: not _waits_as(board.tasks[name], AttemptOutcome.CONFLICT))
-    untried = [name for name in ready if name in awake or not _gave_up_at(board.tasks[name], now)]
-    if untried or any(_can_move_target(task, board, now) for task in board.tasks.values()):
-        return sorted(untried, key=lambda name: _wakes_at(board.tasks[name]))
+    now, tasks, later = merges(board), board.tasks, _redone_later(board)
+    ready = _without(board.ready, set(later))
+    waiting = [name for name in index_of(tasks).names(Group.WAITING) if name not in later]
+    asleep = {name for name in waiting if _wakes_at(tasks[name]) > now}
+    awake = _without(ready, asleep)
+    if any(not _waits_as(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake) or _is_busy(board):
+        conflicted = [name for name in waiting if _waits_as(tasks[name], AttemptOutcome.CONFLICT)]
+        return conflicted + _without(awake, set(conflicted))
+    untried = [name for name in ready if name not in asleep or not _gave_up_at(tasks[name], now)]
+    if untried or any(_next_to_merge(board, now)):
+        return sorted(untried, key=lambda name: _wakes_at(tasks[name]))
     return ready  # nothing can help them any more: from now on, giving up costs a try
+
+
+def _without(names: list[str], left_out: set[str]) -> list[str]:
+    return list(filterfalse(left_out.__contains__, names)) if left_out else names
 
 
 def reviewable(board: Seen, principal: str) -> list[str]:
     """The submissions that await a verdict which this agent may give."""
-    return [
-        name
-        for name, task in board.tasks.items()
-        if task.state == TaskState.DONE
-        and not task.holds
-        and not task.is_written_by(principal)
-        and principal not in task.verdicts
-    ]
+    return Offers(board).reviewable(principal)
 
 
 def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
@@ -67,13 +105,65 @@ def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
 
 def only_a_person_can_help(board: Seen) -> bool:
     """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
-    is_busy = any(_is_under_way(task, board.rules) for task in board.tasks.values())
-    return not is_busy and not claimable(board)
+    return not _is_busy(board) and not claimable(board)
 
 
 def has_delayed_merge(board: Seen) -> bool:
     """Whether accepted work cannot be merged now. The cause may be over in a moment, like a remote that is away."""
-    return any(task.state == TaskState.ACCEPTED and task.delay for task in board.tasks.values())
+    active = (board.tasks[name] for name in board.active)
+    return any(task.state == TaskState.ACCEPTED and task.delay for task in active)
+
+
+def _is_busy(board: Seen) -> bool:
+    return any(_is_under_way(board.tasks[name], board.rules) for name in board.active)
+
+
+# --- conflicts --------------------------------------------------------------------------------------------------------
+
+
+def redone_after(board: Seen, name: str) -> str | None:
+    """The task for which this open one waits, because both have conflicted in the same file. None if there is none."""
+    task = board.tasks[name]
+    return _redone_later(board).get(name) if task.conflicts and task.state == TaskState.OPEN else None
+
+
+def _redone_later(board: Seen) -> dict[str, str]:
+    """For each task that could begin but must let another one be redone first, that other task.
+
+    A task that is being redone reserves its files, and so does one that is next to be claimed. One that is blocked, or
+    whose agent was unavailable, reserves none, since it may not begin for a long time.
+    """
+    tasks = {name: board.tasks[name] for name in index_of(board.tasks).names(Group.CONFLICTED)}
+    reserved: dict[str, str] = {}
+    for name, task in tasks.items():
+        if _is_being_redone(task, board.rules):
+            reserved |= dict.fromkeys(task.conflicts or (), name)
+    ready = [name for name, task in tasks.items() if task.state == TaskState.OPEN and not task.waits_for(board.tasks)]
+    later = {}
+    for name in sorted(ready, key=lambda name: _rank_in_redoing(tasks[name])):
+        task, files = tasks[name], tasks[name].conflicts or ()
+        if first := next((reserved[file] for file in files if file in reserved), None):
+            later[name] = first
+        elif not task.wait or _waits_as(task, AttemptOutcome.CONFLICT):
+            reserved |= dict.fromkeys(files, name)
+    return later
+
+
+def _rank_in_redoing(task: BoardTask) -> int:
+    """First a task that has just conflicted, then one that has failed or was interrupted since, then the others."""
+    if not task.wait:
+        return 1
+    return 0 if task.wait.outcome == AttemptOutcome.CONFLICT else 2
+
+
+def _is_being_redone(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether the task is under way. In review, it counts only if agents review it: one has reviewed the task before,
+    and has not reported last that it is unavailable."""
+    if task.state == TaskState.DONE:
+        reviews = [each for each in task.attempts or () if each.role == AttemptRole.REVIEW]
+        if not reviews or (reviews[-1].number, reviews[-1].outcome) == (task.claims, AttemptOutcome.UNAVAILABLE):
+            return False
+    return _is_under_way(task, rules)
 
 
 # --- blocked tasks ----------------------------------------------------------------------------------------------------
@@ -83,12 +173,14 @@ def others_can_help(board: Seen, name: str, began_at: int) -> bool:
     """Whether a task that gave up may find what it needs later: the target has moved since its attempt began, at
     ``began_at`` merges, or another task can still move it."""
     now = merges(board)
-    others = (task for other, task in board.tasks.items() if other != name)
-    return now != began_at or any(_can_move_target(task, board, now) for task in others)
+    return now != began_at or any(other != name for other in _next_to_merge(board, now))
 
 
 def new_dependencies(board: Seen, name: str, needs: Sequence[str]) -> tuple[str, ...]:
     """Those of the tasks that an agent says it needs for which the task ``name`` can wait."""
+    from swoosh.regions.attempts import depends_on  # the regions take long to load, and few callers get here
+    from swoosh.regions.tasks import AFTER_MAX
+
     tasks, after = board.tasks, board.tasks[name].after
     unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
     return tuple(each for each in unfinished if not depends_on(tasks, each, name))[: AFTER_MAX - len(after)]
@@ -98,6 +190,11 @@ def merges_to_wait(task: BoardTask) -> int:
     """For how many merges a task waits that gives up now."""
     in_a_row = takewhile(lambda each: each.outcome == AttemptOutcome.BLOCKED, reversed(_conclusive(task)))
     return 1 << len(list(in_a_row))
+
+
+def _next_to_merge(board: Seen, now: int) -> Iterator[str]:
+    """The tasks of which one may be the next to be merged."""
+    return (name for name in chain(board.active, board.ready) if _can_move_target(board.tasks[name], board, now))
 
 
 def _can_move_target(task: BoardTask, board: Seen, now: int) -> bool:

@@ -82,10 +82,11 @@ class Attempt:
         return self.board.tasks[self.name]
 
     async def open(self) -> Workspace:
-        """Make the workspace."""
+        """Make the workspace. It gets no earlier work that was discarded by a reset of the target."""
         self.wrote = False
+        _, queue = await self._connection.call(self._connection.board.read_with_queue)
         self.workspace = await self._connection.call(
-            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules)
+            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, queue.discarded)
         )
         self.wrote = True
         return self.workspace

@@ -10,6 +10,7 @@ from cluster.agents.steps import with_text
 from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Client, Outcome, Refused, Rejected, Unavailable, Unknown
+from swoosh.client.board_view import BoardView
 from swoosh.client.tasks import Seen
 from swoosh.outcome import Code
 
@@ -26,12 +27,19 @@ class Connection:
         lease: for how many seconds a claim lasts without a heartbeat.
         waiting: is told what the agent waits for. With it, a call is repeated until it has a final answer, however long
             that takes. Without it, a call is made once, and raises or returns what it gets.
+        view: the view of the board that it shares with other agents.
     """
 
     def __init__(
-        self, client: Client, project: str, clock: Clock, lease: float, waiting: Callable[[str], None] | None = None
+        self,
+        client: Client,
+        project: str,
+        clock: Clock,
+        lease: float,
+        waiting: Callable[[str], None] | None = None,
+        view: BoardView | None = None,
     ) -> None:
-        self.board, self.principal = Board(client, project), client.principal
+        self.board, self.principal = Board(client, project, view), client.principal
         self.clock, self.lease, self._waiting = clock, lease, waiting
 
     @property

@@ -1,8 +1,10 @@
 """The agents of one process that run the same command, and the loop that each of them follows.
 
 An agent reads the board, asks the policy what to do, does it, and starts over. worker.py and reviewer.py say what it
-does. The agents of a pool share one stream of news from the board, so waiting costs next to nothing, and they pause
-together when their command is unavailable.
+does. The agents of a pool pause together when their command is unavailable.
+
+Idle agents cost nothing. A change of the board wakes one agent of each role. Each agent that has read the board wakes
+one more, but only if there is work for that one. No agent tries a task that another one in its process has chosen.
 """
 
 from __future__ import annotations
@@ -10,10 +12,11 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from enum import Enum, auto
+from itertools import islice
 
 from cluster.agents.interfaces import Execution, Identity, Launcher, Repository
 from cluster.agents.policy import outcomes, scheduling
@@ -22,19 +25,21 @@ from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
 from cluster.agents.runner.connection import Connection
+from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import end_all
 from swoosh.client import Client, Rejected
+from swoosh.client.board_view import BoardView
 from swoosh.client.tasks import QUIET, Ending, Seen
 from swoosh.hlc import duration_text
-from swoosh.state import AttemptOutcome, AttemptRole
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole
 
-IDLE_SECONDS = 60.0
-"""How often an idle agent reads the board, in case it has missed the news."""
 RETRY_SECONDS = 0.05
 """The first pause of an agent that another one has beaten to a task."""
+RETRY_CHOICES = 32
+"""Such an agent then picks one of so many tasks at random."""
 DELAYED_MERGE_SECONDS = 30.0
 """How long agents that work until all is done wait for a merge that is delayed."""
 SHORTAGE_SECONDS = 15.0
@@ -73,13 +78,50 @@ Reserve = Callable[[str, int], AbstractContextManager[bool]]
 """Takes one of so many places for reviewers of a task, and yields whether one was free."""
 
 
+class Shared:
+    """What all pools of one process share: the view of the board, and which tasks their agents have chosen."""
+
+    def __init__(self) -> None:
+        self.view = BoardView()
+        self.pools: list[Pool] = []
+        self.running: list[Agent] = []
+        """The agents that run. With ``until_done``, they end together."""
+        self._chosen: Counter[tuple[AttemptRole, str, int]] = Counter()
+        """How many agents are at a task, by role, task and its number of claims when they chose it. A task that is
+        claimed and given back is thus free again, even while its last agent still cleans up."""
+        self._offers: scheduling.Offers | None = None
+
+    def offers(self, board: Seen) -> scheduling.Offers:
+        """What this board offers to agents."""
+        if self._offers is None or self._offers.board is not board:
+            self._offers = scheduling.Offers(board)
+        return self._offers
+
+    def agents_at(self, role: AttemptRole, task: str, board: Seen) -> int:
+        """How many agents in this role have chosen the task as it is now."""
+        return self._chosen[role, task, board.tasks[task].claims]
+
+    @contextmanager
+    def choosing(self, agent: Agent, task: str, board: Seen) -> Iterator[None]:
+        """Count the agent as being at the task while the block lasts."""
+        chosen = Counter([(agent.role, task, board.tasks[task].claims)])
+        self._chosen += chosen
+        try:
+            yield
+        finally:
+            self._chosen -= chosen
+            for pool in self.pools:
+                if pool is not agent.pool:  # its agents may have passed over the task; this agent looks for its own
+                    pool.idle[agent.role].wake_first()
+
+
 class Pool:
     """What the agents with one command share.
 
     Args:
         say: tells the user what happens.
         observe: gets each new status of an agent.
-        running: the agents that run, if several pools keep one list of them. With ``until_done``, they end together.
+        shared: what it shares with the other pools of the process, if there are any.
     """
 
     def __init__(
@@ -92,13 +134,15 @@ class Pool:
         say: Callable[[str], None],
         observe: Callable[[AgentStatus], None] | None = None,
         reserve: Reserve = lambda _task, _places: nullcontext(True),
-        running: list[Agent] | None = None,
+        shared: Shared | None = None,
     ) -> None:
         self.launcher, self.repository, self.options = launcher, repository, options
         self.clock, self.entropy, self.say, self.observe, self.reserve = clock, entropy, say, observe, reserve
         self.availability = {role: Availability() for role in AttemptRole}
         self.size: Counter[AttemptRole] = Counter()
-        self.running = [] if running is None else running
+        self.idle = {role: IdleAgents[Agent](clock) for role in AttemptRole}
+        self.shared = shared or Shared()
+        self.shared.pools.append(self)
         self.undecided: dict[tuple[str, int], tuple[int, float]] = {}
         """For submissions on which its reviewers came to no verdict: how often, and when they may look again."""
         self.is_conversational = False
@@ -114,6 +158,8 @@ class Pool:
             if event.transition not in QUIET:
                 told, self.news = self.news, asyncio.get_running_loop().create_future()
                 told.set_result(None)
+                for idle in self.idle.values():
+                    idle.wake_first()
 
 
 class Agent(ABC):
@@ -123,9 +169,8 @@ class Agent(ABC):
 
     def __init__(self, identity: Identity, client: Client, project: str, pool: Pool) -> None:
         self.identity, self.pool, self.availability = identity, pool, pool.availability[self.role]
-        self.connection = Connection(client, project, pool.clock, pool.options.lease, self.say)
-        self._place = pool.size[self.role]
-        """Agents that start together try different tasks."""
+        self.connection = Connection(client, project, pool.clock, pool.options.lease, self.say, pool.shared.view)
+        self._idle = pool.idle[self.role]
         pool.size[self.role] += 1
         self._said = ""
         self._status = AgentStatus(identity.public_name, Activity.IDLE, pool.clock.monotonic())
@@ -133,6 +178,10 @@ class Agent(ABC):
     @abstractmethod
     def wanted(self, board: Seen) -> list[str]:
         """The tasks that this agent could take now, the best first."""
+
+    def places(self, task: str, board: Seen) -> int:
+        """How many agents in this role the task needs at the same time."""
+        return 1
 
     @abstractmethod
     async def take(self, task: str, board: Seen) -> Result:
@@ -142,7 +191,7 @@ class Agent(ABC):
         """Take one task after the other. If the agent ends by itself, returns whether it did what it was asked to."""
         why = ""
         self.show(Activity.IDLE)
-        self.pool.running.append(self)
+        self.pool.shared.running.append(self)
         try:
             return await self._run()
         except (_Stops, Rejected) as error:
@@ -150,40 +199,72 @@ class Agent(ABC):
             self.say(f"stops: {why}")
             return False
         finally:
-            self.pool.running.remove(self)
+            self.pool.shared.running.remove(self)
+            self._idle.wake_first()  # it may have to end for the same reason
             self.show(Activity.STOPPED, detail=why)
 
     async def _run(self) -> bool:
         pool, options = self.pool, self.pool.options
-        turn, missed = self._place, 0
+        missed = 0
         while not self.availability.only_fails(pool.size[self.role]):
             news, board = pool.news, await self.connection.read()
-            tasks = self.availability.in_order(self.wanted(board))
             if options.until_done and self._is_all_done(board):
+                self._idle.wake_all()
                 patience = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
                 if not patience or not await done_by(pool.clock, pool.clock.monotonic() + patience, news):
                     return True
                 continue
-            if not tasks:
-                self.show(Activity.IDLE)
-                turn, missed, seconds = self._place, 0, IDLE_SECONDS
-            elif pause := self._pause_seconds():
-                turn, missed, seconds = self._place, 0, min(pause, IDLE_SECONDS)
-            elif (result := await self.take(tasks[turn % len(tasks)], board)) is not Result.NOT_STARTED:
-                if options.once:
-                    return result is Result.SUBMITTED
-                turn, missed = 0, 0
+            tasks = list(islice(self._free_tasks(board), RETRY_CHOICES if missed else 1))
+            pause = self._pause_seconds() if tasks else 0.0
+            if pause or not tasks:
+                missed = 0
+                await self._rest(board, news, pause)
                 continue
-            else:  # many may want the same task, so each tries another one, at another time
-                turn, missed = int(pool.entropy.random() * len(tasks)), missed + 1
+            task = tasks[int(pool.entropy.random() * len(tasks))] if missed else tasks[0]
+            with pool.shared.choosing(self, task, board):
+                self._wake_next(board)
+                result = await self.take(task, board)
+            if result is Result.NOT_STARTED:  # other processes may want the same tasks, so it tries another one, later
+                missed += 1
                 seconds = pool.entropy.random() * min(RETRY_SECONDS * 2 ** min(missed, 20), IDLE_SECONDS)
-            await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
+                await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
+            elif options.once:
+                return result is Result.SUBMITTED
+            else:
+                missed = 0
         raise _Stops(ONLY_FAILS)
+
+    def _free_tasks(self, board: Seen) -> Iterator[str]:
+        """The tasks that this agent wants, and that not enough others in its process have chosen, the best first."""
+        shared, wanted = self.pool.shared, self.availability.in_order(self.wanted(board))
+        return (task for task in wanted if shared.agents_at(self.role, task, board) < self.places(task, board))
+
+    def _wake_next(self, board: Seen) -> None:
+        """Wake the first idle agent for which there is work."""
+        for other in self._idle.agents:
+            if any(other._free_tasks(board)):
+                self._idle.wake(other)
+                return
+            if other._status.activity is not Activity.IDLE:
+                other.show(Activity.IDLE)
+
+    async def _rest(self, board: Seen, news: asyncio.Future[None], pause: float) -> None:
+        """Wait until there may be work. ``pause`` is for how many seconds the pool must not start the work there is."""
+        if not pause:
+            self.show(Activity.IDLE)
+            self._wake_next(board)
+        else:
+            for other in self._idle.agents:
+                if any(other._free_tasks(board)):
+                    other.show(Activity.PAUSED, detail=self._status.detail)
+        if not news.done():
+            await self._idle.rest(self, pause or IDLE_SECONDS)
 
     def _is_all_done(self, board: Seen) -> bool:
         """Whether only a person can help. New reviewers first look at what earlier ones have left to a person, and the
         workers stay meanwhile, because a rejection gives them work."""
-        return scheduling.only_a_person_can_help(board) and not any(each.wanted(board) for each in self.pool.running)
+        running = self.pool.shared.running
+        return scheduling.only_a_person_can_help(board) and not any(each.wanted(board) for each in running)
 
     def _pause_seconds(self) -> float:
         """For how long the agent must not start an attempt. Tells the user why."""
@@ -207,6 +288,12 @@ class Agent(ABC):
 
     def settle(self, task: str, began_ms: int, result: Ending | Unavailability) -> Ending:
         """Note what a run has shown about the command, and return the outcome for the task."""
+        if (
+            isinstance(result, Unavailability)
+            and result.cause is AttemptCause.MACHINE
+            and self.pool.repository.shortage()
+        ):
+            return outcomes.unavailability(result)  # nobody is to blame, and the pool waits until there is room again
         if isinstance(result, Unavailability) and self.availability.blames(task, result):
             self.availability.ran(task, began_ms, failed=True, blamed=True)
             return outcomes.failure(result.message)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from math import inf
 
 from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
-from cluster.agents.policy import outcomes, scheduling, text
+from cluster.agents.policy import outcomes, text
 from cluster.agents.policy.replies import Approval, Rejection
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.runner import prompts
@@ -58,14 +58,17 @@ class Reviewer(Agent):
 
     def wanted(self, board: Seen) -> list[str]:
         """The submissions that await its verdict."""
-        now, names = self.pool.clock.monotonic(), scheduling.reviewable(board, self.connection.principal)
+        now, names = self.pool.clock.monotonic(), self.pool.shared.offers(board).reviewable(self.connection.principal)
         keys = [key for name in names if (key := (name, board.tasks[name].claims)) not in self._own_work]
         return [key[0] for key in keys if self.pool.undecided.get(key, (0, now))[1] <= now]
 
+    def places(self, task: str, board: Seen) -> int:
+        """How many verdicts are missing. If the rules were lowered, one verdict decides."""
+        return max(1, board.rules.approvals - len(board.tasks[task].verdicts))
+
     async def take(self, task: str, board: Seen) -> Result:
         """Review a submission, unless enough others are at it."""
-        missing = board.rules.approvals - len(board.tasks[task].verdicts)
-        with self.pool.reserve(task, max(1, missing)) as is_free:  # if the rules were lowered, one verdict decides
+        with self.pool.reserve(task, self.places(task, board)) as is_free:
             if not is_free:
                 return Result.NOT_STARTED
             board = await self.connection.read()  # another reviewer may have just freed the place

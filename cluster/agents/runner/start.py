@@ -15,7 +15,7 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Identity, Launcher, SandboxMode
 from cluster.agents.names import Name
-from cluster.agents.runner.pool import Agent, Options, Pool
+from cluster.agents.runner.pool import Agent, Options, Pool, Shared
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.runner.worker import Worker
@@ -64,15 +64,15 @@ async def run_agents(
     await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
     repository = GitRepository(Workspaces(home, clock, sandbox))
     reserve = partial(_reserve, home.folder / "reviews")
-    running: list[Agent] = []
+    shared = Shared()
     pools = {
-        team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, running)
+        team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, shared)
         for team in teams
     }
     async with AsyncExitStack() as stack:
         person = await stack.enter_async_context(member.client(home.key(), Policy(budget=START_SECONDS)))
         try:
-            await Board(person, member.project).read()
+            await Board(person, member.project, shared.view).read()
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None

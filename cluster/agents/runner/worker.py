@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
 from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Submission
-from cluster.agents.policy import outcomes, scheduling, text
+from cluster.agents.policy import outcomes, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
 from cluster.agents.policy.replies import subject_in
 from cluster.agents.policy.runs import Unavailability
@@ -53,9 +53,8 @@ class Worker(Agent):
 
     def wanted(self, board: Seen) -> list[str]:
         """Claims that this agent still has from before a crash; else the tasks that should be claimed."""
-        claimed = board.in_state(TaskState.CLAIMED)
-        mine = [name for name in claimed if board.tasks[name].owner == self.connection.principal]
-        return mine or scheduling.claimable(board)
+        offers = self.pool.shared.offers(board)
+        return offers.claimed_by(self.connection.principal) or offers.claimable
 
     async def take(self, task: str, board: Seen) -> Result:
         """Claim a task and do it."""
@@ -97,17 +96,11 @@ class Worker(Agent):
             held = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
             self.say(f"has done {task}: {result.submission.size}{held}")
             return Result.SUBMITTED
-        if isinstance(result, Unavailability) and result.cause is AttemptCause.MACHINE and self._is_short():
-            ending = outcomes.unavailability(result)  # the pool waits until there is room again
-        else:
-            ending = self.settle(task, attempt.started_ms, result)
+        ending = self.settle(task, attempt.started_ms, result)
         await attempt.end(ending)
         where = f" (all output: {attempt.execution.transcript})" if attempt.execution else ""
         self.say(f"{_OUTCOMES[ending.outcome].format(task=task)}: {ending.reason}{where}")
         return Result.NOT_SUBMITTED
-
-    def _is_short(self) -> bool:
-        return self.pool.repository.shortage() is not None
 
     async def _work(self, attempt: Attempt, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
         """Run the command, and publish whatever comes of it."""

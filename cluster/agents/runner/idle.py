@@ -1,0 +1,73 @@
+"""Agents that wait for work. They share one timer and are woken one by one, so that their number costs nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from math import inf
+from typing import Generic, TypeVar
+
+from cluster.runtime.clock import Clock, Handle
+
+IDLE_SECONDS = 60.0
+"""One of the idle agents reads the board at least this often, in case the news was missed."""
+
+A = TypeVar("A")
+
+
+class IdleAgents(Generic[A]):
+    """The idle agents of one pool and role, in the order in which they became idle."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._resting: dict[A, asyncio.Future[None]] = {}
+        self._timer: Handle | None = None
+        self._due = inf
+
+    @property
+    def agents(self) -> list[A]:
+        """Those that rest now."""
+        return list(self._resting)
+
+    async def rest(self, agent: A, seconds: float) -> None:
+        """Return when the agent is woken. After ``seconds`` at the latest, one of the idle agents is."""
+        woken = self._resting[agent] = asyncio.get_running_loop().create_future()
+        self._wake_first_within(min(seconds, IDLE_SECONDS))
+        try:
+            await woken
+        finally:
+            self._resting.pop(agent, None)
+            if not self._resting:
+                self._stop_timer()
+
+    def wake(self, agent: A) -> None:
+        """Wake an agent that rests."""
+        woken = self._resting.pop(agent)
+        if not woken.cancelled():
+            woken.set_result(None)
+
+    def wake_first(self) -> None:
+        """Wake the agent that has rested longest, if there is one."""
+        if self._resting:
+            self.wake(next(iter(self._resting)))
+
+    def wake_all(self) -> None:
+        """Wake every agent."""
+        for agent in self.agents:
+            self.wake(agent)
+
+    def _wake_first_within(self, seconds: float) -> None:
+        due = self._clock.monotonic() + seconds
+        if due < self._due:
+            self._stop_timer()
+            self._timer, self._due = self._clock.call_later(seconds, self._on_timer), due
+
+    def _on_timer(self) -> None:
+        self._stop_timer()
+        self.wake_first()
+        if self._resting:
+            self._wake_first_within(IDLE_SECONDS)
+
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer, self._due = None, inf
