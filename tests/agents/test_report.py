@@ -2,8 +2,11 @@
 
 from msgspec.structs import replace
 
+from cluster.agents.home import Home
+from cluster.agents.local import records
+from cluster.agents.local.files import record_file
 from cluster.agents.policy.report import RunRecord, RunState, news_beyond, report_lines, report_of
-from swoosh.state import Attempt, BoardTask, TaskRules, Usage, Wait
+from swoosh.state import Attempt, BoardTask, Check, MergeQueue, TaskRules, Usage, Wait
 
 COMMIT = "c" * 40
 
@@ -54,7 +57,7 @@ def test_while_agents_run_only_what_they_cannot_do_needs_the_user():
 def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
     lines = "\n".join(report_lines(report(now_ms=3 * 3_600_000, state=RunState.STOPPED))).splitlines()
     assert lines[0] == "atlas: `swoosh up` was stopped. This is the board as it was 3 h ago."
-    assert lines.count("Needs you:") == 1 and "  parser: Write it Needs you:" in lines
+    assert lines.count("Needs you:") == 1 and "  parser: Write it Needs you: (unchecked)" in lines
     for subject, command in {
         "asked: the agent asks: Which language?": "swoosh task answer asked",
         "failed: has no tries left: the check fails": "swoosh task retry failed",
@@ -95,3 +98,41 @@ def test_it_says_why_open_tasks_were_not_done():
     }
     lines = "\n".join(report_lines(report(tasks=TASKS | waiting))).split("Still open:\n")[1].splitlines()
     assert lines[0] == "  later: after asked" and lines[1].endswith("there is no lexer") and not lines[2]
+
+
+def test_it_says_which_merges_were_checked_and_what_came_past_the_queue():
+    rules = TaskRules(check="make test", setup="npm ci")
+
+    def merged(rules, **more):
+        return BoardTask("", state="MERGED", checks=(Check(1, "batch", COMMIT, rules.check_hash, "passed", **more),))
+
+    tasks = {
+        "a": merged(rules),
+        "b": merged(rules, flaky=True),
+        "c": merged(replace(rules, check="")),
+        "d": TASKS["parser"],
+    }
+    found = report(rules=rules, tasks=tasks, queue=MergeQueue(flaky=2, foreign=("f" * 40,)))
+    assert [each.check for each in found.merged] == ["checked", "flaky", "unchecked", "unchecked"]
+    text = "\n".join(report_lines(found))
+    assert "flaky: 2 times" in text and "The latest: ffffffffff" in text
+    assert "flaky" not in "".join(report_lines(report()))
+
+
+def test_a_large_record_is_stored_by_its_changes(tmp_path):
+    home = Home(tmp_path, tmp_path)
+    home.folder.mkdir(exist_ok=True)
+    record = replace(RECORD, tasks={f"t{number}": BoardTask("Do it") for number in range(500)})
+    file, path = records.RecordFile(home), record_file(home)
+    file.store(record)
+    whole = path.stat().st_size
+    for number in range(400):
+        record = replace(record, as_of_ms=number, tasks={**record.tasks, f"t{2 * number}": TASKS["parser"]})
+        file.store(record)
+        if number == 2:
+            assert path.stat().st_size - whole < whole / 20
+            path.write_bytes(path.read_bytes()[:-9])  # as after a power failure
+            assert records.load(home).as_of_ms == 1
+            file = records.RecordFile(home)
+    assert records.load(home) == record and list(records.load(home).tasks) == list(record.tasks)
+    assert 1 < len(path.read_bytes().splitlines()) < 397, "it was written anew in between"

@@ -25,7 +25,7 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import end_in_order
 from swoosh.client import Board, Key, Unavailable
 from swoosh.client.tasks import Seen
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import BoardTask, MergeQueue, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -59,11 +59,11 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) ->
             yield
             yield
 
-        async def read(self) -> Seen:
+        async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
             answer = answers.pop(0)
             if isinstance(answer, Unavailable):
                 raise answer
-            return answer
+            return answer, MergeQueue()
 
     home, clock = Home(tmp_path, tmp_path / "gone"), ManualClock()  # neither log nor record can be written
     record = RunRecord(project=PROJECT, as_of_ms=0, rules=TaskRules(), tasks={})

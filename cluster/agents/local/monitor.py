@@ -23,6 +23,7 @@ from cluster.runtime.clock import Clock, within
 from swoosh.client import Board, ClientError, Unavailable
 from swoosh.client.tasks import Seen
 from swoosh.hlc import time_text
+from swoosh.state import MergeQueue
 from swoosh.text import legible
 
 REFRESH_SECONDS = 1.0
@@ -67,9 +68,8 @@ class Monitor:
     """Keeps the record of one run. ``agents_started`` is set when the first agent reports what it does."""
 
     def __init__(self, home: Home, board: Board, record: RunRecord, log: Log, clock: Clock) -> None:
-        self._home, self._board, self._log, self._clock = home, board, log, clock
-        self._record = record
-        self._stored: RunRecord | None = None
+        self._board, self._log, self._clock = board, log, clock
+        self._record, self._file = record, records.RecordFile(home)
         self._agents: dict[str, AgentStatus] = {}
         self.agents_started = asyncio.Event()
         self._store()
@@ -88,9 +88,9 @@ class Monitor:
 
     async def follow_board(self) -> None:
         """Tell what happens on the board, until this is cancelled."""
-        async for _ in self._board.changes("TASK_RENEWED"):
+        async for _ in self._board.changes("TASK_RENEWED", "CHECK_STARTED"):
             with suppress(Unavailable):  # the next change tells of this one, too
-                self._update(await self._board.read())
+                self._update(*await self._board.read_with_queue())
 
     async def refresh(self, display: Display) -> None:
         """Draw the summary and store the record every second, until this is cancelled."""
@@ -102,19 +102,17 @@ class Monitor:
     async def finish(self, state: RunState, error: str | None) -> RunRecord:
         """Record the end of the run, with the board as the agents have left it."""
         with suppress(ClientError, TimeoutError):
-            self._update(await within(self._clock, records.ASK_SECONDS, self._board.read()))
+            self._update(*await within(self._clock, records.ASK_SECONDS, self._board.read_with_queue()))
         self._record = replace(self._record, state=state, error=error)
         self._store()
         return self._record
 
-    def _update(self, board: Seen) -> None:
+    def _update(self, board: Seen, queue: MergeQueue) -> None:
         for line in news_beyond(self._agents, self._record.tasks, board.tasks):
             self._log.say(line)
         now_ms = self._clock.wall_us() // 1000
-        self._record = replace(self._record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks)
+        self._record = replace(self._record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks, queue=queue)
 
     def _store(self) -> None:
-        if self._record is not self._stored:
-            with suppress(OSError):
-                records.store(self._home, self._record)
-                self._stored = self._record
+        with suppress(OSError):
+            self._file.store(self._record)

@@ -15,22 +15,58 @@ from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
+from swoosh.client.task_index import changed_tasks
 from swoosh.client.tasks import Seen
 from swoosh.errors import UNREADABLE
+from swoosh.state import BoardTask, MergeQueue
 
 ASK_SECONDS = 5.0
 """How long to wait for the cluster before the stored board is used."""
+SMALL_BYTES = 64 * 1024
+"""A record up to this size is always written whole."""
 
 
-def store(home: Home, record: RunRecord) -> None:
-    """Replace the stored record. A reader gets the old one or the new one, never a part.
+class RecordFile:
+    """The stored record of the present run.
 
-    Raises:
-        OSError: it cannot be written.
+    The file has one JSON document a line: a whole record, and then later records with only the tasks that have changed.
+    So storing costs as much as the change. The file is written anew before the later lines outgrow the first.
     """
-    draft = record_file(home).with_suffix(".new")
-    draft.write_bytes(msgspec.json.encode(record))
-    draft.replace(record_file(home))
+
+    def __init__(self, home: Home) -> None:
+        self._path = record_file(home)
+        self._stored: RunRecord | None = None
+        self._room = 0
+        """How many bytes may still be appended."""
+
+    def store(self, record: RunRecord) -> None:
+        """Bring the file up to date. A reader gets the old record or the new one, never a part.
+
+        Raises:
+            OSError: it cannot be written.
+        """
+        if record is self._stored:
+            return
+        stored, self._stored = self._stored, None  # a failed write may leave half a line, so the next one starts anew
+        if stored is None or self._room <= 0 or record.state is not RunState.RUNNING:
+            draft = self._path.with_suffix(".new")
+            self._room = draft.write_bytes(msgspec.json.encode(record)) - SMALL_BYTES
+            draft.replace(self._path)
+        else:
+            changes = replace(record, tasks=changed_tasks(stored.tasks, record.tasks))
+            with self._path.open("ab") as file:
+                self._room -= file.write(b"\n" + msgspec.json.encode(changes))
+        self._stored = record
+
+
+def load(home: Home) -> RunRecord | None:
+    """The stored record; None if there is none. A power failure may leave the file empty, or its last line cut off."""
+    record, tasks = None, dict[str, BoardTask]()
+    with suppress(FileNotFoundError, *UNREADABLE):
+        for line in record_file(home).read_bytes().splitlines():
+            record = msgspec.json.decode(line, type=RunRecord)
+            tasks |= record.tasks
+    return None if record is None else replace(record, tasks=tasks)
 
 
 async def current_report(home: Home, clock: Clock) -> Report:
@@ -40,22 +76,23 @@ async def current_report(home: Home, clock: Clock) -> Report:
         FileNotFoundError: there is neither.
     """
     project, is_up = home.membership().project, home.is_up
-    board = await _read_board(home) if is_up or not nodes_folder(home).exists() else None
-    record, now_ms = _load(home), clock.wall_us() // 1000
-    if board is not None:
+    answer = await _read_board(home) if is_up or not nodes_folder(home).exists() else None
+    record, now_ms = load(home), clock.wall_us() // 1000
+    if answer is not None:
+        board, queue = answer
         record = record or RunRecord(
             project=project, as_of_ms=now_ms, rules=board.rules, tasks={}, state=RunState.STOPPED
         )
-        record = replace(record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks)
+        record = replace(record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks, queue=queue)
     if record is None:
         raise FileNotFoundError(f"no report is stored for {home.top}, and its cluster does not answer; run `swoosh up`")
     if is_up and record.state is not RunState.RUNNING:  # a new run is just starting
         record = replace(record, state=RunState.RUNNING, error=None, warnings=(), halted={})
     elif not is_up and record.state is RunState.RUNNING:
         record = replace(record, state=RunState.KILLED)
-    if board is None and (why := shortage([home.folder])):  # on a full disk, the run could not record that
+    if answer is None and (why := shortage([home.folder])):  # on a full disk, the run could not record that
         record = replace(record, halted={**record.halted, "this machine": why})
-    return await report_on(home, record, now_ms, cluster_answers=board is not None)
+    return await report_on(home, record, now_ms, cluster_answers=answer is not None)
 
 
 async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answers: bool) -> Report:
@@ -73,16 +110,9 @@ async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answe
     )
 
 
-def _load(home: Home) -> RunRecord | None:
-    try:
-        return msgspec.json.decode(record_file(home).read_bytes(), type=RunRecord)
-    except (FileNotFoundError, *UNREADABLE):  # a power failure may leave it empty
-        return None
-
-
-async def _read_board(home: Home) -> Seen | None:
+async def _read_board(home: Home) -> tuple[Seen, MergeQueue] | None:
     membership = home.membership()
     with suppress(ClientError):
         async with membership.client(home.key(), Policy(budget=ASK_SECONDS)) as client:
-            return await Board(client, membership.project).read()
+            return await Board(client, membership.project).read_with_queue()
     return None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from enum import StrEnum
 
@@ -11,13 +10,16 @@ import msgspec
 
 from cluster.agents.policy.scheduling import needs_a_person
 from cluster.agents.policy.status import cause, diff_command, news, next_step, question, usage_text
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.text import SHORT, one_line
+from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.client.task_index import IndexedTasks, changed_tasks, totals_of
 from swoosh.client.tasks import Seen
 from swoosh.hlc import duration_text
-from swoosh.state import BoardTask, TaskRules, TaskState, Usage
+from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState, Usage
 
 LISTED_MAX = 20
 """How many merged tasks, and how many waiting ones, the report lists for a person."""
+FOREIGN_LISTED_MAX = 5
 _STATE_WORDS = {
     TaskState.OPEN: "open",
     TaskState.CLAIMED: "in progress",
@@ -56,6 +58,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     as_of_ms: int
     rules: TaskRules
     tasks: dict[str, BoardTask]
+    queue: MergeQueue = MergeQueue()
     state: RunState = RunState.RUNNING
     error: str | None = None
     options: tuple[str, ...] = ()
@@ -77,11 +80,12 @@ class Need(msgspec.Struct, frozen=True):
 
 
 class MergedTask(msgspec.Struct, frozen=True):
-    """A task, and the commit that merged it."""
+    """A task, the commit that merged it, and whether that was checked."""
 
     task: str
     title: str
     commit: str
+    check: CheckStatus
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,6 +96,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         counts: how many tasks are in each state.
         merged: oldest first.
         waiting: why open tasks have not been done, by their ids. Those that only await their turn are left out.
+        flaky_checks: how often the check has failed and then passed on the same tree.
+        foreign_commits: the latest commits that others have put on the target, without check or approval.
         usage: the sum over all attempts on the board, as far as their agents have reported it.
         commits: how many commits of the target the base branch lacks; None if git could not tell.
         take_over: the command that brings them there.
@@ -108,6 +114,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     needs_you: tuple[Need, ...]
     waiting: dict[str, str]
     warnings: tuple[str, ...]
+    flaky_checks: int
+    foreign_commits: tuple[str, ...]
     usage: Usage
     attempts_without_usage: int
     commits: int | None
@@ -120,6 +128,7 @@ def report_of(
     record: RunRecord, *, now_ms: int, cluster_answers: bool, commits: int | None, take_over: str | None, log: str
 ) -> Report:
     """The report on a run."""
+    record = msgspec.structs.replace(record, tasks=IndexedTasks.of(record.tasks))  # a stored one has no index
     merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
     usages = [attempt.usage for task in record.tasks.values() for attempt in task.attempts or ()]
     is_running = record.state is RunState.RUNNING
@@ -128,12 +137,14 @@ def report_of(
         state=record.state,
         error=record.error,
         age_ms=max(0, now_ms - record.as_of_ms),
-        finished=all(task.is_finished for task in record.tasks.values()),
+        finished=not record.board.unfinished,
         counts=counts_of(record.tasks),
-        merged=tuple(MergedTask(name, record.tasks[name].title, record.tasks[name].merged) for name in merged),
+        merged=tuple(_merged(name, record.board) for name in merged),
         needs_you=(*needs_of(record, unattended=not (is_running and record.options)), *_halted(record.halted)),
         waiting={name: why for name in record.board.in_state(TaskState.OPEN) if (why := cause(name, record.board))},
         warnings=record.warnings,
+        flaky_checks=record.queue.flaky,
+        foreign_commits=record.queue.foreign,
         usage=_total(usages),
         attempts_without_usage=usages.count(Usage()),
         commits=commits,
@@ -141,6 +152,11 @@ def report_of(
         start_first=None if cluster_answers or is_running else shlex.join(("swoosh", "up", *record.options)),
         log=log,
     )
+
+
+def _merged(name: str, board: Seen) -> MergedTask:
+    task = board.tasks[name]
+    return MergedTask(name, task.title, task.merged, check_status(task, board.rules))
 
 
 def news_beyond(agents: Collection[str], before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> list[str]:
@@ -155,13 +171,14 @@ def news_beyond(agents: Collection[str], before: Mapping[str, BoardTask], after:
         is_plain_submission = task.state == TaskState.DONE and not task.holds
         return task.agent in agents and (task.state == TaskState.CLAIMED or is_plain_submission)
 
-    return list(news(before, {name: task for name, task in after.items() if not is_told(name, task)}))
+    untold = {name: task for name, task in changed_tasks(before, after).items() if not is_told(name, task)}
+    return list(news({name: before[name] for name in untold if name in before}, untold))
 
 
 def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
     """How many tasks are in each state. States without a task are left out."""
-    counts = Counter(task.state for task in tasks.values())
-    return {state.value: counts[state] for state in TaskState if counts[state]}
+    counts = totals_of(tasks).counts
+    return {state.value: counts[state] for state in TaskState if counts.get(state)}
 
 
 def counts_text(counts: Mapping[str, int]) -> str:
@@ -171,9 +188,10 @@ def counts_text(counts: Mapping[str, int]) -> str:
 
 def needs_of(record: RunRecord, *, unattended: bool = False) -> Iterator[Need]:
     """The tasks that wait for the user. ``unattended``: no agents of this run are there to review a submission."""
-    for name, task in record.tasks.items():
+    for name in record.board.active:
+        task = record.tasks[name]
         why, step = cause(name, record.board), next_step(name, task)
-        if task.state == TaskState.ACCEPTED and not task.is_finished:
+        if task.state == TaskState.ACCEPTED:
             if task.delay or record.state is not RunState.RUNNING:
                 why = f"waits to be merged: {why}" if why else "is merged when `swoosh up` runs again"
                 yield Need(name, why, (f"swoosh task show {name}",) if task.delay else ())
@@ -210,7 +228,7 @@ def report_lines(report: Report) -> Iterator[str]:
     if report.merged:
         earlier = len(report.merged) - LISTED_MAX
         yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
-        yield from (f"  {each.task}: {one_line(each.title)}" for each in report.merged[-LISTED_MAX:])
+        yield from (f"  {each.task}: {one_line(each.title)} ({each.check})" for each in report.merged[-LISTED_MAX:])
     if report.needs_you:
         yield "\nNeeds you:"
         for need in report.needs_you:
@@ -220,6 +238,7 @@ def report_lines(report: Report) -> Iterator[str]:
         more = len(report.waiting) - LISTED_MAX
         yield "\nStill open:" if more <= 0 else f"\nStill open, besides {more} more (`swoosh tasks`):"
         yield from (f"  {name}: {why}" for name, why in list(report.waiting.items())[:LISTED_MAX])
+    yield from _queue_lines(report)
     if report.warnings:
         yield "\nWarnings at the start:"
         yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
@@ -236,6 +255,16 @@ def report_lines(report: Report) -> Iterator[str]:
         first = "   (`swoosh task` works only while it runs)" if report.needs_you else ""
         yield f"Go on:     {report.start_first}{first}"
     yield f"Log:       {report.log}"
+
+
+def _queue_lines(report: Report) -> Iterator[str]:
+    if report.flaky_checks:
+        times = "once" if report.flaky_checks == 1 else f"{report.flaky_checks} times"
+        yield f"\nThe check is flaky: {times} it failed and then passed on the same files. No task was blamed for that."
+    if report.foreign_commits:
+        latest = ", ".join(commit[:SHORT] for commit in report.foreign_commits[-FOREIGN_LISTED_MAX:])
+        yield f"\nThe target has commits that did not come through the merge queue. The latest: {latest}"
+        yield "They are kept, but count as neither checked nor approved. `swoosh audit` lists them all."
 
 
 def _state_text(report: Report) -> str:
