@@ -9,12 +9,11 @@ import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
-from cluster.agents.merging.batches import AGAIN_SECONDS
 from cluster.agents.merging.merger import Merger
+from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
+from cluster.agents.merging.repository import RECORDED, GitMergeRepository
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.target import TARGET
-from swoosh.client import Board, Refused
-from swoosh.outcome import Code
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import Killed
 
@@ -160,21 +159,6 @@ async def test_a_conflict_goes_back_with_the_files_and_the_other_task(story: Sto
     assert story.merges() == ["first", "second"]
 
 
-async def test_a_cluster_that_knows_no_conflicts_counts_a_failure(story: Story, monkeypatch) -> None:
-    reopen = Board.reopen
-
-    async def released(*arguments, conflict=False, **more):
-        return Refused(Code.INPUTS_INVALID) if conflict else await reopen(*arguments, **more)
-
-    monkeypatch.setattr(Board, "reopen", released)
-    await story.rules()
-    for name in ("first", "second"):
-        await story.work(name, {"readme": name})
-    await story.merge()
-    task = (await story.tasks())["second"]
-    assert (task.state, task.failures, story.said) == ("OPEN", 1, [])
-
-
 async def test_setup_and_included_files_come_before_each_check(story: Story) -> None:
     story.base = story.atlas.commit({".gitignore": ".env\nbuilt\n", ".worktreeinclude": ".env\n", ".env": "port"})
     await story.rules("test -e .env && cmp readme built", setup="cp readme built")
@@ -253,10 +237,11 @@ async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: Story,
 
 
 async def test_a_check_that_fails_now_and_then_costs_nobody_a_try(story: Story, tmp_path: Path) -> None:
-    await story.rules(f"mkdir {tmp_path}/once && exit 1; rmdir {tmp_path}/once")
+    await story.rules(f"! mkdir {tmp_path}/once")
     await story.work("parser", {"parser": "text"})
     await story.merge()
     assert (story.merges(), (await story.tasks())["parser"].failures) == (["parser"], 0)
+    assert story.said == ["the check is flaky: it failed and then passed on the same files, so parser is not to blame"]
 
 
 async def test_a_commit_that_is_not_here_yet_waits_and_holds_nobody_up(story: Story) -> None:
@@ -276,33 +261,45 @@ async def test_a_commit_that_is_not_here_yet_waits_and_holds_nobody_up(story: St
 # --- exactly once -----------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("moment", ["before the branch moves", "after it", "report unheard", "report heard"])
-async def test_a_killed_merger_leaves_nothing_undone_and_nothing_twice(
-    story: Story, moment: str, monkeypatch: pytest.MonkeyPatch
+async def merged_once(story: Story) -> None:
+    await story.merge()
+    assert (story.merges(), story.said) == (["first", "second"], [])
+    assert await story.states() == {"first": "MERGED", "second": "MERGED"}
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+async def test_a_merger_that_is_killed_at_the_move_leaves_nothing_undone_and_nothing_twice(
+    story: Story, has_moved: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await story.rules("true")
     await story.work("first", {"first": "text"})
     await story.work("second", {"second": "text"})
     move = Branches.move
-    if "report" in moment:
-        story.world.dies = (0, moment == "report heard")
-    else:
 
-        async def dying(self: Branches, branch: str, commit: str, old: str) -> bool:
-            if old and moment == "after it":
-                await move(self, branch, commit, old)
-            if old:
-                raise Killed
-            return await move(self, branch, commit, old)
+    async def dying(self: Branches, branch: str, commit: str, old: str) -> bool:
+        moved = (has_moved or not old) and await move(self, branch, commit, old)
+        if old:
+            raise Killed
+        return moved
 
-        monkeypatch.setattr(Branches, "move", dying)
+    monkeypatch.setattr(Branches, "move", dying)
     with pytest.raises(Killed):
         await story.merge()
     monkeypatch.setattr(Branches, "move", move)
+    await merged_once(story)
+    assert len((await story.queue()).checks) == 1
+
+
+@pytest.mark.parametrize(("step", "is_heard"), [(2, False), (4, True)], ids=["result of the check", "first merge"])
+async def test_so_does_one_that_is_killed_at_a_report(story: Story, step: int, is_heard: bool) -> None:
+    await story.rules("true")
+    await story.work("first", {"first": "text"})
+    await story.work("second", {"second": "text"})
+    story.world.dies = (step, is_heard)
+    with pytest.raises(Killed):
+        await story.merge()
     story.world.dies = None
-    await story.merge()
-    assert story.merges() == ["first", "second"]
-    assert await story.states() == {"first": "MERGED", "second": "MERGED"}
+    await merged_once(story)
 
 
 async def test_work_that_a_person_takes_back_during_the_check_is_not_merged(story: Story, tmp_path: Path) -> None:
@@ -416,7 +413,9 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
     board = story.board("pam")
     home = await home_of(story.atlas.path)
     story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.worktrees / "merge-of-an-old-version"))
-    running = asyncio.ensure_future(Merger(board, home, story.clock, story.said.append).run())
+    running = asyncio.ensure_future(
+        Merger(board, GitMergeRepository(home, story.clock), story.clock, story.said.append).run()
+    )
     for name in ("first", "second"):
         await story.work(name, {name: "text"})
         board.news.put_nowait(None)
@@ -431,4 +430,4 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
         each.cancel()
     await asyncio.wait([waiting, running])
     assert list(story.atlas.path.parent.rglob("readme")) == [story.atlas.path / "readme"]
-    assert story.atlas.git("for-each-ref", "refs/swoosh") == ""
+    assert story.atlas.git("for-each-ref", "--format=%(refname)", "refs/swoosh") == RECORDED

@@ -17,7 +17,7 @@ from cluster.agents.policy.target import TARGET
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.client.transport import SystemEntropy
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import BoardTask, MergeQueue, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -98,6 +98,9 @@ class Story:
 
     async def tasks(self) -> dict[str, BoardTask]:
         return (await self.board("alice").read()).tasks
+
+    async def queue(self) -> MergeQueue:
+        return (await self.board("alice").read_with_queue())[1]
 
     async def states(self) -> dict[str, str]:
         return {name: task.state for name, task in (await self.tasks()).items()}

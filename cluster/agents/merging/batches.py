@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
 from collections import OrderedDict
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
@@ -12,16 +14,16 @@ from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
 from cluster.agents.merging.notes import ALL, Notes
 from cluster.agents.merging.reasons import Reasons
-from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
 from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
 from cluster.agents.policy.queue import Candidate, Results
-from cluster.agents.policy.target import Target
+from cluster.agents.policy.target import Target, merged_tasks
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckPurpose
 
-AGAIN_SECONDS = 600.0
-"""How soon a target that fails its own check is checked again. The cause may lie outside the repository."""
+REPAIRS_AGAIN_SECONDS = 3_600.0
+"""How soon the submissions that have not mended a broken target are all tried again."""
 _MERGES_KEPT = 4_096
 
 
@@ -49,7 +51,9 @@ class Batches:
         """The last commit that has landed, and the trial merge with the same files and submissions."""
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """Submissions that are in this repository, and have no work of these discarded tips."""
-        self._retest_at = 0.0
+        self._retest_at = self._repairs_at = -math.inf
+        self._repairs_after = 0
+        """The number of the last check before the submissions were last tried on a broken target."""
         self._largest = queue.BATCH_MAX
         self._unusable: dict[str, str] = {}
         """Submissions for which git has failed, with its error."""
@@ -66,6 +70,8 @@ class Batches:
         """Take the next step with these waiting tasks: run one check, send tasks back, or return a batch."""
         tip = Merged(target.tip, await self._repository.tree(target.tip))
         results = snapshot.results(tip.tree)
+        if self._clock.monotonic() >= self._repairs_at:
+            self._repairs_at, self._repairs_after = math.inf, max((each.number for each in results.checks), default=0)
         row = await self._row(snapshot, target, names, results)
         if isinstance(row, Progress):
             return row
@@ -85,8 +91,10 @@ class Batches:
             case queue.Blame(check):
                 name = candidates[0].task
                 failure = await self._reasons.failure(snapshot, target, name, check)
-                await self._log.failed(name, snapshot.waiting[name], *failure)
+                if await self._log.still_holds(snapshot, [name]):
+                    await self._log.failed(name, snapshot.waiting[name], *failure)
             case queue.TargetBroken():
+                self._repairs_at = min(self._repairs_at, self._clock.monotonic() + REPAIRS_AGAIN_SECONDS)
                 why = f"because it fails by itself: {snapshot.queue.target_failure}"
                 self._notes.note(ALL, f"only work that mends {target.branch} is merged now, {why}")
                 return Progress.BLOCKED
@@ -132,16 +140,16 @@ class Batches:
                 self._unusable[snapshot.waiting[name].commit] = str(error)
                 merged = self._waits(name, str(error))
             sent_back |= merged is Progress.CHANGED
-            if isinstance(merged, Merged) and not results.is_no_repair(merged.tree):
+            if isinstance(merged, Merged) and not results.is_no_repair(merged.tree, self._repairs_after):
                 row[name] = last = merged
         return Progress.CHANGED if sent_back else row
 
     async def _on_top(self, snapshot: Snapshot, target: Target, name: str, last: Merged | None) -> Merged | Progress:
         commit = snapshot.waiting[name].commit
         if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
-            merged = await self._merge(last.commit, commit, snapshot)
-            if isinstance(merged, Merged):
-                return merged
+            with suppress(RepositoryError):  # that may be the fault of an earlier submission in the row
+                if isinstance(merged := await self._merge(last.commit, commit, snapshot), Merged):
+                    return merged
         alone = await self.fits(snapshot, target, name)
         return Progress.NOTHING if last is not None and isinstance(alone, Merged) else alone
 
@@ -170,7 +178,10 @@ class Batches:
         if (commit, snapshot.queue.discarded) in self._usable:
             return False
         for tip in snapshot.queue.discarded:
-            if await self._repository.has(tip) and await self._repository.shares_beyond(commit, tip, target.tip):
+            if await self._repository.has(tip):
+                if await self._repository.shares_beyond(commit, tip, target.tip):
+                    return True
+            elif merged_tasks(await self._repository.history(commit, without=[target.tip], first_parent=False)):
                 return True
         waiting = {task.commit for task in snapshot.waiting.values()}
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}

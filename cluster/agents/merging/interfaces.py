@@ -68,6 +68,11 @@ class MergeRepository(Protocol):
         """Whether the branches are those of a remote, so that reading them costs a call."""
         ...
 
+    @property
+    def machine(self) -> str:
+        """A few hex digits that differ between the places where checks run, and stay the same over a restart."""
+        ...
+
     def reserved(self) -> AbstractAsyncContextManager[bool]:
         """Keeps the other mergers of this machine out, and yields False if one of them is here already. It removes
         what earlier mergers have left behind, and at its end what this one has.
@@ -110,7 +115,11 @@ class MergeRepository(Protocol):
     # --- commits ------------------------------------------------------------------------------------------------------
 
     async def has(self, commit: str, branch: str = "") -> bool:
-        """Whether this repository has a commit, if need be after fetching it or the ``branch`` that it is on."""
+        """Whether this repository has a commit, if need be after fetching it or the ``branch`` that it is on.
+
+        Raises:
+            RemoteAway: it is not here, and the remote did not answer.
+        """
         ...
 
     async def contains(self, tip: str, commit: str) -> bool:

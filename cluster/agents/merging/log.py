@@ -37,11 +37,15 @@ class NotRecorded(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The board at one moment. ``waiting`` are the accepted tasks that have a commit, longest waiting first."""
+    """The board at one moment. ``waiting`` are the accepted tasks that have a commit, longest waiting first.
+
+    ``machine`` is that of the merger which has read it.
+    """
 
     board: Seen
     queue: MergeQueue
     waiting: dict[str, BoardTask]
+    machine: str
 
     @property
     def rules(self) -> TaskRules:
@@ -51,7 +55,7 @@ class Snapshot:
     def results(self, target_tree: str) -> Results:
         """What is known of checks, for a target with this tree."""
         checks = chain(self.queue.checks, *(task.checks or () for task in self.waiting.values()))
-        return Results(checks, self.rules.check_hash, target_tree)
+        return Results(checks, self.rules.check_hash, self.machine, target_tree)
 
 
 class QueueLog:
@@ -60,8 +64,8 @@ class QueueLog:
     Every method may raise ``Unavailable``, and each step ``NotRecorded``.
     """
 
-    def __init__(self, board: Board, clock: Clock, notes: Notes) -> None:
-        self._board, self._clock, self._notes = board, clock, notes
+    def __init__(self, board: Board, clock: Clock, notes: Notes, machine: str) -> None:
+        self._board, self._clock, self._notes, self._machine = board, clock, notes, machine
         self._memory: Tasks | None = None
         """Stands in for the log of a cluster with an older statechart."""
         self._unrecorded: tuple[FinishedCheck, str] | None = None
@@ -79,14 +83,14 @@ class QueueLog:
         """The board, after a check that could not be recorded earlier has been recorded."""
         await self._record_check()
         board, queue = await self._board.read_with_queue()
-        accepted = ((name, board.tasks[name]) for name in board.in_state(TaskState.ACCEPTED))
-        waiting = {name: task for name, task in sorted(accepted, key=lambda item: item[1].since_ms) if task.commit}
+        accepted = [(name, task) for name in board.active if (task := board.tasks[name]).state == TaskState.ACCEPTED]
+        waiting = dict(sorted(accepted, key=lambda item: (item[1].since_ms, item[1].number)))
         if self._memory is not None:
             queue = self._memory.queue or MergeQueue()
             for name, known in self._memory.entries.entries():
                 if name in waiting and waiting[name].since_ms == known.since_ms:
                     waiting[name] = replace(waiting[name], checks=known.checks, check_failure=known.check_failure)
-        self._latest = Snapshot(board, queue, waiting)
+        self._latest = Snapshot(board, queue, waiting, self._machine)
         return self._latest
 
     async def still_holds(self, snapshot: Snapshot, tasks: Sequence[str] = ()) -> bool:
@@ -97,7 +101,7 @@ class QueueLog:
         same_tasks = all(
             name in now.waiting and now.waiting[name].commit == snapshot.waiting[name].commit for name in tasks
         )
-        same_target = (now.queue.commit, now.queue.discarded) == (snapshot.queue.commit, snapshot.queue.discarded)
+        same_target = (now.queue.commit, now.queue.resets) == (snapshot.queue.commit, snapshot.queue.resets)
         return same_tasks and same_target and now.rules == snapshot.rules
 
     # --- checks and the target ----------------------------------------------------------------------------------------
@@ -132,7 +136,8 @@ class QueueLog:
     async def target_moved(self, snapshot: Snapshot, branch: str, commit: str, foreign: Sequence[str] = ()) -> bool:
         """Record the target's commit. Returns False if somebody else has recorded one since the snapshot."""
         latest = foreign[-limits.TARGET_COMMITS_KEPT :]
-        outcome = await self._board.target_moved(branch, commit, previous=snapshot.queue.commit, foreign=latest)
+        previous, resets = snapshot.queue.commit, snapshot.queue.resets
+        outcome = await self._board.target_moved(branch, commit, previous=previous, resets=resets, foreign=latest)
         if self._is_in_log(outcome):
             return isinstance(outcome, Accepted)
         self._memory = replace(self._memory or Tasks(), queue=replace(snapshot.queue, branch=branch, commit=commit))

@@ -28,13 +28,20 @@ from cluster.agents.merging.target import Progress, TargetKeeper
 from cluster.agents.policy.queue import BATCH_MAX
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.target import Target, is_merge_of, landed
-from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.clock import Bell, Clock
+from cluster.runtime.together import end_all
 from swoosh.client import Board, Unavailable
 from swoosh.client.tasks import QUIET
 
 LOOK_SECONDS = 5.0
 REMOTE_LOOK_SECONDS = 60.0
 """How often the branches are polled. The board sends its changes by itself."""
+_NO_WORK = (
+    *QUIET,
+    *("TASK_RETURNED", "TASK_ATTEMPT_RECORDED", "TASK_ANSWERED", "TASK_EDITED"),
+    *("TASK_DELAYED", "TASK_MERGED", "TARGET_MOVED"),
+)
+"""Steps that give a merger nothing to do."""
 _LATEST_COMMITS = 4 * BATCH_MAX
 """Among how many of the target's commits a merge that was not reported yet is looked for."""
 
@@ -58,10 +65,11 @@ class Merger:
     ) -> None:
         self._board, self._repository, self._clock = board, repository, clock
         self._notes, self._messages = Notes(say), Messages(board)
-        self._log = QueueLog(board, clock, self._notes)
+        self._log = QueueLog(board, clock, self._notes, repository.machine)
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
-        self._target = TargetKeeper(repository, self._log, checks, self._notes)
+        self._target = TargetKeeper(repository, self._log, checks, self._notes, clock)
         self._batches = Batches(repository, self._log, checks, self._notes, clock)
+        self._bell = Bell()
         self._idle_at: Target | None = None
         """The target when nothing was left to do; None while something waits."""
 
@@ -80,19 +88,29 @@ class Merger:
 
     async def _follow_changes(self) -> None:
         seconds = REMOTE_LOOK_SECONDS if self._repository.is_remote else LOOK_SECONDS
-        events = self._board.changes(*QUIET)
-        event = asyncio.ensure_future(anext(events))
+        changed = asyncio.Event()
+        listening = asyncio.ensure_future(self._listen(changed))
         try:
             while True:
-                await self.catch_up()
-                while not await done_by(self._clock, self._clock.monotonic() + seconds, event):
-                    if not await self._is_idle():
-                        break
-                else:
-                    event.result()
-                    event = asyncio.ensure_future(anext(events))
+                if changed.is_set() or not await self._is_idle():
+                    changed.clear()
+                    await self.catch_up()
+                if not changed.is_set():
+                    await self._bell.rest(self._clock, seconds)
+                if listening.done():
+                    listening.result()
         finally:
-            event.cancel()
+            await end_all([listening])
+
+    async def _listen(self, changed: asyncio.Event) -> None:
+        """Note the board's changes. However many come during a check, one more pass follows."""
+        try:
+            async for _ in self._board.changes(*_NO_WORK):
+                changed.set()
+                self._bell.ring()
+        finally:
+            changed.set()
+            self._bell.ring()
 
     async def _is_idle(self) -> bool:
         with suppress(RepositoryError, OSError):
@@ -119,7 +137,7 @@ class Merger:
             return Progress.BLOCKED
         snapshot = await self._log.read()
         target = await self._target.read(snapshot.rules)
-        for part in (self._target.reconcile, self._report, self._can_move, self._target.take_in, self._deliver):
+        for part in (self._target.reconcile, self._report, self._target.take_in, self._serve_queue):
             if (progress := await part(snapshot, target)) is not Progress.NOTHING:
                 return progress
         if not snapshot.waiting:
@@ -148,13 +166,13 @@ class Merger:
             await self._log.merged(name, checked[name], commit, check)
         return Progress.CHANGED
 
-    async def _can_move(self, _snapshot: Snapshot, target: Target) -> Progress:
-        return Progress.NOTHING if await self._target.can_move(target) else Progress.BLOCKED
+    async def _serve_queue(self, snapshot: Snapshot, target: Target) -> Progress:
+        if not snapshot.waiting:
+            return Progress.NOTHING
+        return await self._deliver(snapshot, target) if await self._target.can_move(target) else Progress.BLOCKED
 
     async def _deliver(self, snapshot: Snapshot, target: Target) -> Progress:
         """Take the next step with the waiting submissions."""
-        if not snapshot.waiting:
-            return Progress.NOTHING
         step = await self._batches.advance(snapshot, target, list(snapshot.waiting))
         if isinstance(step, Progress):
             return step

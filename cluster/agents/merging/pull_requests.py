@@ -65,7 +65,7 @@ class Requester(Merger):
             raise GitError("the board's rules name no base branch; a pull request needs one")
         found = await self._find(name, task.commit, base)
         if found and found.state == "merged":
-            await self._branches.forget(name, found.head)
+            await self._repository.forget([name], found.head)
             await self._log.merged(name, task, found.merged)
             return Progress.CHANGED
         if found and found.state == "closed":

@@ -12,6 +12,8 @@ from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck
 from swoosh.state import CheckOutcome, CheckPurpose
 
+AGAIN_SECONDS = 600.0
+"""How soon a failed check that holds up the queue is run again. The cause may lie outside the repository."""
 _OUTCOMES = {CheckStatus.PASSED: CheckOutcome.PASSED, CheckStatus.SETUP_FAILED: CheckOutcome.SETUP_FAILED}
 _TASKS_NAMED = 5
 
@@ -34,7 +36,7 @@ class RecordedChecks:
         """Check a commit into which these tasks were merged.
 
         The board first gets the present reasons why tasks wait: with an outdated one, it would seem during a long check
-        that only a person can help. A ``retest`` of a broken target leaves them as they are.
+        that only a person can help. A ``retest`` of files that are known to fail leaves them as they are.
         """
         rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
         if rules.check or rules.setup:
@@ -53,6 +55,7 @@ class RecordedChecks:
             duration_ms=round((self._clock.monotonic() - began) * 1000),
             output=result.output,
             failure=result.text,
+            machine=snapshot.machine,
         )
         await self._log.finish_check(check)
         if result.passed and snapshot.results(merged.tree).failures(merged.tree):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import shlex
 from enum import Enum, auto
+from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import ALL, BASE, TAKEN_BACK, Notes
-from cluster.agents.merging.recorded_checks import RecordedChecks
+from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
 from cluster.agents.policy.target import (
     TARGET,
     Committer,
@@ -22,6 +23,7 @@ from cluster.agents.policy.target import (
     remedy,
 )
 from cluster.agents.policy.text import SHORT, listed, named_files
+from cluster.runtime.clock import Clock
 from swoosh.state import CheckPurpose, TaskRules
 
 _TASKS_NAMED = 10
@@ -42,17 +44,27 @@ class _DoesNotFit(Exception):
     """Commits cannot go onto the target, for the reason given."""
 
 
+class _Run(NamedTuple):
+    """A check of commits that are no submissions. If it has failed, that is believed ``until`` a time."""
+
+    tree: str
+    rules: TaskRules
+    output: str
+    until: float
+
+
 class TargetKeeper:
     """Makes every move of the target for one merger."""
 
-    def __init__(self, repository: MergeRepository, log: QueueLog, checks: RecordedChecks, notes: Notes) -> None:
-        self._repository, self._log, self._checks, self._notes = repository, log, checks, notes
+    def __init__(
+        self, repository: MergeRepository, log: QueueLog, checks: RecordedChecks, notes: Notes, clock: Clock
+    ) -> None:
+        self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
         self._left_out: Target | None = None
         """The target when the newest commits of the base branch could not be merged into it."""
         self._up_to_date: Target | None = None
         """The target when it last had all commits of the base branch."""
-        self._failure = ("", "", "")
-        """The tree, the rules and the output of the last check of other commits than submissions that has failed."""
+        self._last_run: _Run | None = None
 
     async def read(self, rules: TaskRules) -> Target:
         """The branches. Read the board first: a branch is moved before its commit is recorded."""
@@ -209,6 +221,8 @@ class TargetKeeper:
         if not is_older and await self._repository.contains(target.tip, target.base_tip):
             self._up_to_date = target
             return Progress.NOTHING
+        if not await self.can_move(target):
+            return Progress.BLOCKED
         try:
             if is_older or await self._repository.contains(target.base_tip, target.tip):
                 newest = Merged(target.base_tip, await self._repository.tree(target.base_tip))
@@ -283,9 +297,9 @@ class TargetKeeper:
         results = snapshot.results(await self._repository.tree(target.tip))
         if merged.tree == results.target or results.has_passed(merged.tree):
             return True
-        tree, rules, text = self._failure
-        if results.has_failed(merged.tree) and (tree, rules) == (merged.tree, target.rules.check_hash):
-            raise _DoesNotFit(text)
-        result = await self._checks.run(snapshot, CheckPurpose.COMMITS, merged)
-        self._failure = merged.tree, target.rules.check_hash, result.text
+        last = self._last_run if self._last_run and self._last_run[:2] == (merged.tree, target.rules) else None
+        if last and results.has_failed(merged.tree) and self._clock.monotonic() < last.until:
+            raise _DoesNotFit(last.output)
+        result = await self._checks.run(snapshot, CheckPurpose.COMMITS, merged, retest=results.has_failed(merged.tree))
+        self._last_run = _Run(merged.tree, target.rules, result.text, self._clock.monotonic() + AGAIN_SECONDS)
         return False

@@ -2,7 +2,7 @@
 
 The accepted submissions are merged into the target one on top of the other, without moving it. That gives a row of
 candidates, each with a git tree. All that the policy knows are the recorded checks of trees, so a merger that starts
-anew, or a second one, goes on with a bisection where it stands.
+anew goes on with a bisection where it stands.
 
 - A batch is the first few candidates. Only its last tree is checked; if that passes, all of them land.
 - If a tree has failed, the first half of the candidates up to it is checked next.
@@ -76,11 +76,14 @@ Decision = CheckBatch | CheckTarget | Land | Blame | TargetBroken
 
 
 class Results:
-    """The recorded checks that ran the present commands, as they bear on a target with the tree ``target``."""
+    """The recorded checks that ran the present commands, as they bear on a target with the tree ``target``.
 
-    def __init__(self, checks: Iterable[Check], rules: str, target: str) -> None:
-        by_number = {each.number: each for each in checks if each.rules == rules}
-        self.target, self.checks = target, [by_number[number] for number in sorted(by_number)]
+    Only those of one ``machine`` count, since a failure elsewhere may be that machine's fault.
+    """
+
+    def __init__(self, checks: Iterable[Check], rules: str, machine: str, target: str) -> None:
+        by_number = {each.number: each for each in checks if (each.rules, each.machine) == (rules, machine)}
+        self.rules, self.target, self.checks = rules, target, [by_number[number] for number in sorted(by_number)]
         if not self.failures(target):  # what failed while the target itself did says nothing any more
             outages = [each for each in self.of(target) if not each.passed and each.purpose == CheckPurpose.TARGET]
             since = outages[-1].number if outages else 0
@@ -107,9 +110,11 @@ class Results:
         """Whether the target fails by itself."""
         return self.has_failed(self.target)
 
-    def is_no_repair(self, tree: str) -> bool:
-        """Whether the target is broken, and the submission that gives this tree does not mend it. It is passed over."""
-        return self.is_target_broken and self.has_failed(tree)
+    def is_no_repair(self, tree: str, after: int = 0) -> bool:
+        """Whether the target is broken, and a check with a higher number than ``after`` has confirmed that the
+        submission which gives this tree does not mend it. It is then passed over.
+        """
+        return self.is_target_broken and self.has_failed(tree) and self.failures(tree)[-1].number > after
 
 
 def batch_size(results: Results) -> int:
@@ -141,11 +146,11 @@ def decide(candidates: Sequence[Candidate], results: Results, *, retest: bool) -
 
 
 def _landing(candidates: Sequence[Candidate], results: Results) -> Land | None:
-    """The most candidates that have passed one check together."""
+    """The most candidates that have passed one check together, on any machine."""
     for size in range(len(candidates), 0, -1):
         last = candidates[size - 1]
         for check in last.checks:
-            is_valid = check.passed and check.tree == last.tree and check in results.checks
+            is_valid = check.passed and (check.tree, check.rules) == (last.tree, results.rules)
             if is_valid and all(check in each.checks for each in candidates[:size]):
                 return Land(size, check)
     return None

@@ -1,0 +1,47 @@
+"""What counts as merged by the queue, and what as foreign, on a target that anybody can write."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.agents.policy.target import Commit, Committer, Drift, Remedy, foreign_commits, landed, remedy
+from swoosh.state import BoardTask, Check
+
+PASSED, FAILED = Check(2, "batch", "tree-b", "", "passed"), Check(1, "batch", "tree-a", "", "failed")
+TASK = BoardTask("A", state="ACCEPTED", commit="work", checks=(FAILED, PASSED))
+
+
+def merge(name, tree, second="work", committer=Committer.MERGER):
+    return Commit(f"merge-{name}", tree, ("tip", second), f"Merge task {name}\n\nTask: {name}\n", committer)
+
+
+def test_a_task_has_landed_if_a_later_commit_of_its_batch_has_the_checked_tree():
+    assert landed("a", TASK, [merge("a", "tree-a"), merge("b", "tree-b", "other")]) == ("merge-a", PASSED)
+
+
+@pytest.mark.parametrize(
+    "commits",
+    [
+        [merge("a", "tree-a")],
+        [merge("b", "tree-b", "other"), merge("a", "tree-c")],
+        [merge("a", "tree-b", "earlier work")],
+        [merge("a", "tree-b", committer=Committer.PERSON)],
+    ],
+    ids=["its tree has failed", "the checked tree lies before it", "another submission", "merged by hand"],
+)
+def test_being_on_the_target_is_not_enough(commits):
+    assert landed("a", TASK, commits) is None
+
+
+def test_commits_of_others_and_unchecked_ones_are_foreign_whatever_they_call_themselves():
+    own, by_hand, unchecked = merge("a", "tree-b"), merge("b", "x", committer=Committer.PERSON), merge("c", "tree-c")
+    assert foreign_commits([by_hand, own, unchecked], {"tree-b"}) == [by_hand, unchecked]
+
+
+def test_only_a_trailer_names_a_task():
+    assert Commit("id", "tree", (), "Task: a\n\nNo trailer", Committer.MERGER).task is None
+
+
+def test_only_lost_merges_are_restored():
+    assert [remedy(drift, []) for drift in Drift] == [Remedy.RECORD] * 3
+    assert (remedy(Drift.REWOUND, ["a"]), remedy(Drift.DIVERGED, ["a"])) == (Remedy.FAST_FORWARD, Remedy.MERGE)

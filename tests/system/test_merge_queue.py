@@ -1,0 +1,185 @@
+"""Batches, bisection and the recorded target, with real git and real checks."""
+
+from __future__ import annotations
+
+import pytest
+
+from chaos.workload.solo import Solo
+from cluster.agents.policy.target import TARGET
+from cluster.config import packaged_chart
+from tests.helpers import worker_world
+from tests.helpers.merging import Story, sure
+
+
+@pytest.fixture
+def story(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    return Story(tmp_path)
+
+
+async def merged(story, *names, check="! ls *.bad"):
+    await story.rules(check)
+    for name in names:
+        await story.work(name, {name: "text"})
+    await story.merge()
+    return story.atlas.git("rev-parse", TARGET)
+
+
+def commit_on(story, parent, files):
+    """Put a commit of a person on the target."""
+    story.atlas.git("switch", "--quiet", "-C", TARGET, parent)
+    commit = story.atlas.commit(files)
+    story.atlas.git("switch", "--quiet", "main")
+    return commit
+
+
+# --- batches ----------------------------------------------------------------------------------------------------------
+
+
+async def test_a_batch_has_one_check_and_a_merge_commit_for_each_task(story):
+    tip = await merged(story, "a", "b", "c")
+    queue = await story.queue()
+    (check,) = queue.checks
+    assert (story.merges(), check.tasks, queue.commit, queue.running) == (["a", "b", "c"], 3, tip, None)
+    assert check.tree == story.atlas.git("rev-parse", f"{TARGET}^{{tree}}")
+    assert all(task.checks == (check,) for task in (await story.tasks()).values())
+
+
+async def test_a_new_merger_goes_on_with_a_bisection(story):
+    await story.rules("! ls *.bad")
+    for name in ("a", "b", "c.bad", "d"):
+        await story.work(name[0], {name: "text"})
+    while "ACCEPTED" in (await story.states()).values():
+        await (await story.merger())._pass()
+    assert (story.merges(), (await story.states())["c"]) == (["a", "b", "d"], "OPEN")
+    batches = [(each.tasks, each.passed) for each in (await story.queue()).checks if each.purpose == "batch"]
+    assert batches == [(4, False), (2, True), (1, False), (1, False), (1, True)]
+
+
+async def test_two_tasks_that_fail_together_are_told_about_each_other(story):
+    await story.rules("! { test -e rename && test -e caller; }")
+    for name in ("before", "rename", "between", "caller", "after"):
+        await story.work(name, {name: "text"})
+    await story.merge()
+    tasks = await story.tasks()
+    assert story.merges() == ["before", "rename", "between", "after"]
+    assert (tasks["caller"].fails_with, tasks["rename"].fails_with) == (("rename",), ("caller",))
+    assert "passes the check alone, but fails the check together with task rename (Write" in tasks["caller"].reasons[0]
+
+
+async def test_with_a_backlog_the_tasks_merged_meanwhile_are_only_named(story, monkeypatch):
+    monkeypatch.setattr("cluster.agents.merging.reasons.BACKLOG", 0)
+    await merged(story, "rename", "caller", "after", check="! { test -e rename && test -e caller; }")
+    assert "together with a task that was merged meanwhile (rename)" in (await story.tasks())["caller"].reasons[0]
+    assert "diagnosis" not in [each.purpose for each in (await story.queue()).checks]
+
+
+async def test_work_that_conflicts_only_with_a_bad_submission_is_merged(story):
+    await story.rules("! ls *.bad")
+    await story.work("bad", {"readme": "bad", "x.bad": "text"})
+    await story.work("good", {"readme": "good"})
+    await story.merge()
+    assert await story.states() == {"bad": "OPEN", "good": "MERGED"}
+
+
+async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path, monkeypatch):
+    await story.rules(f"echo >> {tmp_path}/runs")
+    await story.work("parser", {"parser": "text"})
+    merger, operator = await story.merger(), story.board("op").client
+    check = merger._repository.check
+
+    async def pausing(*arguments):
+        sure(await operator.propose("CONTROL_PAUSED", inputs={"reason": "lunch"}))
+        return await check(*arguments)
+
+    monkeypatch.setattr(merger._repository, "check", pausing)
+    await merger.catch_up()
+    assert await story.states() == {"parser": "ACCEPTED"}
+    sure(await operator.propose("CONTROL_RESUMED", inputs={"reason": "back"}))
+    await merger.catch_up()
+    assert (story.merges(), (tmp_path / "runs").read_text()) == (["parser"], "\n")
+
+
+async def test_a_cluster_with_statechart_4_gets_batches_too(tmp_path, monkeypatch):
+    older = next(chart for chart in packaged_chart().others if chart.version == "4")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(older, **how))
+    story = Story(tmp_path)
+    await story.rules("! ls *.bad")
+    for name, files in {"a": {"readme": "a"}, "b": {"b.bad": "x"}, "c": {"readme": "c"}, "d": {"d": "x"}}.items():
+        await story.work(name, files)
+    await story.merge()
+    tasks = await story.tasks()
+    assert (story.merges(), story.said, tasks["b"].failures, tasks["c"].failures) == (["a", "d"], [], 1, 1)
+    assert "b.bad" in tasks["b"].reasons[0] and "conflicts" in tasks["c"].reasons[0]
+
+
+# --- the log decides what the target is -------------------------------------------------------------------------------
+
+
+async def test_a_rewind_that_drops_merged_work_is_restored(story):
+    tip = await merged(story, "a", "b")
+    story.atlas.git("branch", "--force", TARGET, "main")
+    story.atlas.git("reflog", "expire", "--expire=now", "--all")
+    story.atlas.git("gc", "--quiet", "--prune=now")
+    await story.merge()
+    assert story.atlas.git("rev-parse", TARGET) == tip
+    (said,) = story.said
+    assert "lost the work on a, b" in said and said.endswith(f"swoosh target reset {story.base[:10]}")
+
+
+async def test_new_commits_on_a_rewound_target_are_kept_together_with_the_restored_work(story):
+    await merged(story, "a")
+    foreign = commit_on(story, "main", {"mine": "text"})
+    await story.merge()
+    assert (story.text("a"), story.text("mine"), (await story.queue()).foreign) == ("text", "text", (foreign,))
+    assert (await story.queue()).checks[-1].tree == story.atlas.git("rev-parse", f"{TARGET}^{{tree}}")
+
+
+@pytest.mark.parametrize("files", [{"a": "other text"}, {"x.bad": "text"}], ids=["conflict", "failure"])
+async def test_if_they_do_not_fit_that_work_nothing_is_merged_until_the_user_decides(story, files):
+    await merged(story, "a")
+    foreign = commit_on(story, "main", files)
+    await story.work("b", {"b": "text"})
+    await story.merge()
+    assert story.atlas.git("rev-parse", TARGET) == foreign
+    assert "it has lost the work on a" in (delay := (await story.tasks())["b"].delay) and "target reset" in delay
+
+
+async def test_a_reset_stands_and_work_on_top_of_what_it_discards_goes_back(story):
+    tip = await merged(story, "a")
+    await story.work("on-top", {"on-top": "text"}, after=TARGET)
+    await story.work("apart", {"apart": "text"})
+    reset = story.board("op").reset_target
+    sure(await reset(TARGET, story.base, previous=tip, discarded=tip, tasks=["a"], reason="a bad night"))
+    await story.merge()
+    tasks = await story.tasks()
+    assert (story.merges(), tasks["a"].state, (await story.queue()).resetting) == (["apart"], "OPEN", False)
+    assert (tasks["on-top"].state, tasks["on-top"].failures) == ("OPEN", 0)
+
+
+async def test_foreign_commits_are_reported_once_and_kept(story):
+    foreign = commit_on(story, await merged(story, "a"), {"mine": "text"})
+    await story.work("b", {"b": "text"})
+    await story.merge()
+    await story.merge()
+    assert (story.merges(), story.text("mine")) == (["a", "b"], "text")
+    assert [foreign[:10] in each and "neither checked nor approved" in each for each in story.said] == [True]
+
+
+@pytest.mark.parametrize(("file", "state"), [("good", "MERGED"), ("x.bad", "ACCEPTED")])
+async def test_a_submission_that_somebody_has_put_on_the_target_is_still_checked(story, file, state):
+    await merged(story)
+    story.atlas.git("branch", "--force", TARGET, await story.work("a", {file: "text"}))
+    await story.merge()
+    task = (await story.tasks())["a"]
+    assert (task.state, task.failures, task.checks[-1].passed) == (state, 0, state == "MERGED")
+
+
+async def test_a_deleted_target_begins_anew_and_says_where_its_work_is(story):
+    tip = await merged(story, "a")
+    story.atlas.git("branch", "--delete", "--force", TARGET)
+    await story.merge()
+    assert story.atlas.git("rev-parse", TARGET) == story.base
+    assert [each.endswith(f"git merge {tip[:10]}") for each in story.said] == [True]
