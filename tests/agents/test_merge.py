@@ -38,13 +38,14 @@ async def test_accepted_work_is_merged_in_order_and_the_history_says_who_did_it(
     assert (task.state, task.merged) == ("MERGED", story.atlas.git("rev-parse", TARGET))
     assert story.atlas.git("rev-parse", f"{TARGET}^2") == commit
     assert story.atlas.git("branch", "--list", "swoosh/tasks/*") == "", "their work is in the target"
-    assert story.atlas.git("log", "-1", "--format=%an %cn%n%B", f"{TARGET}~1").splitlines() == [
+    assert story.atlas.git("log", "-1", "--format=%an %cn%n%B", f"{TARGET}~1").splitlines()[:-1] == [
         "swoosh swoosh",
         "Merge task docs: Describe it Approved-by: the king",
         "",
         "Task: docs",
         "Done-by: ada (alice)",
         "Approved-by: bob",
+        "Checked: no, the project has no check",
     ]
     assert story.said == []
 

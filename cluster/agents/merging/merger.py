@@ -64,7 +64,7 @@ class Merger:
         check_seconds: float = CHECK_SECONDS,
     ) -> None:
         self._board, self._repository, self._clock = board, repository, clock
-        self._notes, self._messages = Notes(say), Messages(board)
+        self._notes, self._messages = Notes(say), Messages(board, say)
         self._log = QueueLog(board, clock, self._notes, repository.machine)
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
         self._target = TargetKeeper(repository, self._log, checks, self._notes, clock)
