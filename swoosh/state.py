@@ -432,8 +432,8 @@ class MergeQueue(Item, frozen=True):
     the latest ones, newest last, and ``flaky`` counts all flaky ones. ``target_failure`` is the end of the output if
     the target has failed its last check by itself. ``foreign`` are the latest commits that others have put on it.
 
-    ``discarded`` are the latest tips that a person has given up by resetting the target. ``resetting`` is true until a
-    merger has confirmed that the branch has followed.
+    ``discarded`` are the latest tips that a person has given up by resetting the target. ``resets`` counts the resets,
+    and ``resetting`` is true until a merger has confirmed that the branch has followed the last one.
     """
 
     branch: str = ""
@@ -445,6 +445,7 @@ class MergeQueue(Item, frozen=True):
     foreign: tuple[str, ...] = ()
     discarded: tuple[str, ...] = ()
     resetting: bool = False
+    resets: int = 0
 
 
 class BoardTask(Item, frozen=True):

@@ -239,8 +239,7 @@ def _with_rules(c: Context, rules: TaskRules) -> Mapping[str, Any]:
 
 @guard
 def tasks_fit_v2(c: Context) -> Verdict:
-    """Reads the board and the new tasks; refuses an id that is taken, an unknown dependency, a circle, or too many
-    unfinished tasks."""
+    """Reads the board; refuses an id that is taken, an unknown dependency, a circle, or too many unfinished tasks."""
     held, new = c.regions.tasks.entries, {task.id: task.after for task in c.inputs.tasks}
     faults = [f"there already is a task {name}; choose another id" for name in new if name in held]
     faults += [

@@ -91,12 +91,16 @@ class CheckedMerge(tasks.TaskMerge, frozen=True):
 
 @inputs
 class TargetMove(Inputs, frozen=True):
-    """The target's new commit, and the recorded one that it replaces. No merger made the ``foreign`` commits."""
+    """The target's new commit, and the recorded one that it replaces. No merger made the ``foreign`` commits.
+
+    ``resets`` is the number of resets that the sender knows of, since a reset may leave the recorded commit as it is.
+    """
 
     branch: TargetBranch
     commit: str
     previous: str = ""
     foreign: Annotated[tuple[str, ...], Meta(max_length=limits.TARGET_COMMITS_KEPT)] = ()
+    resets: Count = 0
 
     def __post_init__(self) -> None:
         tasks.check_commit("commit", self.commit)
@@ -221,8 +225,10 @@ def _passed(task: BoardTask, number: int) -> tuple[Check, ...]:
 
 @guard
 def target_unchanged(c: Context) -> Verdict:
-    """Reads the target's recorded commit; refuses a move from any other one."""
-    recorded = _queue(c).commit
+    """Reads the target's recorded commit; refuses a move from any other one, or one decided before a reset."""
+    recorded, resets = _queue(c).commit, _queue(c).resets
+    if isinstance(c.inputs, TargetMove) and c.inputs.resets != resets:
+        return refused(f"the number of resets of the target is {resets} by now; read the board, and decide again")
     if c.inputs.previous != recorded:
         return refused(f"the target's recorded commit is {recorded or 'none'} by now; read the board, and decide again")
     return passed(f"the target goes to {c.inputs.commit}")
@@ -242,9 +248,8 @@ def reset_target(c: Context) -> Mapping[str, Any]:
     """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted."""
     sent, queue, board = c.inputs, _queue(c), c.regions.tasks.entries
     discarded = attempts.latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT)
-    reset = replace(
-        queue, branch=sent.branch, commit=sent.commit, target_failure="", discarded=discarded, resetting=True
-    )
+    moved = replace(queue, branch=sent.branch, commit=sent.commit, target_failure="")
+    reset = replace(moved, discarded=discarded, resetting=True, resets=queue.resets + 1)
     lost = [(name, board[name]) for name in sent.tasks if name in board and _may_be_on_target(board[name])]
     return _changed(c, reset, [(name, _taken_back(c, task)) for name, task in lost])
 

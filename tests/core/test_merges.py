@@ -210,7 +210,7 @@ def test_only_the_latest_checks_and_commits_are_kept(story):
     assert story.tasks["parser"].checks == queue(story).checks[-limits.TASK_CHECKS_KEPT :]
     commits = [object_id(number) for number in range(limits.TARGET_COMMITS_KEPT + 2)]
     for commit in (*commits, commits[5]):
-        does(story, "TARGET_MOVED", previous=queue(story).commit, foreign=[commit])
+        does(story, "TARGET_MOVED", previous=queue(story).commit, resets=queue(story).resets, foreign=[commit])
         does(story, "TARGET_RESET", previous=TIP, discarded=commit)
     assert queue(story).foreign == queue(story).discarded == (*commits[2:5], *commits[6:], commits[5])
 
@@ -252,6 +252,15 @@ def test_a_merge_that_is_reported_after_a_reset_is_refused(story, drop, after):
     assert tries(story, "TASK_MERGED", check=1).failing_guard == "task_accepted"
     for task in story.tasks.values():
         assert (task.state, task.merged, task.checks, task.failures) == (after, "", msgspec.UNSET, 0)
+
+
+def test_a_move_that_was_decided_before_a_reset_does_not_undo_it(story):
+    """The branch was ahead of its recorded commit, so the reset leaves that commit as it is."""
+    does(story, "TARGET_MOVED", commit=BASE)
+    does(story, "TARGET_RESET", previous=BASE)
+    assert tries(story, "TARGET_MOVED", previous=BASE).failing_guard == "target_unchanged"
+    does(story, "TARGET_MOVED", commit=BASE, previous=BASE, resets=1)
+    assert tries(story, "TARGET_MOVED", previous=BASE).failing_guard == "target_unchanged"
 
 
 def test_who_wrote_discarded_work_before_the_upgrade_stays_its_author():

@@ -16,6 +16,7 @@ from chaos.workload.steer import AGENTS, ROLES, TOOLS, Move, Said, agreement, aw
 from swoosh import quorum
 from swoosh.chart import Transition
 from swoosh.outcome import Accepted
+from swoosh.state import MergeQueue
 
 STEPS = 200
 ENDS = ("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED")
@@ -222,9 +223,13 @@ def _check(at: At) -> Move:
     return Move("CHECK_FINISHED", {"purpose": "batch", "command": rules.check, "setup": rules.setup or "", **result})
 
 
-def _target(at: At) -> dict[str, str]:
-    recorded = at.r.tasks.queue.commit if at.r.tasks.queue else ""
+def _target(at: At) -> dict[str, Any]:
+    recorded = (at.r.tasks.queue or MergeQueue()).commit
     return {"branch": "swoosh/merged", "commit": f"{at.rng.randrange(10**9):040x}", "previous": recorded}
+
+
+def _move_target(at: At) -> Move:
+    return Move("TARGET_MOVED", _target(at) | {"resets": (at.r.tasks.queue or MergeQueue()).resets})
 
 
 def _reset(at: At) -> Move:
@@ -293,7 +298,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASK_DROPPED": _on_board("TASK_DROPPED", "OPEN", "TASKS_ADDED", "op", reason="not wanted"),
     "CHECK_STARTED": lambda at: Move("CHECK_STARTED", {"purpose": "target", "timeout_ms": 60_000}),
     "CHECK_FINISHED": _check,
-    "TARGET_MOVED": lambda at: Move("TARGET_MOVED", _target(at)),
+    "TARGET_MOVED": _move_target,
     "TARGET_RESET": _reset,
     "POLICY_BREACHED": _breach("POLICY_BREACHED"),
     "POLICY_UPDATED": _policy,

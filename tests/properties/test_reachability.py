@@ -9,6 +9,7 @@ on purpose are left out of the walks.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import product
 from random import Random
 
 import pytest
@@ -20,9 +21,10 @@ from swoosh.chart import Chart, load_chart
 from swoosh.outcome import Accepted
 from tests.helpers.walk import ENDS, At, Edge, random_move, taken, walk
 
-WALKS = [
-    (seed, seats, source) for seed in range(1, 5) for seats in (1, 3) for source in ("tidal", "backbeat", "always_open")
-]
+KINDS = list(product((1, 3), ("tidal", "backbeat", "always_open")))
+"""The seats of the council, and the source of windows."""
+WALKS = [(seed, *kind) for seed in range(1, 5) for kind in KINDS]
+SEEDS_MAX = 20
 LOOK_EVERY = 8
 MOVES_MAX = 150
 
@@ -72,17 +74,18 @@ def test_every_state_has_a_way_to_the_next_window(seed: int, seats: int, source:
 
 
 def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
-    """Every transition is accepted from every phase it lists, somewhere on the walks above."""
-    seen: set[Edge] = set()
-    for seed, seats, source in WALKS:
+    """Every transition is accepted from every phase it lists, on some walk. A new transition changes all walks, so
+    this takes as many as it needs."""
+    missed = {(row.name, phase) for row in the_chart().project.transitions.values() for phase in row.sources}
+    for seed, (seats, source) in product(range(1, SEEDS_MAX + 1), KINDS):
         at = beginning(seed, seats, source)
         for number, edge in enumerate(walk(at)):
-            seen.add(edge)
+            missed.discard(edge)
             if number % LOOK_EVERY == 0 or at.r.lifecycle.phase == "BOOT":
-                seen.update(ends(at))
-    listed = {(row.name, phase) for row in the_chart().project.transitions.values() for phase in row.sources}
-    missed = sorted(listed - seen)
-    assert not missed, f"the chart lists what cannot happen, or the walks are too tame: {missed}"
+                missed.difference_update(ends(at))
+        if not missed:
+            break
+    assert not missed, f"the chart lists what cannot happen, or the walks are too tame: {sorted(missed)}"
 
 
 @pytest.mark.parametrize(

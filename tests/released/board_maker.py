@@ -86,6 +86,7 @@ async def fill_queue(board: Board) -> None:
         steps.append(await board.judge(name, WORK, "approve"))
     batch = {"checked": WORK, "discarded": WORK}
     failed = FinishedCheck("batch", TREE, "failed", "", "npm ci", batch, 900, digest("sample", "output"), "1 failed")
+    failed = failed._replace(machine="0badcafe")
     steps.append(await board.finish_check(failed))
     steps.append(await board.finish_check(failed._replace(outcome="passed", failure="")))
     steps.append(await board.target_moved(TARGET, FOREIGN, previous="", foreign=[FOREIGN]))
