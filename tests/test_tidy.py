@@ -190,7 +190,7 @@ PLACES = (
     Place(
         thing="time",
         names=rf"time|{WALL_CLOCK}",
-        homes=("cluster/runtime/clock.py", "swoosh/client/"),
+        homes=("cluster/runtime/clock.py", "cluster/runtime/system.py", "swoosh/client/"),
         advice="take a Clock; in swoosh/ take the stamp of the entry",
     ),
     Place(
@@ -214,8 +214,17 @@ PLACES = (
     Place(
         thing="fsync",
         names=r"os\.(?:fsync|fdatasync|sync)",
-        homes=("cluster/storage/", "cluster/runtime/durable.py"),
-        advice="write through cluster/storage, or cluster/runtime/durable.py for a file outside the store",
+        homes=("cluster/runtime/system.py",),
+        advice="call system.sync, since fsync alone does not reach the disk on macOS",
+    ),
+    Place(
+        thing="what differs between systems",
+        names=(
+            r"sys\.platform|psutil|ctypes|fcntl\.(?:ioctl|F_FULLFSYNC)|mmap\.MADV_\w+"
+            r"|os\.(?:sched_set\w+|posix_f\w+|pidfd_open|O_(?:DIRECT|TMPFILE|PATH))"
+        ),
+        homes=("cluster/runtime/system.py",),
+        advice="add a function there, with a way for macOS",
     ),
     Place(
         thing="PySyncObj",
@@ -288,7 +297,7 @@ PLACES = (
         homes=(
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
             *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/transport.py"),
-            "cluster/telemetry/logs.py",
+            *("cluster/telemetry/logs.py", "cluster/runtime/system.py"),
         ),
         advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
     ),
@@ -463,7 +472,8 @@ def test_the_core_never_walks_a_set_unsorted() -> None:
 
 
 SDK_KNOWS = re.compile(
-    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits|state\.(?:BoardTask|TaskRules|Usage))\b"
+    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits"
+    r"|statements|state\.(?:BoardTask|MergeQueue|TaskRules|Usage))\b"
 )
 
 
@@ -544,6 +554,7 @@ def planted(text: str) -> Source:
         ("randomness", "import os\nkey = os.urandom(8)"),
         ("RocksDB", "from rocksdict import Rdict"),
         ("fsync", "from os import fsync"),
+        ("what differs between systems", "import sys\nis_linux = sys.platform == 'linux'"),
         ("PySyncObj", "import pysyncobj.syncobj"),
         ("environment and configuration files", "import os\nhome = os.environ['HOME']"),
         ("outbound HTTP", "import aiohttp\nhttp = aiohttp.ClientSession()"),
