@@ -14,6 +14,7 @@ place. So a build has its own chart and every released one (`Chart.others`).
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import yaml
@@ -168,8 +169,9 @@ def fold(text: str) -> str:
     return text.upper().replace("-", "").replace("_", "")
 
 
+@lru_cache(maxsize=16)
 def load_chart(text: str) -> Chart:
-    """The chart of a YAML document.
+    """The chart of a YAML document. The latest ones are remembered, because a process loads them in many places.
 
     Raises:
         ChartError: every fault of shape or meaning, in one text.

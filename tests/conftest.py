@@ -3,9 +3,11 @@
 Fixtures for single packages belong next to the tests that use them, not here.
 """
 
+import gc
 import logging
 import signal
-from collections.abc import Iterator
+import sys
+from collections.abc import Generator, Iterator
 from pathlib import Path
 
 import pytest
@@ -22,6 +24,9 @@ settings.load_profile("house")
 # A shell starts background jobs with Ctrl-C ignored. The programs that tests stop with it would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
+# Python's container images forbid writing bytecode. Each program that a test starts would then compile SWOOSH again.
+sys.dont_write_bytecode = False
+
 SYSTEM = Path(__file__).parent / "system"
 
 
@@ -34,6 +39,17 @@ def log_as_before() -> Iterator[None]:
     if structlog.is_configured():
         structlog.reset_defaults()
         root.handlers = handlers
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Modules and test items live to the end, so the garbage collector need not look at them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(tryfirst=True)  # before pytest itself deselects by marker

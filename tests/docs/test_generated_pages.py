@@ -9,11 +9,13 @@ import pytest
 from cluster.config import packaged_chart
 from docs import generate
 
+PAGES = generate.pages()
 
-@pytest.mark.parametrize("name", generate.pages())
+
+@pytest.mark.parametrize("name", PAGES)
 def test_a_generated_page_is_current(name: str) -> None:
     page = generate.DOCS / name
-    current = page.exists() and page.read_text(encoding="utf-8") == generate.pages()[name]
+    current = page.exists() and page.read_text(encoding="utf-8") == PAGES[name]
     assert current, f"docs/{name} is not what the code says: run `make docs` and commit what it wrote"
 
 
@@ -21,13 +23,13 @@ def test_the_drawing_shows_every_phase() -> None:
     """Its bytes depend on the release of Graphviz, so only what can be read in it is compared."""
     svg = xml.parse(generate.DOCS / "statechart.svg")
     shown = {element.text for element in svg.iter("{http://www.w3.org/2000/svg}text")}
-    drawn = set(re.findall(r"<b>(\w+)</b>", generate.pages()[generate.PICTURE]))
+    drawn = set(re.findall(r"<b>(\w+)</b>", PAGES[generate.PICTURE]))
     assert drawn >= {"BOOT", "PROJECT_LIFECYCLE", "EXECUTION", "PLAN", "WORK", "REVIEW", "REVERB", "TERMINATED"}
     assert drawn <= shown, "run `make docs` where Graphviz is installed and commit docs/statechart.svg"
 
 
 def test_every_transition_has_its_place_on_the_page() -> None:
-    headings = re.findall(r"^#### `(\w+)`$", generate.pages()["statechart.md"], re.MULTILINE)
+    headings = re.findall(r"^#### `(\w+)`$", PAGES["statechart.md"], re.MULTILINE)
     assert sorted(headings) == sorted(transition.name for transition in packaged_chart().transitions())
 
 

@@ -30,6 +30,7 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         cluster.close()
 
 
+@pytest.mark.system
 def test_the_programs_print_what_the_page_shows(directory: Path) -> None:
     [endpoint] = re.findall(r'"http": ?"([^"]+)"', (directory / "my-cluster" / "cluster.json").read_text())
     for program, shown in PROGRAMS:

@@ -123,15 +123,19 @@ def moody(group: Cluster, number: int) -> float:
     return group.random.choice((0.0, 0.03, 0.1, 0.6, 2.0)) if slow else 0.0
 
 
+RUNS = [
+    *((seed, 3, "", 0.1) for seed in range(16)),
+    *((seed, 5, "", 0.1) for seed in range(100, 104)),
+    *((seed, 3, "slow disks", 0.01) for seed in range(206, 218)),
+    *((seed, 3, "lost disks", 0.0) for seed in range(200, 206)),  # rejoining nodes do not count yet
+    (300, 5, "lost disks", 0.0),
+]
+"""The fast suite has every fourth seed, and the system suite the others."""
+
+
 @pytest.mark.parametrize(
     ("seed", "nodes", "trouble", "least"),
-    [
-        *((seed, 3, "", 0.1) for seed in range(16)),
-        *((seed, 5, "", 0.1) for seed in range(100, 104)),
-        *((seed, 3, "slow disks", 0.01) for seed in range(206, 218)),
-        *((seed, 3, "lost disks", 0.0) for seed in range(200, 206)),  # rejoining nodes do not count yet
-        (300, 5, "lost disks", 0.0),
-    ],
+    [pytest.param(*run, marks=pytest.mark.system if run[0] % 4 else ()) for run in RUNS],
 )
 def test_every_acknowledged_proposal_is_kept(seed: int, nodes: int, trouble: str, least: float) -> None:
     with Cluster(seed, nodes=nodes) as group:
