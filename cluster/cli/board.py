@@ -6,17 +6,15 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, TypeVar
-from urllib.parse import urlsplit
 
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError
 from cluster.cli.shared import Connection, chart_in_force, fail
-from cluster.network.ports import is_taken
+from cluster.network.ports import is_unserved
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, Key
 from swoosh.state import MergeQueue
 
-LOOPBACK = ("127.0.0.1", "::1", "localhost")
 OLDER_CHART = (
     "this cluster runs an older statechart, which records neither checks nor the target's commit. An admin changes "
     "that by upgrading all nodes and then running `swoosh upgrade activate`"
@@ -27,7 +25,7 @@ T = TypeVar("T")
 
 def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
     """Do a command's work. If the cluster would be on this machine and is not, say so instead of waiting for it."""
-    if all(map(_is_free, connection.endpoints)) and not _is_up():
+    if all(map(is_unserved, connection.endpoints)) and not _is_up():
         fail(f"no cluster runs at {', '.join(connection.endpoints)}; start it with `swoosh up` in your repository")
     return connection.ask(work, key)
 
@@ -38,12 +36,6 @@ def ask_with_git(connection: Connection, work: Callable[[Client], Coroutine[Any,
         return ask(connection, work, key)
     except (RepositoryError, OSError, ValueError) as error:
         fail(str(error))
-
-
-def _is_free(endpoint: str) -> bool:
-    """Whether an endpoint is on this machine, and nothing listens there."""
-    place = urlsplit(endpoint)
-    return place.hostname in LOOPBACK and not is_taken((place.hostname, place.port or 80))
 
 
 def _is_up() -> bool:

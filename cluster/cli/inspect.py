@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 import click
 
 from cluster.agents.policy import history
+from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
     Connection,
     connected,
@@ -339,7 +340,7 @@ def state(connection: Connection, project: str, projection: str, consistency: st
 @project_option
 @click.option("--from", "start", type=click.IntRange(min=1), default=1, show_default=True, help="Sequence number.")
 @click.option("--follow", is_flag=True, help="Go on as transitions are accepted, until interrupted.")
-@click.option("--task", metavar="ID", help="Only the steps about this task.")
+@click.option("--task", metavar="ID", shell_complete=task_ids, help="Only the steps about this task.")
 @connected
 def log(connection: Connection, project: str, start: int, follow: bool, task: str | None) -> None:
     """A project's history: one line per accepted transition.

@@ -54,7 +54,8 @@ def reset(connection: Connection, project: str, key: Key, revision: str | None, 
 
     resetter, planned = ask_with_git(connection, plan, key)
     if planned is None:
-        say("Nothing was changed: the target would lose no work, or only commits that your own branch brings back.")
+        advice = "" if revision else " To go back, name a commit, such as the newest one of your own branch."
+        say(f"Nothing was changed, since the target would lose nothing that your own branch lacks.{advice}")
     else:
         if not yes and not sys.stdin.isatty():
             fail("nothing was changed; add --yes to do this without being asked")

@@ -17,6 +17,7 @@ from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.text import one_line
 from cluster.cli.board import ask, ask_with_git, home_here, now_ms, users_home
+from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
     FILE,
     Connection,
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
     from cluster.agents.merging.revert import Reverted
 
 _key = key_option("Your key")
-_id = click.argument("task")
+_id = click.argument("task", shell_complete=task_ids)
 
 
 @click.command(epilog="Example: swoosh tasks --all")
@@ -132,7 +133,13 @@ def _transcript(home: Home | None, file_name: str) -> Path | None:
 @task.command(epilog='Example: swoosh task add "Write the parser" --after grammar')
 @click.argument("title", required=False)
 @click.option("--text", default="", help="More about it.")
-@click.option("--after", multiple=True, metavar="TASK", help="What must be merged first. May be repeated.")
+@click.option(
+    "--after",
+    multiple=True,
+    metavar="TASK",
+    shell_complete=task_ids,
+    help="What must be merged first. May be repeated.",
+)
 @click.option("--id", "name", help="Its short name. Default: made from the title.")
 @click.option("--from", "path", type=FILE, help="Add the open items of this Markdown file instead.")
 @project_option

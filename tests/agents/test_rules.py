@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.policy.rules import RuleOptions, approved_enough, reviewers_for, rules_with
+from cluster.agents.policy.rules import RuleOptions, approved_enough, is_inside_repository, reviewers_for, rules_with
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, TaskRules, Verdict
 
@@ -19,6 +19,14 @@ def test_rules_that_are_not_named_stay_and_empty_ones_are_removed():
         "trunk", "next", "", 0, 5
     )
     assert applied(RuleOptions(protected=("a", "b", "a"))).protected == ("a", "b")
+    cached = applied(RuleOptions(caches=("./build/", "build", "web/node_modules")))
+    assert cached.caches == ("build", "web/node_modules")
+    assert (applied(RuleOptions(), cached), applied(RuleOptions(caches=("",)), cached)) == (cached, STORED)
+
+
+@pytest.mark.parametrize("path", ["/var/cache", "../cache", ".", "./", "a/.GIT/b"])
+def test_a_cache_lies_inside_the_repository(path):
+    assert not is_inside_repository(path) and is_inside_repository("./.cache/")
 
 
 @pytest.mark.parametrize(("workers", "approvals", "reviewers"), [(3, 1, 1), (3, 2, 2), (9, 1, 3), (9, 0, 0)])

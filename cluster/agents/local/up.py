@@ -138,7 +138,7 @@ class _Run:
         await project.store_rules(board, stored, tried.rules)
         if options.check == "":
             no_check_file(home).touch()
-        await project.accept_approved(self.client, board, say)
+        await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
         await project.add_tasks(board, entries, say)
         seen = await board.read()
         for line in await greeting(home, seen, agents, self.sandbox, detached=self.request.detached):

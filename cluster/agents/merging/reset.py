@@ -7,7 +7,9 @@ nothing is lost at any point, and a running merger or the same command again fin
 from __future__ import annotations
 
 import re
+from itertools import permutations
 
+from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
 from cluster.agents.merging.interfaces import MergeRepository
@@ -21,6 +23,8 @@ from swoosh.client import Accepted, Board
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue, TaskState
 
+TASKS_PER_STEP = limits.MEMBERS_MAX // 2
+"""The limit counts all inputs of a step, not only its tasks."""
 _TASKS_NAMED = 10
 
 
@@ -50,28 +54,24 @@ class TargetResetter:
         present = [each for each in former if each not in missing]
         await self._check_goes_back(commit, [*present, *in_base])
 
-        discarded = [each for each in present if not await repository.contains(commit, each)]
-        interrupted = [each for each in self._queue.discarded[-1:] if await repository.has(each)]
-        lost = {each.id: each for each in await self._history([*interrupted, *discarded], without=[commit])}
+        discarded = await self._newest([each for each in present if not await repository.contains(commit, each)])
+        # If an earlier reset was interrupted between its steps, some of its tasks still count as merged.
+        earlier = [each for each in self._queue.discarded[-1:] if await repository.has(each)]
+        lost = {each.id: each for each in await self._history([*earlier, *discarded], without=[commit])}
         names = await self._tasks_not_in(commit) if missing else self._tasks_merged_by(lost)
-        given_up = await self._history([*interrupted, *discarded], without=[commit, *in_base])
-        self._check_base_lacks(names, lost.keys() - {each.id for each in given_up})
+        await self._check_base_lacks(names, commit, in_base)
         commits = await self._other_commits(discarded, [commit, *in_base], names)
         if not names and not commits and not missing:
             return None
         if tip != commit and (where := await repository.checked_out(branch)):
             raise ValueError(f"{branch} is checked out in {where}; switch to another branch there, and try again")
-        if len(discarded) > 1 and await repository.contains(discarded[0], tip):
-            discarded = discarded[:1]
-        elif len(discarded) > 1 and await repository.contains(tip, discarded[0]):
-            discarded = discarded[1:]
         dropped = to_drop(names, self._board.tasks, drop=drop)
         return Reset(
             branch=branch,
             commit=(await repository.history(commit, most=1))[0],
             tip=tip,
             recorded=self._queue.commit,
-            discarded=(*missing, *discarded) or tuple(interrupted),
+            discarded=(*missing, *discarded) or tuple(earlier),
             missing=tuple(missing),
             reopened=tuple(name for name in names if name not in dropped),
             dropped=tuple(name for name in names if name in dropped),
@@ -120,6 +120,13 @@ class TargetResetter:
             )
         return commit
 
+    async def _newest(self, tips: list[str]) -> list[str]:
+        """Of two tips, the one that contains the other; both if they have diverged."""
+        for one, other in permutations(tips, 2):
+            if await self._repository.contains(one, other):
+                return [one]
+        return tips
+
     async def _check_goes_back(self, commit: str, tips: list[str]) -> None:
         """Refuse a commit with work that has come neither by the queue nor by the base branch."""
         for tip in tips:
@@ -130,10 +137,12 @@ class TargetResetter:
             f"there, merge it into {self._base or self._branch}"
         )
 
-    def _check_base_lacks(self, names: list[str], in_base: set[str]) -> None:
-        """Refuse to discard tasks that the user has taken over, since the merger would bring them back."""
+    async def _check_base_lacks(self, names: list[str], commit: str, in_base: list[str]) -> None:
+        """Refuse to discard tasks that the user has taken over, pushed or not: the merger would bring them back."""
+        local = await Branches(self._home.git_folder).tip(self._base)
+        own = {each.id for each in await self._history(list({*in_base, local} - {""}), without=[commit])}
         tasks = self._board.tasks
-        if taken := [name for name in names if {tasks[name].merged, tasks[name].commit} & in_base]:
+        if taken := [name for name in names if {tasks[name].merged, tasks[name].commit} & own]:
             raise ValueError(
                 f"{self._base} already has the work on {listed(taken, _TASKS_NAMED)}, so the merger would bring it "
                 f"back. Take it back with `swoosh task revert {taken[-1]}`, or name a later commit"
@@ -174,9 +183,9 @@ async def _record(reset: Reset, board: Board) -> None:
     *earlier, last = reset.discarded
     steps: list[tuple[str, tuple[str, ...], bool]] = [(tip, (), False) for tip in earlier]
     steps += [
-        (last, names[start : start + limits.MEMBERS_MAX], drop)
+        (last, names[start : start + TASKS_PER_STEP], drop)
         for names, drop in ((reset.dropped, True), (reset.reopened, False))
-        for start in range(0, len(names), limits.MEMBERS_MAX)
+        for start in range(0, len(names), TASKS_PER_STEP)
     ]
     if len(steps) == len(earlier):
         steps.append((last, (), False))

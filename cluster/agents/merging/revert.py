@@ -12,6 +12,8 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import NamedTuple
 
+import msgspec
+
 from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.interfaces import Identity, Refusal, RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
@@ -94,7 +96,8 @@ class Reverter:
 
     async def _submit(self, name: str, own: str, seen: Seen, reason: str) -> Reverted | None:
         """Make the commit and hand it in. Returns what has happened instead, if there is none."""
-        task, earlier, rules = seen.tasks[name], seen.tasks.get(own), seen.rules
+        task, earlier = seen.tasks[name], seen.tasks.get(own)
+        rules = msgspec.structs.replace(seen.rules, target=seen.rules.target or TARGET)
         tip, changes = await self._tip(name, task, rules), await self._changes(name, task)
         title, text = policy.title_for(task), policy.text_for(name, task, changes, reason)
         new = {"id": own, "title": title, "text": text, "source": policy.source_for(name, task)}
@@ -159,7 +162,7 @@ class Reverter:
 
     async def _tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """The target's newest commit, which must have the task's merge."""
-        repository, branch = self._repository, rules.target or TARGET
+        repository, branch = self._repository, rules.target
         tip = (await repository.tips(branch)).get(branch)
         if not tip or not await repository.has(task.merged) or not await repository.contains(tip, task.merged):
             raise ValueError(

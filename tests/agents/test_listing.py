@@ -1,0 +1,35 @@
+"""Which tasks `swoosh tasks` lists."""
+
+from cluster.agents.policy import listing
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, TaskRules
+
+
+def board(**tasks):
+    numbered = {name: BoardTask("", number, **members) for number, (name, members) in enumerate(tasks.items())}
+    return Seen(TaskRules(), numbered)
+
+
+def test_what_needs_the_user_comes_first_and_what_cannot_begin_last():
+    seen = board(
+        merged={"state": "MERGED"},
+        answered={"state": "ACCEPTED", "evidence": "a page"},
+        later={"after": ("ready",)},
+        ready={},
+        queued={"state": "ACCEPTED", "commit": "1" * 40},
+        claimed={"state": "CLAIMED"},
+        done={"state": "DONE"},
+        held={"state": "DONE", "holds": ("a secret",)},
+        stuck={"state": "STUCK"},
+    )
+    shown = listing.most_urgent(seen, seen.tasks)
+    assert shown == ["stuck", "held", "done", "claimed", "queued", "ready", "later"]
+    assert listing.left_out(seen, shown) == "2 more are finished; --all shows them"
+
+
+def test_of_a_large_board_the_rest_is_counted():
+    counts = {"OPEN": 1_200, "CLAIMED": 12, "STUCK": 20, "MERGED": 5, "ACCEPTED": 2}
+    seen = board(**{f"{state}-{n}": {"state": state} for state, count in counts.items() for n in range(count)})
+    shown = listing.most_urgent(seen, seen.tasks)
+    assert [name.partition("-")[0] for name in shown] == ["STUCK"] * 20 + ["CLAIMED"] * 10 + ["OPEN"] * 10
+    assert listing.left_out(seen, shown) == "Not shown: 2 CLAIMED, 1,190 OPEN, 7 finished; --all shows them"

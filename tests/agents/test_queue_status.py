@@ -1,0 +1,49 @@
+"""What is said about checks and the merge queue."""
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.agents.policy import status
+from cluster.agents.policy.queue_status import IDLE_MS, check_lines, queue_status
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, Check, MergeQueue, RunningCheck, TaskRules, Wait
+
+RULES = TaskRules(check="make test", setup="make")
+PASSED = Check(7, "batch", "a" * 40, RULES.check_hash, "passed", tasks=3, duration_ms=4_000, output="hash")
+
+
+@pytest.mark.parametrize(
+    ("rules", "checks", "line"),
+    [
+        (RULES, [PASSED], "Check 7, together with 2 other tasks: passed after 4 s"),
+        (TaskRules(), [replace(PASSED, tasks=1, flaky=True)], "Check 7, alone: passed after 4 s (flaky: it had"),
+        (RULES, [], "It was merged unchecked: no check is recorded"),
+        (RULES, [replace(PASSED, rules=TaskRules().check_hash)], "It was merged unchecked: the project had no check"),
+        (RULES, [replace(PASSED, rules=TaskRules(setup="make").check_hash)], "It was merged unchecked: the project"),
+    ],
+)
+def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(rules, checks, line):
+    task = BoardTask("Write it", state="MERGED", checks=tuple(checks))
+    (told,) = check_lines(task, rules, lambda _: None)
+    assert told.startswith(line)
+    assert ("unchecked" in status.summary("a", Seen(rules, {"a": task}))) == ("unchecked" in line)
+
+
+def test_a_check_whose_merger_has_died_is_over_at_its_time_limit():
+    waiting = {name: BoardTask("", state="ACCEPTED", commit="1" * 40, since_ms=10 - n) for n, name in enumerate("abc")}
+    board = Seen(RULES, {**waiting, "page": BoardTask("", state="ACCEPTED", evidence="a page")})
+    queue = MergeQueue("swoosh/merged", "2" * 40, running=RunningCheck("batch", ("c", "b"), 100, 2 * IDLE_MS))
+    during, after = (queue_status(board, queue, now_ms) for now_ms in (5_100, 2 * IDLE_MS))
+    assert during.running.age_ms == 5_000
+    assert [(each.task, each.why) for each in during.waiting] == [
+        ("c", "being checked together with 1 other task"),
+        ("b", "being checked together with 1 other task"),
+        ("a", "waits for the running check"),
+    ]
+    assert after.running is None and all("no merger seems to run" in each.why for each in after.waiting)
+
+
+def test_a_task_says_after_which_other_one_it_is_redone():
+    conflicted = BoardTask("", wait=Wait("conflict", "in list"), conflicts=("list",))
+    board = Seen(RULES, {"a": replace(conflicted, state="CLAIMED"), "b": replace(conflicted, number=1)})
+    assert status.cause("b", board) == "redone after a, which conflicts in the same files"
