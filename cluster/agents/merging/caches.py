@@ -14,7 +14,7 @@ from pathlib import Path, PurePosixPath
 from cluster.agents.workspace.folders import delete
 from swoosh.hashing import digest_hex
 
-_FOLDER = "_caches"
+FOLDER = "_caches"
 """No agent can have this name."""
 
 
@@ -25,7 +25,7 @@ class Caches:
     """
 
     def __init__(self, root: Path, workspace: Path, names: Iterable[str]) -> None:
-        self._folder, self._workspace = root / _FOLDER, workspace
+        self._folder, self._workspace = root / FOLDER, workspace
         paths = {name: PurePosixPath(name) for name in sorted(names)}  # an outer folder goes before those in it
         self._named = {self._stored(path) for path in paths.values()}
         self.unusable = [name for name, path in paths.items() if not self._is_free(path)]

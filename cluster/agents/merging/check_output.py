@@ -26,12 +26,12 @@ _CHUNK_BYTES = 1 << 20
 
 def output_file(home: Home, output: str) -> Path:
     """Where the output with this hash is, if its check ran on this machine and it has not been deleted since."""
-    return _folder(home) / f"{output}{_OUTPUT}"
+    return folder_of(home) / f"{output}{_OUTPUT}"
 
 
 def running_file(home: Home, name: str) -> Path:
     """Where a command writes its output while it runs."""
-    return _folder(home) / "running" / name
+    return folder_of(home) / "running" / name
 
 
 def keep_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
@@ -56,11 +56,20 @@ def keep_output(home: Home, parts: Mapping[Path, str], *, failed: bool) -> str:
     if failed:
         file.with_suffix(_FAILED).touch()
     draft.replace(file)
-    _delete_old(_folder(home))
+    _delete_old(folder_of(home))
     return output
 
 
-def _folder(home: Home) -> Path:
+def kept_files(home: Home) -> tuple[list[Path], list[Path]]:
+    """The files of the checks that have passed, and of those that have failed."""
+    outputs = list(folder_of(home).glob(f"*{_OUTPUT}"))
+    marks = set(folder_of(home).glob(f"*{_FAILED}"))
+    passes = [each for each in outputs if each.with_suffix(_FAILED) not in marks]
+    return passes, [*marks, *(each for each in outputs if each.with_suffix(_FAILED) in marks)]
+
+
+def folder_of(home: Home) -> Path:
+    """The folder with all output."""
     return home.folder / "checks"
 
 
