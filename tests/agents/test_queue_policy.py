@@ -39,7 +39,9 @@ class Play:
         """Until nothing waits, or the target is broken."""
         while self.waiting:
             results, row = self.results(), []
-            for name in self.waiting[: queue.BATCH_MAX]:
+            for name in self.waiting:
+                if len(row) >= queue.row_length(results, self.board.entries[name].checks or ()):
+                    break
                 files = tree([*self.merged, *(each.task for each in row), name])
                 if not results.is_no_repair(files):
                     row.append(Candidate(name, files, self.board.entries[name].checks or ()))

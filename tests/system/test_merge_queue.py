@@ -83,6 +83,17 @@ async def test_work_that_conflicts_only_with_a_bad_submission_is_merged(story):
     assert await story.states() == {"bad": "OPEN", "good": "MERGED"}
 
 
+async def test_work_that_began_on_a_landed_batch_may_change_what_two_of_its_tasks_changed(story):
+    await story.rules()
+    await story.work("a", {"readme": "1\ntwo\nthree\n"})
+    await story.work("b", {"readme": "one\ntwo\n3\n"})
+    merger = await story.merger()
+    await merger.catch_up()
+    await story.work("c", {"readme": "all new"}, after=TARGET)
+    await merger.catch_up()
+    assert story.merges() == ["a", "b", "c"]
+
+
 async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path, monkeypatch):
     await story.rules(f"echo >> {tmp_path}/runs")
     await story.work("parser", {"parser": "text"})

@@ -24,15 +24,14 @@ from swoosh.state import Check, CheckPurpose
 
 REPAIRS_AGAIN_SECONDS = 3_600.0
 """How soon the submissions that have not mended a broken target are all tried again."""
-_MERGES_KEPT = 4_096
+_MERGES_KEPT = 1_024
 
 
 class Passed(NamedTuple):
-    """Tasks that have passed ``check`` together. ``trial`` is the trial merge that was checked."""
+    """Tasks that have passed ``check`` together."""
 
     batch: list[Landing]
     check: Check
-    trial: str
 
 
 class Batches:
@@ -47,8 +46,6 @@ class Batches:
         self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
         self._reasons = Reasons(repository, checks)
         self._merges: OrderedDict[tuple[str, str], Merged | Conflict] = OrderedDict()
-        self._landed = ("", "")
-        """The last commit that has landed, and the trial merge with the same files and submissions."""
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """Submissions that are in this repository, and have no work of these discarded tips."""
         self._retest_at = self._repairs_at = -math.inf
@@ -61,10 +58,6 @@ class Batches:
     def start_over(self) -> None:
         """Try again what git has failed at."""
         self._largest, self._unusable = queue.BATCH_MAX, {}
-
-    def has_landed(self, passed: Passed, commit: str) -> None:
-        """Note that a batch is on the target as ``commit``, so that the trial merges behind it stay valid."""
-        self._landed = commit, passed.trial
 
     async def advance(self, snapshot: Snapshot, target: Target, names: Sequence[str]) -> Passed | Progress:
         """Take the next step with these waiting tasks: run one check, send tasks back, or return a batch."""
@@ -81,7 +74,7 @@ class Batches:
         match queue.decide(candidates, results, retest=self._clock.monotonic() >= self._retest_at):
             case queue.Land(size, check):
                 batch = [Landing(each.task, snapshot.waiting[each.task], each.tree) for each in candidates[:size]]
-                return Passed(batch, check, row[batch[-1].name].commit)
+                return Passed(batch, check)
             case queue.CheckBatch(size):
                 tasks = list(row)[: min(size, self._largest)]
                 await self._check_batch(snapshot, tasks, row[tasks[-1]])
@@ -111,7 +104,7 @@ class Batches:
             reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
             await self._log.conflicts(name, task, reason)
             return Progress.CHANGED
-        merged = await self._merge(self._start(target), task.commit, snapshot)
+        merged = await self._merge(target.tip, task.commit, snapshot)
         if isinstance(merged, Merged):
             return merged
         if merged.files:
@@ -132,7 +125,7 @@ class Batches:
         last: Merged | None = None
         sent_back = False
         for name in names:
-            if len(row) == (1 if results.is_target_broken else queue.BATCH_MAX):
+            if len(row) >= queue.row_length(results, snapshot.waiting[name].checks or ()):
                 break
             try:
                 merged = await self._on_top(snapshot, target, name, last)
@@ -159,7 +152,7 @@ class Batches:
             await self._checks.run(snapshot, CheckPurpose.BATCH, merged, tasks)
         except (RepositoryError, OSError) as error:
             self._merges.clear()  # git may have pruned them
-            self._landed, self._largest = ("", ""), max(1, len(tasks) // 2)
+            self._largest = max(1, len(tasks) // 2)
             if len(tasks) == 1:
                 self._unusable[snapshot.waiting[tasks[0]].commit] = str(error)
 
@@ -187,17 +180,12 @@ class Batches:
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
         return False
 
-    def _start(self, target: Target) -> str:
-        commit, trial = self._landed
-        return trial if commit == target.tip else target.tip
-
     async def _merge(self, onto: str, commit: str, snapshot: Snapshot) -> Merged | Conflict:
         if (onto, commit) not in self._merges:
             try:
                 self._merges[onto, commit] = await self._repository.merge(onto, commit, snapshot.rules)
             except RepositoryError:
                 self._merges.clear()  # git may have pruned them
-                self._landed = "", ""
                 raise
             if len(self._merges) > _MERGES_KEPT:
                 self._merges.popitem(last=False)

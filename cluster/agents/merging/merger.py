@@ -185,5 +185,4 @@ class Merger:
         for index, each in enumerate(passed.batch):
             message = await self._messages.message(passed.batch, index, tip, passed.check, snapshot.rules)
             tip = await self._repository.commit(each.tree, [tip, each.task.commit], message)
-        if await self._target.move(snapshot, target, tip, *(each.name for each in passed.batch)):
-            self._batches.has_landed(passed, tip)
+        await self._target.move(snapshot, target, tip, *(each.name for each in passed.batch))

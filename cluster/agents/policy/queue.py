@@ -126,6 +126,16 @@ def batch_size(results: Results) -> int:
     return max(1, min(BATCH_MAX, round(_SHARE * good / bad))) if bad else BATCH_MAX
 
 
+def row_length(results: Results, next_checks: Sequence[Check]) -> int:
+    """How many candidates ``decide`` needs, if the next submission has been in ``next_checks``.
+
+    One that was checked before may be part of a tree that has passed, or of one that is being bisected.
+    """
+    if results.is_target_broken:
+        return 1
+    return BATCH_MAX if next_checks else batch_size(results)
+
+
 def decide(candidates: Sequence[Candidate], results: Results, *, retest: bool) -> Decision:
     """The next step of the queue. With ``retest``, it is time to see whether a broken target still fails.
 

@@ -122,7 +122,7 @@ def landed(name: str, task: BoardTask, latest: Sequence[Commit]) -> Landed | Non
     the target is not enough, since anybody can put a commit there.
     """
     passed = {each.tree: each for each in task.checks or () if each.passed}
-    for index, commit in enumerate(latest):
+    for index, commit in reversed(list(enumerate(latest))):
         if is_merge_of(commit, name, task):
             checks = (passed[later.tree] for later in latest[index:] if later.tree in passed)
             if check := next(checks, None):
