@@ -17,9 +17,9 @@ PASSED = Check(7, "batch", "a" * 40, RULES.check_hash, "passed", tasks=3, durati
     [
         (RULES, [PASSED], "Check 7, together with 2 other tasks: passed after 4 s"),
         (TaskRules(), [replace(PASSED, tasks=1, flaky=True)], "Check 7, alone: passed after 4 s (flaky: it had"),
-        (RULES, [], "It was merged unchecked: no check is recorded"),
-        (RULES, [replace(PASSED, rules=TaskRules().check_hash)], "It was merged unchecked: the project had no check"),
-        (RULES, [replace(PASSED, rules=TaskRules(setup="make").check_hash)], "It was merged unchecked: the project"),
+        (RULES, [], "Counts as unchecked: no check is recorded"),
+        (RULES, [replace(PASSED, rules=TaskRules().check_hash)], "Counts as unchecked: the project had no check"),
+        (RULES, [replace(PASSED, rules=TaskRules(setup="make").check_hash)], "Counts as unchecked: the project"),
     ],
 )
 def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(rules, checks, line):

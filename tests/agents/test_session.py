@@ -24,7 +24,9 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board
+from swoosh.client.tasks import FinishedCheck
 from swoosh.outcome import Accepted
+from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -212,7 +214,7 @@ async def test_merged_work_is_not_kept_again_when_the_agent_leaves(team: Team) -
     (folder_in(await alice.claim()) / "parser.py").write_text("parse = eval\n")
     await alice.done("Written")
     team.repository.git("branch", "swoosh/merged", "swoosh/tasks/parser")
-    await Branches(team.repository.path).forget("parser", "swoosh/merged")
+    await Branches(team.repository.path).delete_merged(["parser"], "swoosh/merged")
     await team.sessions["alice"].leave()
     assert team.repository.git("branch", "--list", "swoosh/*") == "swoosh/merged"
 
@@ -339,3 +341,16 @@ async def test_text_from_outside_is_marked(team: Team) -> None:
     new = {"id": "issue-1", "title": "Crash", "source": "https://x.example/1", "outside": True}
     await team.board.add([new])
     assert "written by a stranger (https://x.example/1)" in await alice.claim()
+
+
+async def test_an_agent_sees_the_checks_of_a_task(team: Team) -> None:
+    alice, board = await team.tools("alice"), team.board
+    await board.configure(TaskRules(check="make test", approvals=0))
+    await alice.add_task("parser", "Write the parser")
+    (folder_in(await alice.claim()) / "parser.py").write_text("parse = eval\n")
+    await alice.done("Reads TOML")
+    submissions = {"parser": (await board.read()).tasks["parser"].commit}
+    await board.finish_check(FinishedCheck("batch", "1" * 40, "failed", "make test", "", submissions, 2_000))
+    await board.start_check("batch", ["parser"], seconds=60)
+    team.sessions["alice"].connection.clock = team.world
+    assert "Why it waits: being checked alone\nCheck 1, alone: failed after 2 s\n" in await alice.tasks("parser")

@@ -18,7 +18,6 @@ from tests.helpers.desk import Desk
 from tests.helpers.merging import Story, sure
 from tests.helpers.terminal import listening, typed
 
-
 SIGNERS = {"op": "operator", "alice": "agent", "bob": "operator", "pam": "proposer"}
 
 
@@ -165,3 +164,15 @@ async def test_only_the_tasks_own_commits_are_reverted_however_they_were_merged(
     assert (await revert(story, "a")).state is RevertState.QUEUED
     await story.merge()
     assert files(story) == {"before", "other"}
+
+
+async def test_a_rebase_with_a_commit_that_somebody_added_is_left_to_an_agent(story):
+    story.atlas.git("switch", "--quiet", "--create", "work")
+    work = story.atlas.commit({"one": "text"})
+    await story.accept("a", work)
+    story.atlas.git("switch", "--quiet", "main")
+    story.atlas.git("cherry-pick", "-x", work)
+    story.atlas.git("commit", "--quiet", "--allow-empty", "--message", "Follow the review")
+    sure(await story.board().merged("a", work, story.atlas.git("rev-parse", "HEAD")))
+    await story.merge()
+    assert (await revert(story, "a")).state is RevertState.LEFT_TO_AGENTS

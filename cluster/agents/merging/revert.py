@@ -182,10 +182,19 @@ class Reverter:
             if len(merge.parents) > 1 and not await repository.contains(merge.parents[0], task.commit):
                 return _Changes(merge.parents[0], merge.id)
             return await self._own_commits(name, task)  # a fast-forward, or it was on the target before its merge
-        submitted = await repository.history(task.commit, without=[merge.id], most=_COMMITS_MAX) if is_here else []
-        latest = await repository.history(merge.id, most=len(submitted) or 1)
-        is_rebased = _subjects(latest) == _subjects(submitted) and latest[0].parents
-        return _Changes((latest[0] if is_rebased else merge).parents[0], merge.id)  # else it was squashed
+        if len(merge.parents) > 1:
+            return _Changes(merge.parents[0], merge.id)
+        return await self._copied_commits(task, merge) if is_here else None
+
+    async def _copied_commits(self, task: BoardTask, last: Commit) -> _Changes | None:
+        """The commits that a forge has made of a submission by a squash or a rebase, up to the ``last`` one."""
+        submitted = _subjects(await self._repository.history(task.commit, without=[last.id], most=_COMMITS_MAX))
+        since = await self._repository.history(last.id, without=[task.commit], most=_COMMITS_MAX)
+        copies = since[-len(submitted) :]
+        if _subjects(copies) == submitted and copies[0].parents:
+            return _Changes(copies[0].parents[0], last.id)
+        is_squashed = set(submitted).isdisjoint(_subjects(since[:-1]))  # else rebased, with commits of other people
+        return _Changes(last.parents[0], last.id) if is_squashed else None
 
     async def _own_commits(self, name: str, task: BoardTask) -> _Changes | None:
         """The commits of the submission: those since its attempt began, or else those that name the task."""

@@ -9,6 +9,7 @@ import msgspec
 
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import SHORT, listed, one_line, short_line
+from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text
 from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskRules, TaskState
 
@@ -31,7 +32,7 @@ def running_check(queue: MergeQueue, now_ms: int) -> RunningCheck | None:
 
 def has_run(check: Check, rules: TaskRules) -> bool:
     """Whether a check says anything about the files. Without a check command, the merger records a pass, too."""
-    return not check.passed or check.rules not in (TaskRules().check_hash, TaskRules(setup=rules.setup).check_hash)
+    return not check.passed or check_status(BoardTask("", checks=(check,)), rules) is not CheckStatus.UNCHECKED
 
 
 def checked_text(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
@@ -74,7 +75,7 @@ def check_lines(task: BoardTask, rules: TaskRules, output_of: Callable[[Check], 
             yield f"  output: {where}"
     if task.state == TaskState.MERGED and not checks:
         why = "the project had no check command" if task.checks else "no check is recorded for its merge"
-        yield f"It was merged unchecked: {why}"
+        yield f"Counts as unchecked: {why}"
     if task.fails_with:
         yield f"It and {listed(task.fails_with)} have failed the check together, although each passed alone"
 

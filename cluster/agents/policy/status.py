@@ -11,10 +11,11 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from cluster.agents.policy import scheduling
-from cluster.agents.policy.queue_status import has_run, why_not_merged
+from cluster.agents.policy.queue_status import why_not_merged
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import SHORT, one_line, short_line
 from swoosh import limits
+from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text, time_text
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, RunningCheck, TaskState, Usage
 
@@ -182,8 +183,8 @@ def summary(name: str, board: Seen, running: RunningCheck | None = None) -> str:
         notes.append(short_line(task.note))
     elif task.state == TaskState.DONE and task.commit:
         notes.append(f"look: {diff_command(task, board.rules.target)}")
-    elif task.state == TaskState.MERGED and not any(has_run(each, board.rules) for each in task.checks or ()):
-        notes.append("unchecked")
+    elif task.state == TaskState.MERGED and (checked := check_status(task, board.rules)) is not CheckStatus.CHECKED:
+        notes.append(checked)
     told = "; ".join(filter(None, notes))
     return one_line(task.title) + (f" ({told})" if told else "")
 
