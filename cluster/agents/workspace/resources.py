@@ -17,7 +17,8 @@ def shortage(folders: Iterable[Path]) -> str | None:
     for folder in folders:
         free = shutil.disk_usage(next(each for each in (folder, *folder.parents) if each.exists())).free
         if free < DISK_BYTES_MIN:
-            return f"only {free >> 20} MiB are free on the disk of {folder}; free at least {DISK_BYTES_MIN >> 20} MiB"
+            advice = f"free at least {DISK_BYTES_MIN >> 20} MiB, for example with `swoosh clean`"
+            return f"only {free >> 20} MiB are free on the disk of {folder}; {advice}"
     if (available := system.available_memory()) < MEMORY_BYTES_MIN:
         return f"only {available >> 20} MiB of memory are available; close other programs, or run fewer agents"
     return None

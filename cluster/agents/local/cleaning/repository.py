@@ -1,0 +1,151 @@
+"""What SWOOSH keeps for one repository. Nothing here removes the cluster's data or a key.
+
+The board says which tasks are finished. While the cluster is stopped, git's history has to tell, and it knows only the
+merged ones.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import mkdtemp
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError
+from cluster.agents.home import Home
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local.cleaning.items import Item, Use, files, remove_paths
+from cluster.agents.local.cleaning.refs import SavedWork
+from cluster.agents.local.files import log_file, nodes_folder
+from cluster.agents.merging import caches, check_output
+from cluster.agents.names import hold, hold_name
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.location import roots
+from cluster.agents.workspace.old_worktrees import old_worktrees
+from cluster.agents.workspace.records import Records
+from cluster.agents.workspace.repository import GitRepository
+from cluster.network.ports import is_unserved
+from cluster.runtime.clock import Clock
+from swoosh.client import Board, ClientError, Policy
+from swoosh.client.tasks import Seen
+
+BOARD_SECONDS = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class _Progress:
+    """The tasks that are certainly finished, and whether any others are known."""
+
+    finished: set[str]
+    has_unfinished: bool
+
+
+async def items_of(home: Home, clock: Clock, say: Callable[[str], None]) -> list[Item]:
+    """All items of a repository.
+
+    Raises:
+        GitError, OSError: the repository cannot be read.
+    """
+    board = await _board(home)
+    work = await SavedWork.read(home, await _remote_tips(home, board))
+    if board is not None:
+        finished = {name for name, task in board.tasks.items() if task.is_finished}
+        progress = _Progress(finished, len(finished) < len(board.tasks))
+    elif home.is_up:
+        say("The cluster does not answer, so everything that belongs to a task is kept; try again in a moment.")
+        progress = _Progress(set(), has_unfinished=True)
+    else:
+        if home.file.exists():
+            say("No cluster answers, so only merged tasks count as finished. While it runs, dropped ones count too.")
+        under_way = work.tasks_under_way()
+        progress = _Progress(work.merges.keys() - under_way, bool(under_way))
+    finished = progress.finished - {record.task for record in Records(home)}  # saving a workspace needs their refs
+    found = [*_workspaces(home, clock), *_logs(home, finished), *_checks(home, progress), *await work.items(finished)]
+    listed = {home.folder / "logs", check_output.folder_of(home), log_file(home)}
+    return [*found, files("the cluster's data, keys and settings", Use.KEPT, {*home.folder.glob("*")} - listed)]
+
+
+async def _board(home: Home) -> Seen | None:
+    """The board, if the repository has a cluster and that answers."""
+    with suppress(ClientError, OSError, ValueError):
+        member = home.membership()
+        is_stopped = nodes_folder(home).exists() and not home.is_up  # another cluster may have its port meanwhile
+        if not is_stopped and not all(map(is_unserved, member.endpoints)):
+            async with member.client(home.key(), Policy(budget=BOARD_SECONDS)) as client:
+                return await Board(client, member.project).read()
+    return None
+
+
+async def _remote_tips(home: Home, board: Seen | None) -> list[str]:
+    if home.remote and board is not None and board.rules.target:
+        with suppress(GitError):  # less then counts as merged
+            return list((await Branches(home.git_folder, home.remote).tips(board.rules.target)).values())
+    return []
+
+
+def _workspaces(home: Home, clock: Clock) -> Iterator[Item]:
+    records, agents = Records(home), home.folder / "agents"
+    folders: dict[bool, list[Path]] = {True: [], False: []}
+    for record in records:
+        lock = hold_name(agents, record.agent) if record.agent else hold(records.lock_file(record.folder))
+        folders[_was_free(lock)] += [record.folder, record.scratch]
+    for old in old_worktrees(home):
+        folders[_was_free(hold_name(agents, old.agent))].append(old.folder)
+    yield files(
+        "left workspaces, once their work is saved", Use.UNNEEDED, folders[True], partial(_recover, home, clock)
+    )
+    yield files("workspaces in use", Use.KEPT, folders[False])
+
+
+def _was_free(lock: int | None) -> bool:
+    """Release a lock that was only tried."""
+    if lock is not None:
+        os.close(lock)
+    return lock is not None
+
+
+async def _recover(home: Home, clock: Clock, _: list[str]) -> None:
+    """Do what the next start of an agent would do. Each workspace is saved in the sandbox that it was made with."""
+    if left := await GitRepository(Workspaces(home, clock, SandboxMode.OFF)).recover([]):
+        raise OSError("; ".join(left))
+
+
+def _logs(home: Home, finished: set[str]) -> Iterator[Item]:
+    def is_finished(log: Path) -> bool:
+        task = log.name.partition(".")[0]
+        is_setup_of_review = log.name.endswith(".setup.log") and task.removeprefix("review-") in finished
+        return task in finished or is_setup_of_review
+
+    logs = {*(home.folder / "logs").glob("*.log")}
+    old = set(filter(is_finished, logs))
+    yield files("transcripts of finished tasks", Use.UNNEEDED, old)
+    yield files("other transcripts", Use.KEPT, logs - old)
+    if log_file(home).exists() and log_file(home).stat().st_size:
+        yield files("the log of `swoosh up`", Use.KEPT if home.is_up else Use.UNNEEDED, [log_file(home)], _empty)
+
+
+async def _empty(paths: list[str]) -> None:
+    """Unlike deleting a log, this does no harm to a program that has just opened it."""
+    for path in paths:
+        os.truncate(path, 0)
+
+
+def _checks(home: Home, progress: _Progress) -> Iterator[Item]:
+    passes, failures = check_output.kept_files(home)
+    yield files("output of checks that passed", Use.UNNEEDED, passes)
+    yield files("output of checks that failed", Use.KEPT if progress.has_unfinished else Use.UNNEEDED, failures)
+    found = [path for root in roots() for path in (root / home.worktrees.name.lstrip(".")).glob(f"{caches.FOLDER}*")]
+    yield files("caches of the check", Use.UNNEEDED, found, _remove_caches)
+
+
+async def _remove_caches(paths: list[str]) -> None:
+    """Each is moved away first, so that a check which starts meanwhile never gets half of one."""
+    for path in map(Path, paths):
+        aside = mkdtemp(prefix=f"{caches.FOLDER}-removing-", dir=path.parent)
+        with suppress(FileNotFoundError):
+            path.rename(Path(aside, path.name))
+        await remove_paths([aside])

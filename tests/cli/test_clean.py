@@ -1,0 +1,148 @@
+"""``swoosh clean`` frees what is not needed, and nothing else."""
+
+import json
+import os
+import shutil
+
+import pytest
+
+from cluster.agents.home import Membership, clone_of
+from cluster.agents.local.cleaning import removal
+from cluster.agents.local.cleaning.items import Use
+from cluster.agents.merging import caches
+from cluster.agents.names import hold, hold_name
+from cluster.agents.workspace import location
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Key
+from tests.helpers.terminal import typed
+from tests.helpers.workspaces import BOB, COMMIT, User, inside
+
+WORK = f"""
+save() {{ git checkout -q --detach main; echo $3 > $1; {COMMIT} $3; git update-ref refs/$2/$1/$3 HEAD; }}
+save lexer swoosh/saved begun; git branch swoosh/tasks/lexer
+save parser swoosh/saved rejected
+save parser heads/swoosh/kept stash
+save parser swoosh/saved snapshot; git update-ref refs/swoosh/published/parser/snapshot HEAD
+git commit -q --amend -m submission; git checkout -q -b swoosh/merged main
+git merge -q --no-ff -m 'Merge it' -m 'Task: parser' 'HEAD@{{1}}'; git checkout -q main
+mkdir -p .git/swoosh/logs .git/swoosh/cluster .git/swoosh/agents .git/swoosh/checks/running; cd .git/swoosh
+for name in logs/parser.1.log logs/review-parser.1.setup.log logs/lexer.1.log up.log cluster/data agents/ada.pem \
+  checks/good.log checks/bad.log checks/bad.failed checks/running/now; do echo text > $name; done
+"""
+LEXER = {"refs/swoosh/saved/lexer/begun", "refs/heads/swoosh/tasks/lexer"}
+UNMERGED = {"refs/swoosh/saved/parser/rejected", "refs/heads/swoosh/kept/parser/stash"}
+
+
+@pytest.fixture
+def user(tmp_path, monkeypatch):
+    monkeypatch.setattr(location, "TEMPORARY", ())
+    made = User(tmp_path, monkeypatch)
+    monkeypatch.chdir(made.home_folder)
+    return made
+
+
+async def clean(*words):
+    done = await typed("clean", *words)
+    assert done.exit_code == 0, done.output
+    return done
+
+
+def refs(user):
+    return {*user.sh("git for-each-ref --format='%(refname)'").split()} - {
+        "refs/heads/main",
+        "refs/heads/swoosh/merged",
+    }
+
+
+def files(user):
+    return set(user.sh("cd .git/swoosh; find . -type f -size +0 | cut -c3-").split())
+
+
+async def test_only_merged_work_goes_unless_more_is_asked_for(user):
+    user.sh(WORK)
+    before = refs(user), files(user)
+    shown = await clean(user.top, "-o", "json")
+    assert (refs(user), files(user)) == before and "Nothing was removed" in shown.stderr
+    listed = {item["what"]: item for item in json.loads(shown.stdout)}
+    assert listed["refs with other work on finished tasks"]["bytes"] > 0
+
+    assert "unless you add --unmerged" in (await clean(user.top, "--yes")).stderr
+    assert refs(user) == LEXER | UNMERGED
+    kept = {"cluster/data", "agents/ada.pem", "logs/lexer.1.log", "checks/running/now"}
+    assert files(user) == kept | {"checks/bad.log", "checks/bad.failed"}
+
+    user.sh("git checkout -q swoosh/kept/parser/stash")
+    refused = await typed("clean", user.top, "--yes", "--unmerged")
+    assert refused.exit_code == 1 and "swoosh/kept/parser/stash stays" in refused.stderr
+    user.sh("git checkout -q main")
+    await clean(user.top, "--yes", "--unmerged")
+    assert refs(user) == LEXER
+
+
+async def test_the_board_says_what_is_finished(user, operator):
+    user.sh(WORK + "rm -r cluster")
+    (await user.home()).join(Membership((operator.url,), "default"), Key.generate())
+    operator.desk.begins("default")
+    operator.desk.does(
+        "default", "TASKS_ADDED", {"tasks": [{"id": each, "title": "A"} for each in ("parser", "lexer")]}
+    )
+    operator.desk.does("default", "TASK_DROPPED", {"task": "lexer", "reason": "not needed"})
+    before = refs(user)
+    await clean(user.top, "--yes")
+    assert refs(user) == before and "logs/parser.1.log" in files(user) and "logs/lexer.1.log" not in files(user)
+    await clean(user.top, "--yes", "--unmerged")
+    assert refs(user) == before - LEXER
+
+
+async def test_while_up_runs_without_an_answer_no_task_counts_as_finished(user):
+    user.sh(WORK)
+    before, lock = (refs(user), files(user)), hold((await user.home()).lock)
+    await clean(user.top, "--yes", "--unmerged")
+    os.close(lock)
+    assert (refs(user), files(user) | {"checks/good.log"}) == before
+
+
+async def test_a_task_that_is_taken_up_again_during_the_question_keeps_everything(user):
+    user.sh(WORK)
+    home, before = await user.home(), refs(user)
+    agreed = [item for item in await removal.survey(home, SystemClock(), print) if item.use is not Use.KEPT]
+    user.sh("git branch swoosh/tasks/parser main")
+    await removal.remove(home, SystemClock(), agreed)
+    assert refs(user) > before and "logs/parser.1.log" in files(user)
+
+
+async def test_a_left_workspace_is_saved_and_a_used_one_stays(user):
+    left, used, home = await user.open(), await user.open(agent=BOB, task="lexer"), await user.home()
+    inside(left, "echo work > new")
+    cache, lock = (await user.workspaces()).root / caches.FOLDER, hold_name(home.folder / "agents", "bob")
+    (cache / "modules").mkdir(parents=True)
+    await clean(user.top, "--yes", "--unmerged")
+    assert used.folder.exists() and not left.folder.exists() and not list(cache.parent.glob("_caches*"))
+    assert [user.sh(f"git show {branch}:new") for branch in user.branches()] == ["work"]
+    os.close(lock)
+    left.held.close()
+    await used.remove()
+
+
+async def test_of_a_repository_that_is_gone_only_workspaces_need_asking(user):
+    workspace, home = await user.open(), await user.home()
+    workspace.held.close()
+    home.register()
+    home.worktrees.mkdir()
+    assert f"the repository {user.top}" in (await clean("--yes", "--unmerged")).stdout and home.worktrees.exists()
+    shutil.rmtree(user.top)
+    await clean("--yes")
+    assert workspace.folder.exists() and not home.worktrees.exists()
+    await clean("--yes", "--unmerged")
+    assert not workspace.folder.exists()
+
+
+async def test_a_clone_goes_once_it_is_long_unused_and_has_nothing_of_its_own(user):
+    clones = {name: (await clone_of(f"{user.folder}/{name}")).top for name in ("old", "recent", "work", "council")}
+    user.sh(f"git push -q {clones['work']} main:refs/swoosh/saved/parser/1")
+    user.sh("mkdir -p swoosh/content; echo plan > swoosh/content/a", clones["council"])
+    user.sh(f"find {clones['old']} {clones['work']} {clones['council']} -exec touch -t 200001010000 {{}} +")
+    await clean("--yes")
+    assert [name for name, clone in clones.items() if not clone.exists()] == ["old"]
+    await clean("--yes", "--unmerged")
+    assert [name for name, clone in clones.items() if clone.exists()] == ["recent", "council"]
