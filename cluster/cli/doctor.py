@@ -14,10 +14,10 @@ from cluster.runtime.clock import SystemClock
 @click.argument("repository", type=FOLDER, default=Path())
 @output_option
 def doctor(repository: Path, output: str) -> None:
-    """Check git, sandbox, agents, logins and ports, and say how to fix them.
+    """Check whether agents can work here and say how to fix what is missing.
 
-    It spends no tokens, so it sees that an agent has a login, but not whether that is still valid. It exits with 1 if
-    there is a problem that keeps agents from working.
+    It looks at git, the sandbox, agents, logins and ports. It spends no tokens, so it sees that an agent has a login,
+    but not whether that is still valid. It exits with 1 if there is a problem that keeps agents from working.
     """
     from cluster.agents.local.doctor import Level, examine
 

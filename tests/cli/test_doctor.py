@@ -77,7 +77,8 @@ def test_logins_are_found_and_never_shown(machine):
         machine.agent(name, without)
     machine.agent("gemini")
     found = machine.examined()
-    assert all(found[name].startswith("problem") and agent.login in found[name] for name, agent in AGENTS.items())
+    assert found["agents"].startswith("problem: none of the installed")
+    assert all(found[name].startswith("warning") and agent.login in found[name] for name, agent in AGENTS.items())
 
     for name, (_, status) in LOGINS.items():
         machine.agent(name, status)

@@ -63,7 +63,7 @@ def test_that_list_has_the_summaries_of_the_real_commands():
 
 
 def test_commands_and_options_are_completed():
-    assert swoosh(prog_name="swoosh", env=completing("swoosh", "doc")).stdout.startswith("plain\ndoctor\nCheck git")
+    assert swoosh(prog_name="swoosh", env=completing("swoosh", "doc")).stdout.startswith("plain\ndoctor\nCheck whether")
     assert "--version" in swoosh(prog_name="swoosh", env=completing("swoosh", "--v")).stdout
 
 

@@ -95,13 +95,13 @@ async def _sandbox() -> Finding:
 
 
 async def _agents(clock: Clock) -> list[Finding]:
-    """One finding for each installed agent. It is a problem only if none of them is ready."""
+    """One finding for each installed agent. There is a problem only if none of them is ready."""
     installed = [agent for agent in AGENTS.values() if shutil.which(agent.name)]
     found = await asyncio.gather(*(_agent(agent, clock) for agent in installed))
     if any(each.level is Level.OK for each in found):
         return found
     if found:
-        return [Finding(each.topic, Level.PROBLEM, each.text) for each in found]
+        return [*found, Finding("agents", Level.PROBLEM, "none of the installed agents is ready; fix one of them")]
     commands = ", ".join(map(_install_command, AGENTS.values()))
     return [Finding("agents", Level.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}")]
 
