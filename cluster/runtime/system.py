@@ -164,7 +164,8 @@ def processes() -> Iterator[Process]:
     if IS_LINUX:
         for name in filter(str.isdecimal, os.listdir(_PROC)):
             with suppress(OSError):  # it has ended, or belongs to somebody else
-                yield Process(int(name), os.getsid(int(name)), os.readlink(f"{_PROC}/{name}/cwd"))
+                folder = os.readlink(f"{_PROC}/{name}/cwd").removesuffix(" (deleted)")
+                yield Process(int(name), os.getsid(int(name)), folder)
         return
     import psutil
 

@@ -115,6 +115,10 @@ def test_a_single_node_serves(installed: Path, start: Start, tmp_path: Path) -> 
     assert node.end() == 0
 
 
+def test_mcp_needs_no_extra(installed: Path, tmp_path: Path) -> None:
+    run(installed / "python", "-c", "import cluster.agents.mcp.server, cluster.agents.mcp.http", cwd=tmp_path)
+
+
 def test_swoosh_starts_when_another_distribution_owns_the_package_file(
     installed: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
