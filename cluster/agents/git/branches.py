@@ -218,10 +218,6 @@ class Branches:
             await self.move(branch, commit, "")
         return branch
 
-    async def forget(self, task: str, merged: str) -> None:
-        """Delete those branches of a task that the commit ``merged`` contains. Errors are ignored."""
-        await self.delete_merged([task], merged)
-
     async def delete_merged(self, tasks: Sequence[str], tip: str) -> None:
         """Delete the branches of these tasks that ``tip`` contains and nobody has checked out. Errors are ignored."""
         patterns = [pattern for task in tasks for pattern in task_patterns(task)]
