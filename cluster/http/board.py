@@ -5,7 +5,6 @@ Tasks, rules and queue have the same form as in `GET /state`, and a long answer 
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 
@@ -25,14 +24,14 @@ routes = web.RouteTableDef()
 
 EACH_MAX = NAMED_MAX = 1_000
 VERSIONS = web.AppKey("board_versions", BoardVersions)
-LISTS = web.AppKey("task_lists", defaultdict[str, TaskLists])
+LISTS = web.AppKey("task_lists", dict[str, TaskLists])
 """By project."""
 
 
 def follow(app: web.Application, node: Node) -> None:
     """Let the application keep the versions and lists of the boards that are read."""
     versions = app[VERSIONS] = BoardVersions()
-    app[LISTS] = defaultdict(TaskLists)
+    app[LISTS] = {}
 
     def note(applied: Applied) -> None:
         for record, _ in applied.records:
@@ -57,7 +56,7 @@ async def get_excerpt(request: web.Request) -> web.Response:
     if len(names) > NAMED_MAX:
         raise Malformed(f"tasks: expected at most {NAMED_MAX} ids, got {len(names)}")
     project = await project_with_tasks(request)
-    pieces = excerpt(request.app[LISTS][project.id], project, names, each, provenance(request))
+    pieces = excerpt(await task_lists(request, project), project, names, each, provenance(request))
     return responses.record(sliced(request.app[NODE].clock, pieces))
 
 
@@ -67,6 +66,15 @@ async def project_with_tasks(request: web.Request) -> state.Project:
     if not isinstance(project.regions, state.ProjectRegions):
         raise Malformed(f"{project.id} has no tasks")
     return project
+
+
+async def task_lists(request: web.Request, project: state.Project) -> TaskLists:
+    """The lists of the project's board. They hold until the caller next waits."""
+    lists = request.app[LISTS].pop(project.id, None) or TaskLists()  # no other request may see them half updated
+    for _ in lists.update(state.as_project(project.regions).tasks.entries):
+        await request.app[NODE].clock.sleep(0)
+    request.app[LISTS][project.id] = lists
+    return lists
 
 
 def changes(versions: BoardVersions, project: state.Project, since: str, as_of: dict[str, object]) -> Iterator[bytes]:
@@ -83,10 +91,9 @@ def changes(versions: BoardVersions, project: state.Project, since: str, as_of: 
 def excerpt(
     lists: TaskLists, project: state.Project, names: Sequence[str], each: int, as_of: dict[str, object]
 ) -> Iterator[bytes]:
-    """The answer to `GET /board/excerpt`, in pieces."""
+    """The answer to `GET /board/excerpt`, in pieces. ``lists`` are those of the project as it is given."""
     board = state.as_project(project.regions).tasks
     tasks = board.entries
-    lists.update(tasks)
     shown = list(dict.fromkeys([*(name for name in names if name in tasks), *lists.first(each)]))
     numbers = {"counts": lists.counts, "finished": lists.finished}
     head = {**as_of, **numbers, "shown": shown, "queue": board.queue or state.MergeQueue()}

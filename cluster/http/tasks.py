@@ -13,7 +13,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.board import LISTS, project_with_tasks
+from cluster.http.board import project_with_tasks, task_lists
 from cluster.http.request import NODE, number, provenance
 from cluster.runtime.clock import Clock
 from swoosh import state
@@ -36,7 +36,7 @@ async def get_tasks(request: web.Request) -> web.Response:
     project = await project_with_tasks(request)
     regions, has_board, as_of = state.as_project(project.regions), "Tasks" in project.region_hashes, provenance(request)
     if has_board:
-        lists = request.app[LISTS][project.id].update(regions.tasks.entries)
+        lists = await task_lists(request, project)
         counts, rows = lists.counts, [_board_row(name, regions.tasks) for name in lists.first(each)[:limit]]
     else:
         plan = regions.execution.tasks

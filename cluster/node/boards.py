@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections import OrderedDict, defaultdict
+from collections.abc import Iterator
 
 from swoosh.client.task_index import LISTED_STATES, listing_rank
 from swoosh.merkle import MerkleMap
@@ -15,6 +16,7 @@ from swoosh.state import BoardTask, Project, Tasks, as_project
 VERSIONS_MAX = 4_096
 """How many earlier versions a node keeps, of all boards together. Each takes a few KiB, since versions share what
 they have in common."""
+SLICE = 500
 UNUSED = "unused"
 """The version of a board on which no step was taken yet. It has no hash."""
 
@@ -70,9 +72,12 @@ class TaskLists:
         self.finished = 0
         self.conflicted: set[str] = set()
 
-    def update(self, tasks: MerkleMap[BoardTask]) -> TaskLists:
-        """Bring the lists up to date with these tasks, and return them."""
-        for name, task in tasks.changes_since(self._tasks):
+    def update(self, tasks: MerkleMap[BoardTask]) -> Iterator[None]:
+        """Bring the lists up to date with these tasks. After every ``SLICE`` changes, the caller can do something else;
+        until the end, the lists are of no use."""
+        for number, (name, task) in enumerate(tasks.changes_since(self._tasks), 1):
+            if number % SLICE == 0:
+                yield
             if (old := self._tasks.get(name)) is not None:
                 listed = self._lists[old.state]
                 del listed[bisect_left(listed, (listing_rank(old), name))]
@@ -84,17 +89,12 @@ class TaskLists:
                 if task.conflicts and not task.is_finished:
                     self.conflicted.add(name)
         self._tasks = tasks
-        return self
 
     @property
     def counts(self) -> dict[str, int]:
         """How many tasks are in each state."""
         return {state: len(self._lists[state]) for state in LISTED_STATES}
 
-    def in_state(self, state: str, most: int | None = None) -> list[str]:
-        """The tasks in one state: all, or the first ones."""
-        return [name for _, name in self._lists[state][:most]]
-
     def first(self, each: int) -> list[str]:
         """At most ``each`` tasks of every state, those first that need somebody."""
-        return [name for state in LISTED_STATES for name in self.in_state(state, each)]
+        return [name for state in LISTED_STATES for _, name in self._lists[state][:each]]

@@ -224,6 +224,17 @@ async def test_readers_share_a_request_but_none_that_began_before_they_asked():
     assert {type(each) for each in await asyncio.gather(*failing, return_exceptions=True)} == {Unavailable}
 
 
+async def test_requests_that_come_while_a_node_lists_a_large_board_get_all_of_it(monkeypatch):
+    monkeypatch.setattr(boards, "SLICE", 1)
+    desk = Desk()
+    desk.begins("default")
+    async with listening(desk) as url, Client([url], key=Key(KEYS["operator"].private)) as client:
+        board = Board(client, "default")
+        await board.add([{"id": f"t{number}", "title": "Do it"} for number in range(100)])
+        parts = await asyncio.gather(*(board.excerpt(each=2) for _ in range(4)))
+        assert [(part.shown, part.board.count_in("OPEN")) for part in parts] == [(["t0", "t1"], 100)] * 4
+
+
 async def test_a_node_knows_versions_that_it_has_not_served():
     """So behind a load balancer, each node sends the whole board once at most."""
     desk = Desk()

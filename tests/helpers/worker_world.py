@@ -138,6 +138,7 @@ class World(SystemClock):
         if path == "/board":
             pieces = board.changes(self.versions, project, query.get("since", ""), {})
         else:
+            list(self._lists.update(self.regions.tasks.entries))
             pieces = board.excerpt(self._lists, project, query.get("tasks", "").split(","), int(query["each"]), {})
         return 200, json.loads(b"".join(pieces))
 

@@ -169,6 +169,17 @@ async def test_an_earlier_board_is_as_short_as_the_present_one(desk_tab: tuple[D
     assert await tab.run(f"{board}.then(({{ tasks }}) => `${{tasks.length}} from ${{tasks[0].id}}`)") == "40 from t98"
 
 
+async def test_a_merge_without_a_check_shows_as_unchecked(desk_tab):
+    desk, tab = desk_tab
+    work = {"task": "t1", "commit": "1" * 40}
+    desk.does("default", "TASK_CLAIMED", {"task": "t1", "agent": "ada", "lease_ms": 60_000}, "agent")
+    desk.does("default", "TASK_DONE", work, "agent")
+    desk.does("default", "TASK_JUDGED", {**work, "verdict": "approve"})
+    desk.does("default", "TASK_MERGED", {**work, "merged": "2" * 40})
+    await tab.run("location.hash = 'default'")
+    await tab.until("#board .merged", "Unchecked")
+
+
 async def test_a_task_that_is_done_again_shows_its_new_commit(desk_tab: tuple[Desk, Tab]) -> None:
     desk, tab = desk_tab
     desk.merges_and_does_again("t1", "1" * 40)
