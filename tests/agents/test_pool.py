@@ -109,13 +109,14 @@ async def test_only_as_many_agents_wake_as_there_are_tasks():
     agents = takers(100, [], world=world)
     pool = agents[0].pool
 
-    async def one_event(project):
-        yield SimpleNamespace(transition="TASKS_ADDED")
+    async def burst(project):
+        for _ in range(50):
+            yield SimpleNamespace(transition="TASKS_ADDED")
 
     async with running(agents):
         await until(lambda: len(idle(pool)) == 100)
         add(world, "a", "b", "c")
-        await pool.listen(SimpleNamespace(watch=one_event), PROJECT)
+        await pool.listen(SimpleNamespace(watch=burst), PROJECT)
         await until(lambda: {agent.got for agent in agents} == {"a", "b", "c", None})
         assert len(idle(pool)) == 97
         assert sum(agent.reads for agent in agents) == 100 + 3
@@ -143,6 +144,17 @@ async def test_another_pool_gets_a_task_that_an_agent_has_let_go():
         await until(lambda: second.got)
 
 
+async def test_all_idle_agents_end_when_their_command_turns_out_to_be_wrong():
+    agents = takers(5, [], world=new_world(0))
+    pool = agents[0].pool
+    async with running(agents):
+        await until(lambda: len(idle(pool)) == 5)
+        for number in range(20):
+            agents[0].availability.ran(f"t{number}", 0, failed=True)
+        pool.idle[AttemptRole.WORK].wake_first()
+        await until(lambda: not pool.shared.running)
+
+
 async def test_idle_agents_share_one_timer():
     clock = ManualClock()
     agents = IdleAgents(clock)
@@ -152,9 +164,18 @@ async def test_idle_agents_share_one_timer():
     await until(lambda: len(agents.agents) == 3)
     clock.advance(5)
     assert agents.agents == ["b", "c"]
+    agents.begin_read()
     clock.advance(IDLE_SECONDS)
     assert agents.agents == ["c"]
     await end_all(resting)
+
+
+async def test_news_that_finds_no_idle_agent_is_not_lost():
+    agents = IdleAgents(ManualClock())
+    agents.wake_first()
+    resting = asyncio.ensure_future(agents.rest("a", IDLE_SECONDS))
+    await until(lambda: resting.done() or agents.agents)
+    assert resting.done()
 
 
 @pytest.mark.parametrize("role", AttemptRole)

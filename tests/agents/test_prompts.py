@@ -45,7 +45,11 @@ def test_limits_do_not_push_a_rejection_out_of_the_prompt():
 
 def test_worker_and_reviewer_get_the_answer_to_a_question():
     task = replace(TASK, answers=(AnsweredQuestion("Which format?", "TOML"),))
-    for told in (work(task), prompts.review(task, CHANGE, "", Shell.ANY).text, prompts.session(task, "", None, Path())):
+    for told in (
+        work(task),
+        prompts.review(task, CHANGE, "", Shell.ANY).text,
+        prompts.session(task, "", None, Path(), {}),
+    ):
         assert "> Which format?" in told and "> TOML" in told
 
 

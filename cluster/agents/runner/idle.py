@@ -22,6 +22,8 @@ class IdleAgents(Generic[A]):
         self._resting: dict[A, asyncio.Future[None]] = {}
         self._timer: Handle | None = None
         self._due = inf
+        self._needs_a_read = False
+        """Whether ``wake_first`` was called, and no agent has begun to read the board since."""
 
     @property
     def agents(self) -> list[A]:
@@ -30,6 +32,8 @@ class IdleAgents(Generic[A]):
 
     async def rest(self, agent: A, seconds: float) -> None:
         """Return when the agent is woken. After ``seconds`` at the latest, one of the idle agents is."""
+        if self._needs_a_read:
+            return
         woken = self._resting[agent] = asyncio.get_running_loop().create_future()
         self._wake_first_within(min(seconds, IDLE_SECONDS))
         try:
@@ -46,9 +50,14 @@ class IdleAgents(Generic[A]):
             woken.set_result(None)
 
     def wake_first(self) -> None:
-        """Wake the agent that has rested longest, if there is one."""
-        if self._resting:
+        """Have one agent read the board: the one that has rested longest, or else the next one that wants to rest."""
+        if self._resting and not self._needs_a_read:
             self.wake(next(iter(self._resting)))
+        self._needs_a_read = True
+
+    def begin_read(self) -> None:
+        """Note that an agent begins to read the board. It will see all that has happened so far."""
+        self._needs_a_read = False
 
     def wake_all(self) -> None:
         """Wake every agent."""

@@ -200,13 +200,14 @@ class Agent(ABC):
             return False
         finally:
             self.pool.shared.running.remove(self)
-            self._idle.wake_first()  # it may have to end for the same reason
+            self._idle.wake_all()  # they may have to end for the same reason
             self.show(Activity.STOPPED, detail=why)
 
     async def _run(self) -> bool:
         pool, options = self.pool, self.pool.options
         missed = 0
         while not self.availability.only_fails(pool.size[self.role]):
+            self._idle.begin_read()
             news, board = pool.news, await self.connection.read()
             if options.until_done and self._is_all_done(board):
                 self._idle.wake_all()
@@ -218,7 +219,7 @@ class Agent(ABC):
             pause = self._pause_seconds() if tasks else 0.0
             if pause or not tasks:
                 missed = 0
-                await self._rest(board, news, pause)
+                await self._rest(board, pause)
                 continue
             task = tasks[int(pool.entropy.random() * len(tasks))] if missed else tasks[0]
             with pool.shared.choosing(self, task, board):
@@ -248,7 +249,7 @@ class Agent(ABC):
             if other._status.activity is not Activity.IDLE:
                 other.show(Activity.IDLE)
 
-    async def _rest(self, board: Seen, news: asyncio.Future[None], pause: float) -> None:
+    async def _rest(self, board: Seen, pause: float) -> None:
         """Wait until there may be work. ``pause`` is for how many seconds the pool must not start the work there is."""
         if not pause:
             self.show(Activity.IDLE)
@@ -257,8 +258,7 @@ class Agent(ABC):
             for other in self._idle.agents:
                 if any(other._free_tasks(board)):
                     other.show(Activity.PAUSED, detail=self._status.detail)
-        if not news.done():
-            await self._idle.rest(self, pause or IDLE_SECONDS)
+        await self._idle.rest(self, pause or IDLE_SECONDS)
 
     def _is_all_done(self, board: Seen) -> bool:
         """Whether only a person can help. New reviewers first look at what earlier ones have left to a person, and the

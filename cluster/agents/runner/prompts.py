@@ -70,9 +70,7 @@ def work(name: str, board: Seen, resumed: Resumed | None, shell: Shell) -> Promp
     return Prompt(_paragraphs(_task(task), *history, rules, _check(board.rules.check, shell)))
 
 
-def session(
-    task: BoardTask, check: str, resumed: Resumed | None, folder: Path, tasks: Mapping[str, BoardTask] = {}
-) -> str:
+def session(task: BoardTask, check: str, resumed: Resumed | None, folder: Path, tasks: Mapping[str, BoardTask]) -> str:
     """For an agent that has claimed the task through MCP. ``tasks`` are those of the board."""
     rules = [_IN_A_SESSION.format(folder=folder)]
     history = (_reasons(task), _fails_with(task, tasks), _resumed(resumed))
