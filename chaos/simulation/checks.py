@@ -13,7 +13,7 @@ import msgspec
 
 from chaos.checker.agreement import check
 from chaos.checker.history import Event
-from chaos.simulation import restores
+from chaos.simulation import board, restores
 from chaos.simulation.context import Context
 from chaos.simulation.http import reply_of
 from chaos.simulation.network import Message
@@ -28,7 +28,8 @@ from cluster.runtime.exits import ExitCode
 from cluster.storage import layout
 from cluster.storage.kv import Family, KeyValue, Tables
 from cluster.storage.store import Store
-from swoosh.machine import Applied
+from swoosh.machine import Applied, Machine
+from swoosh.state import ProjectRegions
 
 HTTP_OK, HTTP_BROKEN = 200, 500
 WITH_TERM = frozenset({"request_vote", "response_vote", "append_entries"})
@@ -230,8 +231,18 @@ class Checks(NodeObserver):
             self.broken(violation.kind, str(violation))
         for fault in systems.faults(nodes[first].machine):
             self.broken("effects", fault)
+        self._check_boards(nodes[first].machine)
         for host in hosts.values():
             self._verify(host)
+
+    def _check_boards(self, machine: Machine) -> None:
+        """Each board must be what the records of its steps say."""
+        records = [record for index in sorted(self._applied) for record, _ in self._applied[index][1].records]
+        for project in filter(None, map(machine.project, machine.project_ids())):
+            if isinstance(project.regions, ProjectRegions):
+                own = [record for record in records if record.project == project.id]
+                for fault in board.faults(project.regions.tasks, own):
+                    self.broken("board", f"{project.id}: {fault}")
 
     def _verify(self, host: NodeHost) -> None:
         """Check the whole store again, as `swoosh verify` does: from the genesis, the chart and the bytes."""

@@ -12,7 +12,10 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
+import msgspec
+
 from chaos.checker.history import Attempt, Event, Read, Verdict
+from chaos.simulation import board
 from chaos.simulation.context import Context, node_key
 from chaos.simulation.http_callers import ClientHttp
 from chaos.simulation.node import KEY_SECONDS
@@ -24,9 +27,9 @@ from swoosh.client import Client
 from swoosh.client.answers import Accepted, Outcome, Refused, Rejected, Unavailable
 from swoosh.client.client import Draft
 from swoosh.client.retry import Policy
-from swoosh.hashing import digest
+from swoosh.hashing import GENESIS, digest
 from swoosh.proposal import CLUSTER, inputs_hash
-from swoosh.state import GENESIS_HASH
+from swoosh.state import GENESIS_HASH, MergeQueue
 
 STALENESS_SECONDS = 5.0 + 1.0
 """How old a local read may be: the default of `max_staleness`, plus the time of the answer."""
@@ -35,6 +38,7 @@ POOLS = ("east", "west")
 ASSETS = ("disk", "vm")
 STEPS_AT_A_TIME = 3
 GIVES_UP = 0.15
+CHECKS_PASS, RESETS = 0.8, 0.4
 _ROLES = {"fact": "provider", "setting": "admin", "activate": "admin", "new_keys": "admin"}
 
 
@@ -61,7 +65,7 @@ class Clients:
             "move": self._move, "stale": self._stale, "again": self._again, "reuse": self._reuse, "batch": self._batch,
             "dry_run": self._dry_run, "read": self._read, "local_read": self._local_read, "fact": self._fact,
             "setting": self._setting, "provision": self._provision, "activate": self._activate,
-            "apart": self._apart, "rules": self._rules, "new_keys": self._new_keys,
+            "apart": self._apart, "rules": self._rules, "board": self._board, "new_keys": self._new_keys,
         }  # fmt: skip
         act = actions.get(step.do)
         if act is None:
@@ -182,6 +186,19 @@ class Clients:
         """Give a board other rules, or the default ones, which change little but its hash."""
         inputs, key = {"approvals": 1 + self._serial % 2}, self._key_for(name)
         await self._told(client, name, project, "TASKS_CONFIGURED", inputs, key, None)
+
+    async def _board(self, client: Client, name: str, project: str) -> None:
+        """Take a new task through the merge queue, as far as its steps are accepted."""
+        state = await client.state(project, projection=("Tasks",))
+        if state is None:
+            return
+        task, chance = self._key_for(name), self._context.chance
+        queue = msgspec.convert(state.projection["Tasks"].get("Queue", {}), MergeQueue)
+        passes, resets = chance.at("check passes", task) < CHECKS_PASS, chance.at("resets", task) < RESETS
+        for transition, inputs in board.steps(task, queue, passes=passes, resets=resets):
+            outcome = await self._told(client, name, project, transition, inputs, self._key_for(name), GENESIS)
+            if not isinstance(outcome, Accepted):
+                return
 
     async def _activate(self, client: Client, name: str, project: str) -> None:
         """Put the statechart of the next version into force."""

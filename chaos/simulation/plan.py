@@ -22,7 +22,7 @@ SECONDS = 20.0
 CALLS_A_SECOND = (2.0, 8.0)
 CALLS = {
     "move": 10, "stale": 2, "again": 2, "reuse": 1, "batch": 2, "dry_run": 1, "read": 4, "local_read": 2, "fact": 1,
-    "setting": 0.3, "provision": 8, "apart": 4, "rules": 0.5,
+    "setting": 0.3, "provision": 8, "apart": 4, "rules": 0.5, "board": 1.5,
 }  # fmt: skip
 """The operations of callers, and their share of all."""
 PROJECTS = 3

@@ -25,7 +25,7 @@ from chaos.live import legacy
 from chaos.live.cluster import LiveCluster
 from chaos.live.traffic import SHARED, told
 from swoosh.client import Accepted, Client, ClientError, Outcome
-from swoosh.client.tasks import Board
+from swoosh.client.tasks import Board, FinishedCheck
 from swoosh.proposal import inputs_hash
 
 FILE = "served.json"
@@ -136,10 +136,15 @@ async def _plan(cluster: LiveCluster, journal: Journal) -> None:
 
 
 async def _supply(board: Board) -> None:
-    """Report accepted work as merged, and open one more task."""
-    seen = await board.read()
-    for task in seen.in_state("ACCEPTED"):
-        await board.merged(task, seen.tasks[task].commit, seen.tasks[task].commit)
+    """Record a check of the accepted work, report it as merged, and open one more task."""
+    seen, queue = await board.read_with_queue()
+    if batch := {task: seen.tasks[task].commit for task in seen.in_state("ACCEPTED")}:
+        tip = max(batch.values())
+        await board.start_check("batch", list(batch), seconds=ANSWER_SECONDS)
+        await board.finish_check(FinishedCheck("batch", tip, "passed", "", "", batch))
+        await board.target_moved("swoosh/merged", tip, previous=queue.commit)
+        for task, commit in batch.items():
+            await board.merged(task, commit, tip)
     if len(seen.tasks) < TASKS:
         await board.add([{"id": f"task-{len(seen.tasks)}", "title": "Write a page"}])
     elif finished := seen.in_state("MERGED", "STUCK"):

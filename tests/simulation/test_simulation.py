@@ -10,12 +10,18 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from chaos.simulation import board
 from chaos.simulation import plan as plans
 from chaos.simulation import shrink as shrinking
 from chaos.simulation.chance import Chance
 from chaos.simulation.mutants import MUTANTS
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.run import Result, run
+from chaos.workload.solo import Solo, the_chart
+from chaos.workload.steer import drive
+from swoosh import wal
+from swoosh.outcome import Accepted
+from swoosh.state import MergeQueue
 
 ROOT = Path(__file__).parents[2]
 PLANS = sorted((Path(__file__).parent / "plans").glob("*.yaml"))
@@ -118,3 +124,18 @@ def test_each_planted_bug_names_a_test_that_exists() -> None:
     for name, mutant in MUTANTS.items():
         file, _, test = mutant.directed.partition("::")
         assert not file or f"def {test}" in (ROOT / file).read_text(), name
+
+
+# --- boards -----------------------------------------------------------------------------------------------------------
+
+
+def test_the_steps_on_a_board_are_accepted_and_a_board_that_lags_behind_them_is_noticed() -> None:
+    solo = Solo(the_chart())
+    drive(solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
+    for task, passes, resets in ("failing", False, False), ("reset", True, True), ("merged", True, False):
+        before = solo.regions().tasks
+        for transition, inputs in board.steps(task, before.queue or MergeQueue(), passes=passes, resets=resets):
+            assert isinstance(solo.propose(transition, inputs, signer="op"), Accepted), transition
+    records = [wal.decode(data) for data in solo.source.records[solo.project]]
+    assert list(board.faults(solo.regions().tasks, records)) == []
+    assert len(list(board.faults(before, records))) == 3, "a check, the target's commit and a merge are missing"
