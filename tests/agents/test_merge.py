@@ -415,7 +415,7 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
     home = await home_of(story.atlas.path)
     story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.worktrees / "merge-of-an-old-version"))
     running = asyncio.ensure_future(
-        Merger(board, GitMergeRepository(home, story.clock), story.clock, story.said.append).run()
+        Merger(board, GitMergeRepository(home, story.clock), story.clock, story.say).run()
     )
     for name in ("first", "second"):
         await story.work(name, {name: "text"})

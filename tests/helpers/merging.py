@@ -54,6 +54,11 @@ class Story:
         steer.drive(self.world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         self.world.busy = False
 
+    def say(self, text: str) -> None:
+        """Keep what a merger says, except that nobody has certified the keys of this cluster."""
+        if "swoosh identity certify" not in text:
+            self.said.append(text)
+
     def board(self, signer: str = "op") -> Told:
         return Told(sdk(self.world, signer, SystemEntropy()))
 
@@ -84,7 +89,7 @@ class Story:
 
     async def merger(self, where: Path | None = None, sandbox: SandboxMode = SandboxMode.OFF) -> Merger:
         home = await home_of(where or self.atlas.path)
-        return Merger(self.board("pam"), GitMergeRepository(home, self.clock, sandbox), self.clock, self.said.append)
+        return Merger(self.board("pam"), GitMergeRepository(home, self.clock, sandbox), self.clock, self.say)
 
     def clone(self, name: str, how: str = "--bare") -> Path:
         """A repository on another machine, where agents and mergers share the branches of the first one."""
