@@ -18,7 +18,7 @@ def test_agents_keep_the_guarantees_under_faults(seed):
 
 
 def test_a_seed_gives_the_same_run_with_another_hash_seed():
-    first, second = (simulate("--agents", "again", "4", hash_seed=each) for each in ("1", "2"))
+    first, second = (simulate("--agents", "again", "37", hash_seed=each) for each in ("1", "2"))
     assert first.returncode == second.returncode == 0, first.stdout + first.stderr
     assert trace_of(first.stdout) == trace_of(second.stdout)
 

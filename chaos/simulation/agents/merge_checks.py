@@ -32,6 +32,8 @@ class MergeChecks:
         self._world, self._objects, self._broken = world, world.objects, broken
         self._accepted: dict[str, tuple[float, int, int]] = {}
         """When each submission was accepted, and how many boards and tips of the target there had been by then."""
+        self._batch_ends: dict[str, str] = {}
+        """For each merge of a submission, the tip with which it has come onto the target."""
         self._raced: set[str] = set()
         """Discarded commits that a merger has brought back, because it had decided so before the reset."""
         self._calls: Counter[str] = Counter()
@@ -69,15 +71,18 @@ class MergeChecks:
         world.on_new_tip()
 
     def _on_new_merges(self, merger: str, tip: str, boards: Sequence[Seen]) -> None:
-        objects, earlier = self._objects, self._objects.history(*self._world.tips)
+        objects = self._objects
         merges = {commit: each for commit in objects.first_parents(tip) if (each := self._submission_in(commit))}
-        new = [each for commit, each in merges.items() if commit not in earlier]
+        new = [each for commit, each in merges.items() if commit not in self._batch_ends]
+        self._batch_ends = dict.fromkeys(merges, tip) | self._batch_ends
+        # What is left of a batch that a person has cut is unchecked, and may be merged again.
+        whole = [each for commit, each in merges.items() if objects.contains(tip, self._batch_ends[commit])]
         for submission in new:
             name = self._world.submissions[submission]
             tasks = (board.tasks[name] for board in boards if name in board.tasks)
             if not any((task.state, task.commit) == (TaskState.ACCEPTED, submission) for task in tasks):
                 self._broken(Guarantee.CHECKED, f"{merger} has merged a submission for {name} that is not accepted")
-            if list(merges.values()).count(submission) > 1:
+            if whole.count(submission) > 1:
                 self._broken(Guarantee.MERGED_ONCE, f"{merger} has merged one submission for {name} twice")
         self.counts[BATCH] += len(new) >= LARGE
 
@@ -209,11 +214,12 @@ class MergeChecks:
             self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded {returned}")
 
     def audit(self) -> None:
-        """An audit that trusts only the admin's key accepts the target, and proves the check of each merged task."""
+        """An audit that trusts only the admin and the user accepts the target, and proves the check of each merged task."""
         world, objects = self._world, self._objects
         tip = world.branches[TARGET]
         commits = {name: self._as_stored(name) for name in reversed(objects.oldest_first(objects.history(tip)))}
-        found = audit(History([tip], commits), {world.context.client_keys["admin"].principal: None}, Demands())
+        trust = dict.fromkeys(world.context.client_keys[role].principal for role in ("admin", "operator"))
+        found = audit(History([tip], commits), trust, Demands())
         for fault in found.faults:
             self._broken(Guarantee.CHECKED, f"the audit rejects {self._named({fault.commit})}: {fault.reason}")
         proven = {each.commit for each in found.merges if each.checked_at and self._has_passed(each.checked_at)}
