@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import wraps
-from itertools import chain, compress
-from operator import is_not
+from itertools import chain
 from typing import Any
 
 from swoosh.state import BoardTask
 
+CHANGES_KEPT = 64
 LISTED_STATES = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
 """The order in which states are shown to a person: those first that need somebody."""
 
@@ -56,6 +56,8 @@ class TaskIndex:
     _positions: Mapping[str, int] = field(default_factory=dict)
     _dependents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """For each task, those that have or had it in ``after``."""
+    _changes: tuple[list[str], ...] = ()
+    """The changed tasks of each of the latest calls of ``with_changes`` that have led to this index."""
 
     def names(self, key: str | Group) -> Sequence[str]:
         """The tasks of one state or group."""
@@ -71,6 +73,13 @@ class TaskIndex:
         """The numbers of the indexed tasks."""
         counts = {key: len(names) for key, names in self._lists.items() if isinstance(key, str)}
         return Totals(counts, len(self._positions) - len(self.names(Group.UNFINISHED)))
+
+    def changed_since(self, older: TaskIndex) -> list[str] | None:
+        """The tasks that have changed since an index from which this one was made; None if that is not known."""
+        for place, names in enumerate(self._changes):
+            if older._changes and names is older._changes[-1]:
+                return list(chain(*self._changes[place + 1 :]))
+        return None
 
     def with_changes(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
@@ -97,7 +106,9 @@ class TaskIndex:
                 del names[bisect_left(names, positions[name], key=positions.__getitem__)]
             for names in map(copy_of, new - old):
                 insort(names, name, key=positions.__getitem__)
-        return TaskIndex({**self._lists, **copies}, positions, dependents)
+        return TaskIndex(
+            {**self._lists, **copies}, positions, dependents, (*self._changes[1 - CHANGES_KEPT :], list(changed))
+        )
 
     def _with_dependencies(
         self, before: Mapping[str, BoardTask], after: Mapping[str, BoardTask], changed: Sequence[str]
@@ -177,9 +188,10 @@ def index_of(tasks: Mapping[str, BoardTask]) -> TaskIndex:
 
 
 def changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
-    """The tasks that are new or different in ``after``. Two reads of one view share the objects of all others."""
-    replaced = compress(after, map(is_not, map(before.get, after), after.values()))
-    return {name: after[name] for name in replaced if before.get(name) != after[name]}
+    """The tasks that are new or different in ``after``. Of two recent reads of one view, only these are examined."""
+    old, new = (tasks.index if isinstance(tasks, IndexedTasks) else None for tasks in (before, after))
+    names = new.changed_since(old) if old and new else None
+    return {name: after[name] for name in (after if names is None else names) if before.get(name) != after[name]}
 
 
 def totals_of(tasks: Mapping[str, BoardTask]) -> Totals:

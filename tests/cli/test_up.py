@@ -56,8 +56,9 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) ->
 
     class Shaky(Board):
         async def changes(self, *but: str) -> AsyncIterator[None]:
-            yield
-            yield
+            while answers:
+                yield
+                await asyncio.sleep(0)
 
         async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
             answer = answers.pop(0)

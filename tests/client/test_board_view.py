@@ -4,6 +4,7 @@ import asyncio
 import copy
 import json
 import random
+from itertools import combinations
 from urllib.parse import urlsplit
 
 import msgspec
@@ -14,7 +15,7 @@ from cluster.agents.policy import scheduling
 from cluster.node import boards
 from swoosh.client import Board, Client, Key, Rejected, Unavailable, board_view
 from swoosh.client.board_view import BoardView
-from swoosh.client.task_index import Group, index_of
+from swoosh.client.task_index import Group, changed_tasks, index_of
 from swoosh.client.tasks import Seen
 from swoosh.outcome import Accepted
 from swoosh.state import BoardTask, MergeQueue, TaskState
@@ -123,6 +124,9 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
             assert scheduling.redone_after(part.board, name) == scheduling.redone_after(whole[0], name)
     for read, whole in earlier:
         assert_same(read, whole)
+    for ((before, _), _), ((after, _), _) in combinations(earlier[::4], 2):
+        different = {name: task for name, task in after.tasks.items() if before.tasks.get(name) != task}
+        assert changed_tasks(before.tasks, after.tasks) == different
     assert {document.get("whole") for path, document in node.answers if path == "/board"} == {True, False, None}
     assert any(task.conflicts for _, (board, _) in earlier for task in board.tasks.values())
 
@@ -155,7 +159,8 @@ async def test_a_read_fetches_and_examines_only_what_has_changed(monkeypatch):
     monkeypatch.setattr(BoardTask, "is_finished", property(lambda task: examined.add(task.title)))
     assert node.does("TASK_RENEWED", "alice", task="t7", lease_ms=60_000, note="at work")
     examined.clear()
-    seen = await board.read()
+    before, seen = seen, await board.read()
+    assert index_of(seen.tasks).changed_since(index_of(before.tasks)) == ["t7"]
     assert len(scheduling.claimable(seen)) == 99 and not scheduling.only_a_person_can_help(seen)
     assert examined == {"t7"}
 

@@ -20,6 +20,7 @@ from cluster.agents.local.nodes import LOG_BYTES_MAX
 from cluster.agents.policy.report import RunRecord, RunState, news_beyond
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.runtime.clock import Clock, within
+from cluster.runtime.together import until_one_ends
 from swoosh.client import Board, ClientError, Unavailable
 from swoosh.client.tasks import Seen
 from swoosh.hlc import time_text
@@ -88,9 +89,19 @@ class Monitor:
 
     async def follow_board(self) -> None:
         """Tell what happens on the board, until this is cancelled."""
-        async for _ in self._board.changes("TASK_RENEWED", "CHECK_STARTED"):
-            with suppress(Unavailable):  # the next change tells of this one, too
-                self._update(*await self._board.read_with_queue())
+        changed = asyncio.Event()
+
+        async def listen() -> None:
+            async for _ in self._board.changes("TASK_RENEWED", "CHECK_STARTED"):
+                changed.set()
+
+        async def read() -> None:
+            while await changed.wait():  # one read serves all changes that have come meanwhile
+                changed.clear()
+                with suppress(Unavailable):  # the next change tells of this one, too
+                    self._update(*await self._board.read_with_queue())
+
+        await until_one_ends(listen(), read())
 
     async def refresh(self, display: Display) -> None:
         """Draw the summary and store the record every second, until this is cancelled."""
