@@ -9,6 +9,7 @@ import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
+from cluster.agents.merging.broken_target import REPAIRS_AGAIN_SECONDS
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
 from cluster.agents.merging.repository import RECORDED, GitMergeRepository
@@ -222,6 +223,17 @@ async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: S
     assert await story.states() == {"innocent": "MERGED"}
 
 
+async def test_a_repair_that_failed_for_a_reason_outside_is_tried_again(story: Story, tmp_path: Path) -> None:
+    await story.rules(f"test -e mended && test -e {tmp_path}/service")
+    await story.work("mended", {"mended": "text"})
+    merger = await story.merger()
+    await merger.catch_up()
+    (tmp_path / "service").touch()
+    story.clock.ahead = REPAIRS_AGAIN_SECONDS
+    await merger.catch_up()
+    assert await story.states() == {"mended": "MERGED"}
+
+
 async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: Story, tmp_path: Path) -> None:
     await story.rules("false")
     await story.work("parser", {"parser": "text"})
@@ -414,9 +426,7 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
     board = story.board("pam")
     home = await home_of(story.atlas.path)
     story.atlas.git("worktree", "add", "--quiet", "--detach", str(home.worktrees / "merge-of-an-old-version"))
-    running = asyncio.ensure_future(
-        Merger(board, GitMergeRepository(home, story.clock), story.clock, story.say).run()
-    )
+    running = asyncio.ensure_future(Merger(board, GitMergeRepository(home, story.clock), story.clock, story.say).run())
     for name in ("first", "second"):
         await story.work(name, {name: "text"})
         board.news.put_nowait(None)

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import math
 from collections import OrderedDict
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.broken_target import BrokenTarget
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
 from cluster.agents.merging.notes import ALL, Notes
 from cluster.agents.merging.reasons import Reasons
-from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
+from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
 from cluster.agents.policy.queue import Candidate, Results
@@ -22,8 +22,6 @@ from cluster.agents.policy.target import Target, merged_tasks
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckPurpose
 
-REPAIRS_AGAIN_SECONDS = 3_600.0
-"""How soon the submissions that have not mended a broken target are all tried again."""
 _MERGES_KEPT = 1_024
 
 
@@ -43,14 +41,12 @@ class Batches:
     def __init__(
         self, repository: MergeRepository, log: QueueLog, checks: RecordedChecks, notes: Notes, clock: Clock
     ) -> None:
-        self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
+        self._repository, self._log, self._checks, self._notes = repository, log, checks, notes
         self._reasons = Reasons(repository, checks)
         self._merges: OrderedDict[tuple[str, str], Merged | Conflict] = OrderedDict()
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """Submissions that are in this repository, and have no work of these discarded tips."""
-        self._retest_at = self._repairs_at = -math.inf
-        self._repairs_after = 0
-        """The number of the last check before the submissions were last tried on a broken target."""
+        self._broken = BrokenTarget(clock)
         self._largest = queue.BATCH_MAX
         self._unusable: dict[str, str] = {}
         """Submissions for which git has failed, with its error."""
@@ -63,15 +59,14 @@ class Batches:
         """Take the next step with these waiting tasks: run one check, send tasks back, or return a batch."""
         tip = Merged(target.tip, await self._repository.tree(target.tip))
         results = snapshot.results(tip.tree)
-        if self._clock.monotonic() >= self._repairs_at:
-            self._repairs_at, self._repairs_after = math.inf, max((each.number for each in results.checks), default=0)
+        self._broken.update(results)
         row = await self._row(snapshot, target, names, results)
         if isinstance(row, Progress):
             return row
         if not row and not results.is_target_broken:
             return Progress.NOTHING
         candidates = [Candidate(name, each.tree, snapshot.waiting[name].checks or ()) for name, each in row.items()]
-        match queue.decide(candidates, results, retest=self._clock.monotonic() >= self._retest_at):
+        match queue.decide(candidates, results, retest=self._broken.is_retest_due):
             case queue.Land(size, check):
                 batch = [Landing(each.task, snapshot.waiting[each.task], each.tree) for each in candidates[:size]]
                 return Passed(batch, check)
@@ -80,14 +75,14 @@ class Batches:
                 await self._check_batch(snapshot, tasks, row[tasks[-1]])
             case queue.CheckTarget():
                 await self._checks.run(snapshot, CheckPurpose.TARGET, tip, retest=results.is_target_broken)
-                self._retest_at = self._clock.monotonic() + AGAIN_SECONDS
+                self._broken.target_checked()
             case queue.Blame(check):
                 name = candidates[0].task
                 failure = await self._reasons.failure(snapshot, target, name, check)
                 if await self._log.still_holds(snapshot, [name]):
                     await self._log.failed(name, snapshot.waiting[name], *failure)
             case queue.TargetBroken():
-                self._repairs_at = min(self._repairs_at, self._clock.monotonic() + REPAIRS_AGAIN_SECONDS)
+                self._broken.all_tried()
                 why = f"because it fails by itself: {snapshot.queue.target_failure}"
                 self._notes.note(ALL, f"only work that mends {target.branch} is merged now, {why}")
                 return Progress.BLOCKED
@@ -133,7 +128,7 @@ class Batches:
                 self._unusable[snapshot.waiting[name].commit] = str(error)
                 merged = self._waits(name, str(error))
             sent_back |= merged is Progress.CHANGED
-            if isinstance(merged, Merged) and not results.is_no_repair(merged.tree, self._repairs_after):
+            if isinstance(merged, Merged) and not self._broken.passes_over(merged.tree, results):
                 row[name] = last = merged
         return Progress.CHANGED if sent_back else row
 
