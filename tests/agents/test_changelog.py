@@ -19,6 +19,7 @@ CASES = {
     "common last lines": ("- old\n  by X\n{}", "- a\n  by X\n", "- b\n  by X\n", "- a\n  by X\n- b\n  by X\n"),
     "common first lines": ("{}- Fix:\n  old\n", "- Fix:\n  a\n", "- Fix:\n  b\n", "- Fix:\n  a\n- Fix:\n  b\n"),
     "an item that both have": ("- old\n{}", "- a\n- same\n", "- same\n- b\n", "- a\n- same\n- b\n"),
+    "an item that one has twice": ("- old\n{}", "- a\n", "- a\n- a\n", "- a\n- a\n"),
     "more below the last item": ("- old\n{}", "- a\n", "  - detail\n", "  - detail\n- a\n"),
     "the same headings": (
         f"# Log\n\n{{}}{OLD}",

@@ -150,6 +150,9 @@ def _changes(base: list[_Line], side: list[_Line]) -> list[_Change]:
     if len(old) > _COMPARED_LINES_MAX:
         raise _Conflict
     found = [each[1:] for each in SequenceMatcher(None, old, new).get_opcodes() if each[0] != "equal"]
+    remaining = iter(new)
+    if any(start < stop for start, stop, _, _ in found) and all(line in remaining for line in old):
+        raise _Conflict  # lines were only added, but so many repeat that some seem to have moved
     spans = [[head + index for index in each] for each in found]
     changes = list[_Change]()
     for index, (start, stop, first, last) in enumerate(spans):
@@ -251,7 +254,10 @@ def _combine_entries(ours: list[_Line], theirs: list[_Line]) -> list[_Line]:
     (our_text, *our_items), (their_text, *their_items) = _items(ours), _items(theirs)
     if our_text != their_text:
         return [*ours, *theirs]
-    return [*ours, *(line for item in their_items if item not in our_items for line in item)]
+    for item in our_items:
+        if item in their_items:
+            their_items.remove(item)
+    return [*ours, *(line for item in their_items for line in item)]
 
 
 def _items(lines: list[_Line]) -> list[list[_Line]]:
