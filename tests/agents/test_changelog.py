@@ -96,7 +96,7 @@ def test_anything_else_stays_a_conflict(ours, theirs):
 
 
 def test_only_changelogs_count():
-    assert all(map(is_changelog, ["CHANGELOG", "docs/History.rst", "a/b/news.txt", "RELEASE-NOTES.adoc", "ChangeLog"]))
+    assert all(map(is_changelog, ["CHANGELOG", "doc/History.rst", "a/b/news.txt", "RELEASE-NOTES.adoc", "ChangeLog"]))
     assert not any(map(is_changelog, ["history.py", "changelog.ts", "news/index.md", "no-changes.md", "NEWS.md.sh"]))
 
 

@@ -47,11 +47,11 @@ def any_git(request, monkeypatch):
 
 async def test_changelogs_are_merged_and_the_users_files_stay(tmp_path, monkeypatch, any_git):
     user = User(tmp_path, monkeypatch, "--object-format=sha256")
-    script = "mkdir -p docs; printf -- '- {0}\\r\\n\\r\\n' | tee docs/NEWS.md >> CHANGES; touch {0}"
+    script = "mkdir -p doc; printf -- '- {0}\\r\\n\\r\\n' | tee doc/NEWS.md >> CHANGES; touch {0}"
     commits = sides(user, script.format("a"), script.format("b"), "echo Changes > CHANGES")
     user.sh("echo '* merge=binary' > .gitattributes")
     merged = await merge(user, *commits)
-    assert user.sh(f"git show {merged.commit}:CHANGES {merged.tree}:docs/NEWS.md") == "Changes\n- a\n- b\n\n- a\n- b"
+    assert user.sh(f"git show {merged.commit}:CHANGES {merged.tree}:doc/NEWS.md") == "Changes\n- a\n- b\n\n- a\n- b"
     assert {"a", "b"} < set(user.files(merged.commit))
     assert user.sh("git status --short; git for-each-ref refs/swoosh") == "?? .gitattributes"
 
