@@ -214,7 +214,7 @@ class MergeChecks:
             self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded {returned}")
 
     def audit(self) -> None:
-        """An audit that trusts only the admin and the user accepts the target, and proves the check of each merged task."""
+        """With only the admin and the user trusted, the audit accepts the target and proves each task's check."""
         world, objects = self._world, self._objects
         tip = world.branches[TARGET]
         commits = {name: self._as_stored(name) for name in reversed(objects.oldest_first(objects.history(tip)))}

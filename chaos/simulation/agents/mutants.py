@@ -217,7 +217,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.INDEPENDENT_APPROVAL,
-        ("let-earlier-authors-judge", 35, "an earlier author may approve", _without_guard("judged_by_no_author")),
+        ("let-earlier-authors-judge", 2085, "an earlier author may approve", _without_guard("judged_by_no_author")),
         ("approve-a-quotation", 12, "a reply that quotes APPROVED approves", _approve_a_quotation),
         ("forget-the-holds", 9, "a submission with a secret needs no person", _forget_the_holds),
     ),
@@ -254,8 +254,8 @@ MUTANTS = {
     **_of(
         Guarantee.PROGRESS,
         ("never-bisect", 1033, "a batch that has failed is checked again whole", _never_bisect),
-        ("fail-for-free", 5, "a failure costs no try", _fail_for_free),
+        ("fail-for-free", 1397, "a failure costs no try", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
-        ("never-blame-a-task", 3, "a task that fails at once never stops", _always(Availability, "blames", False)),
+        ("never-blame-a-task", 720, "a task that fails at once never stops", _always(Availability, "blames", False)),
     ),
 }
