@@ -140,6 +140,15 @@ def _verdict(at: At) -> Move:
     return Move("EXECUTION_APPROVAL_RECORDED", inputs, signer=name)
 
 
+def _reject_review(at: At) -> Move:
+    """Each member rejects the others' tasks first, since random verdicts seldom add up to a rejection."""
+    for member in at.r.council.members:
+        others = [task for task, held in at.r.execution.tasks.items() if held.owner != member.principal]
+        inputs = {"verdict": "reject", "tasks": others, "reason": "looked at"}
+        at.solo.propose("EXECUTION_APPROVAL_RECORDED", inputs, signer=at.solo.names[member.principal])
+    return Move("EXECUTION_REVIEW_REJECTED")
+
+
 def _submit(at: At) -> Move:
     plan = at.r.execution.plan
     made = {"plan_hash": plan.plan_hash if plan else at.fresh_name("plan"), "artifacts": [at.fresh_name("artifact")]}
@@ -266,7 +275,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "EXECUTION_TASK_RELEASED": _task("EXECUTION_TASK_RELEASED", _owner),
     "EXECUTION_REVIEW_OPENED": lambda at: Move("EXECUTION_REVIEW_OPENED"),
     "EXECUTION_APPROVAL_RECORDED": _verdict,
-    "EXECUTION_REVIEW_REJECTED": lambda at: Move("EXECUTION_REVIEW_REJECTED"),
+    "EXECUTION_REVIEW_REJECTED": _reject_review,
     "EXECUTION_SUBMITTED": _submit,
     "EXECUTION_NEXT_WINDOW": lambda at: Move("EXECUTION_NEXT_WINDOW"),
     "EXECUTION_QUORUM_LOST": _silence,
