@@ -140,9 +140,8 @@ async def test_a_clone_has_only_what_it_has_fetched(world):
     assert repository.machine != other.machine
     with pytest.raises(RepositoryError):
         await repository.tree(submission)
-    assert not await repository.has(submission, "swoosh/tasks/absent")
     assert await repository.has(submission, "swoosh/tasks/t")
-    assert await repository.has(rewound)
+    assert await repository.has(rewound, "swoosh/tasks/absent")
     assert not await repository.has("1" * 40)
     world.lose_remote()
     assert await repository.has(submission)

@@ -21,6 +21,7 @@ from swoosh.state import BoardTask, TaskState
 
 BATCH, BISECTION = "batch of 8 or more", "bisection of 4 or more levels"
 LARGE, DEEP = 8, 4
+"""The tasks in such a batch, and the sizes of batches in which the culprit of such a bisection was checked."""
 CALLS_MAX = 2_000
 """How many calls to git a merger may make within a minute in which the log does not change."""
 
@@ -44,7 +45,7 @@ class MergeChecks:
     # --- moves of the target ------------------------------------------------------------------------------------------
 
     def on_move(self, merger: str, old: str, new: str, entries_known: int) -> None:
-        """Check a merger's move. It must respect the first ``entries_known`` changes of the board, and may race with
+        """Check a merger's move. It must respect the first ``entries_known`` entries of the log, and may race with
         later ones: git and the log cannot change in one step.
         """
         world, objects = self._world, self._objects

@@ -120,10 +120,8 @@ class FakeMergeRepository:
     async def has(self, commit: str, branch: str = "") -> bool:
         async with self._call("has"):
             if not self._has(commit):
-                self._reach_branches()
-                if branch:
-                    self._fetch(branch)
-                elif commit in self._objects.commits:
+                self._fetch(branch)
+                if commit in self._objects.commits:
                     self._store(commit)
             return self._has(commit)
 

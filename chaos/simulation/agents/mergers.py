@@ -45,7 +45,7 @@ class MergerProcess(Process):
         super().__init__(terminal)
         self._repository = FakeMergeRepository(self.clone, self._git_call, self._check, self._on_move)
         self._entries_known = 0
-        """How many changes the board had had when the last call to git ended. Later ones may be unknown here."""
+        """How many entries the log had when the last call to git ended. Later ones may be unknown here."""
         self.loses_answer = False
         """The next call to git is carried out, and then fails."""
 

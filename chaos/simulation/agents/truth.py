@@ -176,7 +176,7 @@ class CheckRun(NamedTuple):
 
 
 class Reset(NamedTuple):
-    """A reset of the target to ``commit``. With it, the board has had so many ``entries``."""
+    """A reset of the target to ``commit``. ``entries`` counts those of the log, up to its own."""
 
     commit: str
     discarded: frozenset[str]
