@@ -196,6 +196,12 @@ def answer(connection: Connection, project: str, key: Key, task: str, text: str)
     say(f"{task} is open again; the next attempt gets your answer.")
 
 
+_NO_SANDBOX = (
+    "There is no sandbox, so the repository's commit hooks, if it has any, run with your rights on files that agents "
+    "wrote. `swoosh doctor` says why there is none."
+)
+
+
 @task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
 @_id
 @click.argument("reason", default="")
@@ -218,7 +224,8 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
     home, clock = users_home("task revert"), SystemClock()
 
     async def go(client: Client) -> Reverted:
-        workspaces = Workspaces(home, clock, await choose(None, SandboxMode.PROTECT, lambda _: None))
+        sandbox = await choose(None, SandboxMode.PROTECT, lambda _: say(_NO_SANDBOX))
+        workspaces = Workspaces(home, clock, sandbox)
         reverter = Reverter(Board(client, project), key.principal, GitMergeRepository(home, clock), workspaces)
         return await reverter.revert(task, reason, say)
 
@@ -286,9 +293,16 @@ def _command(name: str, help_: str, default: str | None) -> Callable[[Callable[.
     return lambda function: task.command(name, help=help_, epilog=example)(_id(reason(function)))
 
 
+async def _retry(board: Board, task: str, reason: str) -> Outcome:
+    """Open a task again. If it was reverted, its next attempt learns why."""
+    from cluster.agents.policy.revert import retry_reason
+
+    return await board.reopen(task, retry_reason(task, (await board.read()).tasks, reason))
+
+
 _verdict_command("approve", "Accept the work, so that it is merged.", default="")
 _verdict_command("reject", "Open it again, and say what is wrong.", default=None)
-_step_command("retry", "Open a stuck or finished task again.", Board.reopen, "try it again")
+_step_command("retry", "Open a stuck or finished task again.", _retry, "try it again")
 _step_command("release", "Take it from the agent that has it.", Board.give_back, "a person took it back")
 _step_command("drop", "Take it off the board. Nothing waits for it any more.", Board.drop, "not needed any more")
 

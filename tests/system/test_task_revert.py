@@ -91,6 +91,29 @@ async def test_the_commands_revert_a_task_and_then_discard_both(story, monkeypat
     assert not story.atlas.git("status", "--porcelain")
 
 
+async def test_a_revert_without_a_sandbox_says_so(story, monkeypatch):
+    async def why_unavailable():
+        return "bubblewrap is not installed"
+
+    monkeypatch.setattr("cluster.agents.workspace.sandbox._why_unavailable", why_unavailable)
+    await story.work("a", {"a": "text"})
+    await story.merge()
+    monkeypatch.chdir(story.atlas.path)
+    done = await typed("task", "revert", "a")
+    assert done.exit_code == 0 and "There is no sandbox, so the repository's commit hooks" in done.stderr
+
+
+async def test_the_attempt_after_a_revert_is_told_the_reason_for_it(story, monkeypatch):
+    await story.work("a", {"a": "text"})
+    await story.merge()
+    await revert(story, "a")
+    await story.merge()
+    monkeypatch.chdir(story.atlas.path)
+    assert (await typed("task", "retry", "a")).exit_code == 0
+    assert (await story.tasks())["a"].reasons == ("try it again; its work was merged, and then reverted: it is slow",)
+    assert (await typed("task", "retry", "unknown")).exit_code == 1
+
+
 @pytest.mark.parametrize("step", ["done", "judge"])
 async def test_a_revert_that_was_killed_goes_on(story, monkeypatch, step):
     await story.work("a", {"a": "text"})

@@ -9,12 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from itertools import count
 
-from cluster.agents.policy.text import SHORT, listed, short_line
+from cluster.agents.policy.text import SHORT, head, listed, short_line
+from swoosh.limits import TEXT_CHARS_MAX
 from swoosh.state import BoardTask, TaskState
 
 _ID_CHARS = 56
 """Leaves room for a number within the 64 characters of an id."""
 _TASKS_NAMED = 10
+_REASON = "\n\nThe reason for the revert: "
 
 
 def source_for(name: str, task: BoardTask) -> str:
@@ -55,8 +57,17 @@ def text_for(name: str, task: BoardTask, changes: tuple[str, str] | None, reason
         where = f"`git diff {' '.join(changes)}` shows these changes."
     return (
         f"Undo the changes of task {name}. {where} Keep the work that was merged since, and adapt it where it relies "
-        "on those changes. Change nothing else." + (f"\n\nThe reason for the revert: {reason}" if reason else "")
+        "on those changes. Change nothing else." + (f"{_REASON}{reason}" if reason else "")
     )
+
+
+def retry_reason(name: str, tasks: Mapping[str, BoardTask], reason: str) -> str:
+    """The user's ``reason`` to open a task again. If its work was reverted, with the reason for that."""
+    revert = tasks.get(revert_id(name, tasks)) if name in tasks else None
+    if revert is None or revert.state != TaskState.MERGED:
+        return reason
+    why = revert.text.partition(_REASON)[2]
+    return head(f"{reason}; its work was merged, and then reverted" + (f": {why}" if why else ""), TEXT_CHARS_MAX)
 
 
 def revert_note(name: str, tasks: Mapping[str, BoardTask]) -> str | None:
