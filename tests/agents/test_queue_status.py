@@ -47,3 +47,9 @@ def test_a_task_says_after_which_other_one_it_is_redone():
     conflicted = BoardTask("", wait=Wait("conflict", "in list"), conflicts=("list",))
     board = Seen(RULES, {"a": replace(conflicted, state="CLAIMED"), "b": replace(conflicted, number=1)})
     assert status.cause("b", board) == "redone after a, which conflicts in the same files"
+
+
+def test_a_reason_to_wait_goes_before_a_check_that_a_stopped_merger_has_begun():
+    board = Seen(RULES, {"a": BoardTask("", state="ACCEPTED", commit="1" * 40, delay="the target is checked out")})
+    queue = MergeQueue(running=RunningCheck("batch", ("a",), 0, IDLE_MS))
+    assert [each.why for each in queue_status(board, queue, 1).waiting] == ["the target is checked out"]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from chaos.workload.solo import Solo
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.queue_status import outcome_text
 from cluster.agents.policy.target import TARGET
 from cluster.config import packaged_chart
 from tests.helpers import worker_world
@@ -73,6 +75,30 @@ async def test_with_a_backlog_the_tasks_merged_meanwhile_are_only_named(story, m
     await merged(story, "rename", "caller", "after", check="! { test -e rename && test -e caller; }")
     assert "together with a task that was merged meanwhile (rename)" in (await story.tasks())["caller"].reasons[0]
     assert "diagnosis" not in [each.purpose for each in (await story.queue()).checks]
+
+
+async def test_a_task_is_sent_back_even_if_git_fails_during_the_search_for_the_other_task(story, monkeypatch):
+    await merged(story, "rename", check="! { test -e rename && test -e caller; }")
+    await story.work("caller", {"caller": "text"})
+    merger = await story.merger()
+    merge = merger._repository.merge
+
+    async def failing_on_older_commits(onto, *more):
+        if onto == story.base:
+            raise RepositoryError("a merge driver is missing")
+        return await merge(onto, *more)
+
+    monkeypatch.setattr(merger._repository, "merge", failing_on_older_commits)
+    await merger.catch_up()
+    assert (await story.states())["caller"] == "OPEN"
+
+
+async def test_a_setup_command_alone_is_not_shown_as_a_passed_check(story):
+    await story.rules(setup="echo installed")
+    await story.work("a", {"a": "text"})
+    await story.merge()
+    (check,) = (await story.tasks())["a"].checks
+    assert outcome_text(check.outcome, check.output, check.duration_ms).startswith("nothing was checked")
 
 
 async def test_work_that_conflicts_only_with_a_bad_submission_is_merged(story):
@@ -194,3 +220,23 @@ async def test_a_deleted_target_begins_anew_and_says_where_its_work_is(story):
     await story.merge()
     assert story.atlas.git("rev-parse", TARGET) == story.base
     assert [each.endswith(f"git merge {tip[:10]}") for each in story.said] == [True]
+
+
+# --- the user's commits -----------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("warning", ["main was rewritten", "agents go on without the newest commits of main"])
+async def test_a_warning_about_them_is_not_repeated_after_each_merge(story, warning):
+    story.base = story.atlas.commit({"mine": "text"})
+    await merged(story, "a")
+    if "rewritten" in warning:
+        story.atlas.git("commit", "--quiet", "--amend", "--message", "Other words")
+    else:
+        story.atlas.commit({"mine.bad": "text"})
+    merger = await story.merger()
+    for name in "bc":
+        await merger.catch_up()
+        await story.work(name, {name: "text"}, after=TARGET)
+        await merger.catch_up()
+    assert story.merges() == ["a", "b", "c"]
+    assert [each.startswith(warning) for each in story.said] == [True]

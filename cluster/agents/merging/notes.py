@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 
-ALL, BASE, TAKEN_BACK = "all tasks", "the base branch", "commits taken back"
+ALL, BASE = "all tasks", "the base branch"
 """What a note can be about, besides one task. No task id has a space."""
 
 
@@ -15,6 +15,7 @@ class Notes:
         self.say = say
         self._present: dict[str, str] = {}
         self._said: dict[str, str] = {}
+        self._warned: set[Hashable] = set()
 
     def begin_pass(self) -> None:
         """Forget the reasons of the last pass. Those that still hold will be found again."""
@@ -25,6 +26,12 @@ class Notes:
         self._present[about] = text
         if self._said.get(about) != text:
             self._said[about] = text
+            self.say(text)
+
+    def warn_once(self, about: Hashable, text: str) -> None:
+        """Tell of something that holds up no task, and is found again whenever the target has moved."""
+        if about not in self._warned:
+            self._warned.add(about)
             self.say(text)
 
     def why(self, task: str) -> str:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
+from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import Conflict, MergeRepository
 from cluster.agents.merging.log import Snapshot
 from cluster.agents.merging.recorded_checks import RecordedChecks
@@ -53,7 +55,9 @@ class Reasons:
         if len(snapshot.waiting) - 1 > BACKLOG:
             names = short_line(listed(others[::-1], _TASKS_NAMED), _NAMES_CHARS)
             return Failure(f"{usual}, perhaps only together with a task that was merged meanwhile ({names}): {output}")
-        partner = await self._partner(snapshot, name, since)
+        partner = None
+        with suppress(RepositoryError, OSError):  # the queue must not wait for an explanation
+            partner = await self._partner(snapshot, name, since)
         if partner is None:
             return Failure(f"{usual}: {output}")
         other = snapshot.board.tasks.get(partner.task or "")

@@ -53,7 +53,7 @@ class RecordedChecks:
             setup=rules.setup or "",
             submissions={name: snapshot.waiting[name].commit for name in counted},
             duration_ms=round((self._clock.monotonic() - began) * 1000),
-            output=result.output,
+            output=result.output if rules.check or not result.passed else "",  # else it would count as checked
             failure=result.text,
             machine=snapshot.machine,
         )

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.notes import ALL, BASE, TAKEN_BACK, Notes
+from cluster.agents.merging.notes import ALL, BASE, Notes
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
 from cluster.agents.policy.target import (
     TARGET,
@@ -233,10 +233,10 @@ class TargetKeeper:
                 )
         except _DoesNotFit as why:
             self._left_out = target
-            self._notes.note(
-                BASE,
+            self._notes.warn_once(
+                (target.base_tip, target.rules.check_hash),
                 f"agents go on without the newest commits of {base}: {why}\n"
-                f"Merge {target.branch} into {base} to decide",
+                f"To bring them in, merge {target.branch} into {base}, and mend there what conflicts or fails",
             )
             return Progress.NOTHING
         if commit:
@@ -264,8 +264,8 @@ class TargetKeeper:
             handed_in = {task.commit for task in snapshot.board.tasks.values()}
             taken_back = [each for each in taken_back if each.id not in handed_in]
         if taken_back and taken_back != own:
-            self._notes.note(
-                TAKEN_BACK,
+            self._notes.warn_once(
+                tuple(each.id for each in taken_back),
                 f"{target.rules.base} was rewritten, but {target.branch} has work of agents on top of its old "
                 f"commits {named_commits(taken_back)}; taking it over brings them back",
             )

@@ -20,6 +20,7 @@ CHECKS_SHOWN, WAITING_SHOWN = 8, 30
 IDLE_MS = 60_000
 """If tasks wait for so long without a reason and without a check, no merger seems to run."""
 _TASKS_NAMED = 5
+_NO_COMMAND = "nothing was checked, since there is no check command"
 _OUTCOMES: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
 
 # --- checks -----------------------------------------------------------------------------------------------------------
@@ -52,16 +53,16 @@ def checked_text(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
 
 
 def outcome_text(outcome: str, output: str, duration_ms: int) -> str:
-    """How a check ended, and after what time. One that passed without any ``output`` has run no command."""
+    """How a check ended, and after what time. One that passed without any ``output`` has run no check command."""
     if outcome == CheckOutcome.PASSED and not output:
-        return "nothing was run, since there is no check"
+        return _NO_COMMAND
     return f"{_OUTCOMES.get(outcome, one_line(outcome))} after {elapsed(duration_ms)}"
 
 
 def result_text(check: Check, rules: TaskRules) -> str:
     """How a recorded check ended."""
     if not has_run(check, rules):
-        return "nothing was checked, since there is no check command"
+        return _NO_COMMAND
     flaky = " (flaky: it had failed on the same files)" if check.flaky else ""
     return f"{_OUTCOMES.get(check.outcome, one_line(check.outcome))} after {elapsed(check.duration_ms)}{flaky}"
 
@@ -169,12 +170,15 @@ def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
 
 
 def why_not_merged(name: str, task: BoardTask, running: RunningCheck | None) -> str | None:
-    """What happens to an accepted task, or what holds it up. None if it simply has not had its turn yet."""
-    if running and name in running.tasks:
-        if running.purpose == CheckPurpose.BATCH:
-            return f"being checked {company(len(running.tasks))}"
-        return "has failed the check; being checked on an older target to find the cause"
-    return short_line(task.delay) or None
+    """What happens to an accepted task, or what holds it up. None if it simply has not had its turn yet.
+
+    A reason to wait goes first: a merger clears it before a check, so the check's merger must have ended since.
+    """
+    if task.delay or not running or name not in running.tasks:
+        return short_line(task.delay) or None
+    if running.purpose == CheckPurpose.BATCH:
+        return f"being checked {company(len(running.tasks))}"
+    return "has failed the check; being checked on an older target to find the cause"
 
 
 def _why(name: str, task: BoardTask, queue: MergeQueue, now_ms: int) -> str:
@@ -182,7 +186,7 @@ def _why(name: str, task: BoardTask, queue: MergeQueue, now_ms: int) -> str:
     if why := why_not_merged(name, task, running):
         return why
     failed = [each for each in (task.checks or ())[-1:] if not each.passed]
-    note = f"; check {failed[0].number} failed for it {company(failed[0].tasks)}" if failed else ""
+    note = f"; check {failed[0].number} included it, and failed" if failed else ""
     if running:
         return f"waits for the running check{note}"
     last_ms = max([task.since_ms, *(each.ended_ms for each in queue.checks[-1:])])
