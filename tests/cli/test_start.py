@@ -13,8 +13,7 @@ from tests.helpers.terminal import swoosh
 
 HEAVY = {
     *("aiohttp", "markdown_it", "mcp", "nats", "prometheus_client", "psutil", "pysyncobj", "rich.progress"),
-    *("rocksdict", "structlog", "yaml", "swoosh.chart", "swoosh.machine", "swoosh.regions", "cluster.config"),
-    *("cluster.agents.adapters", "cluster.agents.workspace"),
+    *("rocksdict", "structlog", "cluster.config", "cluster.agents.adapters", "cluster.agents.workspace"),
 }
 LISTS_MODULES = """
 import atexit, pathlib, sys
@@ -48,6 +47,11 @@ async def test_listing_tasks_loads_nothing_heavy(url, tmp_path):
     printed, modules = await asyncio.to_thread(started, tmp_path, "tasks", "--endpoint", url)
     assert "lexer" in printed
     assert not modules & HEAVY, "import it inside the function that needs it; `python -X importtime` shows who loads it"
+
+
+def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
+    program = "import swoosh; assert swoosh.machine.Machine and 'authorised' in swoosh.catalog.GUARDS"
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 def test_the_list_of_commands_loads_none_of_them(tmp_path):

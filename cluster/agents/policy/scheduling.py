@@ -24,6 +24,8 @@ from itertools import chain, filterfalse, takewhile
 
 from swoosh.client.task_index import Group, index_of
 from swoosh.client.tasks import Seen
+from swoosh.regions.attempts import depends_on
+from swoosh.regions.tasks import AFTER_MAX
 from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState
 
 INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
@@ -178,9 +180,6 @@ def others_can_help(board: Seen, name: str, began_at: int) -> bool:
 
 def new_dependencies(board: Seen, name: str, needs: Sequence[str]) -> tuple[str, ...]:
     """Those of the tasks that an agent says it needs for which the task ``name`` can wait."""
-    from swoosh.regions.attempts import depends_on  # the regions take long to load, and few callers get here
-    from swoosh.regions.tasks import AFTER_MAX
-
     tasks, after = board.tasks, board.tasks[name].after
     unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
     return tuple(each for each in unfinished if not depends_on(tasks, each, name))[: AFTER_MAX - len(after)]
