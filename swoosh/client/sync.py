@@ -131,6 +131,10 @@ class SyncClient:
         """As ``Client.new_key``."""
         return self.client.new_key(project, transition, window_id)
 
+    def sign_statement(self, statement: bytes) -> str:
+        """As ``Client.sign_statement``."""
+        return self.client.sign_statement(statement)
+
     propose = _waits(Client.propose)
     batch = _waits(Client.batch)
     fact = _waits(Client.fact)
