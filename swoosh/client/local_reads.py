@@ -1,5 +1,5 @@
-"""A transport for commands that only read from a node on this machine. They then need not load aiohttp, which takes
-longer than all else they do."""
+"""The transport of the command line. A command that only reads from a node on this machine does not load aiohttp,
+which would make it take half as long again."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from swoosh.client.transport import HttpTransport, Lost, NotSent, Reply
 
 _LOOPBACK = ("127.0.0.1", "::1")
 _REDIRECTS = range(300, 400)
+_UNREADABLE = (http.client.HTTPException, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError)
 
 
 class LocalReads(HttpTransport):
@@ -23,9 +24,8 @@ class LocalReads(HttpTransport):
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> Reply:
         place = urlsplit(url)
-        fields = {"Host": place.netloc, "Connection": "close", **headers}
-        if self._bearer:
-            fields["Authorization"] = f"Bearer {self._bearer}"
+        token = {"Authorization": f"Bearer {self._bearer}"} if self._bearer else {}
+        fields = {"Host": place.netloc, "Connection": "close", "Accept": "*/*", **token, **headers}
         target = f"{place.path or '/'}?{place.query}".removesuffix("?")
         lines = [f"GET {target} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items()), "", ""]
         is_local = place.scheme == "http" and place.hostname in _LOOPBACK and "@" not in place.netloc
@@ -43,11 +43,12 @@ async def _exchange(url: str, request: bytes, timeout: float) -> Reply:
         async with asyncio.timeout(timeout):
             reader, writer = await asyncio.open_connection(place.hostname, place.port or 80)
             writer.write(request)
-            received: Any = _Received(await reader.read())
+            head = await reader.readuntil(b"\r\n\r\n")  # HTTPResponse would accept headers that break off
+            received: Any = _Received(head + await reader.read())
         answer = http.client.HTTPResponse(received)
         answer.begin()
         return Reply(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
-    except (http.client.HTTPException, ValueError):  # its text may quote a secret
+    except _UNREADABLE:  # its text may quote a secret
         raise Lost(f"{url}: the answer broke off, or is not HTTP") from None
     except OSError as error:
         if writer is None:

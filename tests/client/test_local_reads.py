@@ -43,7 +43,7 @@ async def test_an_answer_is_read(rest):
 
 @pytest.mark.parametrize(
     "answer",
-    [b"", b"secret\r\n", OK + b"Content-Length: 9\r\n\r\n{}", OK + b"Transfer-Encoding: chunked\r\n\r\n1\r\n{"],
+    [b"", b"secret\r\n", OK, OK + b"Content-Length: 9\r\n\r\n{}", OK + b"Transfer-Encoding: chunked\r\n\r\n1\r\n{"],
 )
 async def test_a_broken_answer_is_lost_and_not_quoted(answer):
     async with answering(answer) as (url, _):
