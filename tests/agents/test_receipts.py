@@ -230,7 +230,7 @@ def test_other_commits_are_listed_and_those_of_a_submission_are_not():
     base = commit("Begin")
     work = commit("Work", parents=(base.id,))
     merged = merge(receipt("parser", work.id, TREE), parents=(base.id, work.id))
-    mine = commit("Mine", parents=(base.id,))
+    mine = commit("Merge main into swoosh/merged", parents=(base.id,), email=MERGER_EMAIL)  # anybody can claim that
     taken_in = commit("Merge main into swoosh/merged", parents=(merged.id, mine.id), email=MERGER_EMAIL)
     trailers = "Task: old\nDone-by: cy (cy-laptop)\nApproved-by: bo"
     old = commit(f"Merge task old: Old\n\n{trailers}", parents=(taken_in.id, OTHER), email=MERGER_EMAIL)

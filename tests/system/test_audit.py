@@ -212,6 +212,16 @@ def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it
         assert audit(atlas.path, *words)[0] == 2
 
 
+def test_a_tag_with_the_name_of_a_branch_cannot_empty_the_range(story: Story) -> None:
+    atlas = story.atlas
+    slipped_in = atlas.git("commit-tree", "main^{tree}", "-p", TARGET, "-m", "Undo it all")
+    atlas.git("tag", "origin/main", slipped_in)
+    elsewhere = clone(atlas, "elsewhere")
+    code, output = audit(elsewhere, "--strict", f"origin/main~0..{slipped_in}")
+    assert code == 2 and "refs/remotes/origin/main or refs/tags/origin/main" in output
+    assert faults(elsewhere, "--strict", f"refs/remotes/origin/main..{slipped_in}") == ["no_receipt"]
+
+
 def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: Story) -> None:
     async def merge() -> None:
         writer, commit = story.board("alice"), story.atlas.git("commit-tree", "main^{tree}", "-p", "main", "-m", "Old")

@@ -135,7 +135,7 @@ def _other(commit: Commit) -> Other:
     subject, _, body = commit.message.decode(errors="replace").partition("\n")
     trailers = _TRAILER.findall(body)
     origin = Origin.MERGE if len(commit.parents) > 1 else Origin.COMMIT
-    if commit.committer_email == MERGER_EMAIL:
+    if commit.committer_email == MERGER_EMAIL and origin is Origin.MERGE:
         origin = Origin.TASK_MERGE if any(key == "Task" for key, _ in trailers) else Origin.BASE_MERGE
     names: list[str] = []
     for key, value in trailers:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -27,7 +28,7 @@ async def read_history(folder: Path, revisions: Sequence[str]) -> History:
     """The commits of these revisions. ``A..B`` leaves out those that A has, as in git.
 
     Raises:
-        GitError: a revision does not exist, or a commit cannot be read.
+        GitError: a revision does not exist or is ambiguous, or a commit cannot be read.
     """
     git = Git(folder, variables=_AS_STORED)
     tips, excluded = [], []
@@ -48,10 +49,22 @@ async def read_history(folder: Path, revisions: Sequence[str]) -> History:
 
 
 async def _commit(git: Git, name: str, revision: str) -> str:
+    await _refuse_ambiguous(git, re.split(r"[~^:]|@\{", name)[0])
     found = await git.resolve(f"{name}^{{commit}}")
     if found is None or found.startswith("^"):
         raise GitError(f"{revision} names no commit of this repository; give a branch, a commit or a range A..B")
     return found
+
+
+async def _refuse_ambiguous(git: Git, name: str) -> None:
+    """Git prefers a tag to a branch, and a clone brings tags. One named ``origin/main`` could make a range empty."""
+    refs = [f"refs/{kind}/{name}" for kind in ("tags", "heads", "remotes")]
+    rows = (
+        line.split(" ") for line in (await git("for-each-ref", "--format=%(refname) %(objectname)", *refs)).split("\n")
+    )
+    found = {row[0]: row[1] for row in rows if row[0] in refs}
+    if len(set(found.values())) > 1:
+        raise GitError(f"{name} can mean {' or '.join(found)}; give the full name of the one that you mean")
 
 
 def _commits(printed: bytes) -> Iterator[Commit]:

@@ -14,8 +14,8 @@ from swoosh.principal import key_of
 _OTHERS_SHOWN, _FAULTS_SHOWN, _REASON_CHARS = 5, 8, 400
 _UNSIGNED = "not signed: only the merger vouches for it"
 _ORIGINS = {
-    Origin.TASK_MERGE: "Merges of tasks without a receipt, as older versions wrote them",
-    Origin.BASE_MERGE: "Merges of the base branch, or of restored work, into the target",
+    Origin.TASK_MERGE: "Unverified merges that look like an older version's merges of tasks",
+    Origin.BASE_MERGE: "Unverified merges that look like a merger's, of the base branch or of restored work",
     Origin.MERGE: "Other merges",
     Origin.COMMIT: "Other commits",
 }
