@@ -79,6 +79,18 @@ async def test_only_merged_work_goes_unless_more_is_asked_for(user):
     assert refs(user) == LEXER
 
 
+async def test_work_that_is_only_in_earlier_commits_is_unmerged(user):
+    user.sh(WORK)
+    user.sh("echo notes > new; git stash -qu; git branch swoosh/kept/parser/new stash")
+    user.sh(f"git checkout -qb swoosh/kept/parser/undone; echo idea > new; {COMMIT} Try; git revert --no-edit HEAD")
+    user.sh("git checkout -q -b both swoosh/merged; git reset -q main; echo notes > new; git add parser; git stash -qu")
+    user.sh("git branch swoosh/kept/parser/both stash; git checkout -q main")
+    user.sh("git checkout -q swoosh/merged; GIT_COMMITTER_DATE='2090-01-01T00:00' git commit -q --amend --no-edit")
+    await clean(user.top, "--yes")
+    assert {f"refs/heads/swoosh/kept/parser/{name}" for name in ("new", "undone", "both")} <= refs(user)
+    assert "refs/swoosh/saved/parser/snapshot" not in refs(user)
+
+
 async def test_the_board_says_what_is_finished(user, operator):
     user.sh(WORK + "rm -r cluster")
     (await user.home()).join(Membership((operator.url,), "default"), Key.generate())

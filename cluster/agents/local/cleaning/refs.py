@@ -1,6 +1,7 @@
 """The refs with which SWOOSH keeps the work of agents in the user's repository, and which of them are merged.
 
-Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks.
+Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks. The
+files do not tell if the work is only in a ref's earlier commits, as after `git stash --include-untracked` or a revert.
 Branches on a remote are left alone, since they take no space here.
 """
 
@@ -50,14 +51,14 @@ class SavedWork:
 
     Attributes:
         branches: the arguments for `git log` that name those other branches.
-        merged_trees: the trees of all their commits.
+        merged: the commits of those refs whose work is merged.
         merges: {task: the date of its newest merge}.
     """
 
     home: Home
     refs: tuple[Ref, ...]
     branches: tuple[str, ...]
-    merged_trees: frozenset[str]
+    merged: frozenset[str]
     merges: dict[str, int]
 
     @classmethod
@@ -67,14 +68,13 @@ class SavedWork:
         fields = "--format=%(refname) %(objectname) %(tree) %(committerdate:unix)"
         rows = [line.split() for line in (await git("for-each-ref", fields, *WORK_PREFIXES)).splitlines()]
         refs = tuple(Ref(row[0], row[1], row[2], int(row[3])) for row in rows if len(row) == 4)  # others name no commit
-        trees = await git("rev-list", "--no-commit-header", "--format=%T", *branches, "--")
         trailers = "--format=%ct %(trailers:key=Task,valueonly,separator=%x20)"
         merges: dict[str, int] = {}
         for line in (await git("rev-list", "--merges", "--no-commit-header", trailers, *branches, "--")).split("\n"):
             seconds, _, tasks = line.partition(" ")
             for task in tasks.split():
                 merges[task] = max(int(seconds), merges.get(task, 0))
-        return cls(home, refs, branches, frozenset(trees.split()), merges)
+        return cls(home, refs, branches, await _merged_commits(git, refs, branches), merges)
 
     def tasks_under_way(self) -> set[str]:
         """As far as git can tell: the tasks that have their own branch, or work that is newer than their last merge."""
@@ -88,7 +88,7 @@ class SavedWork:
         """The refs, by whether their task is among the ``finished`` ones, and whether their work is merged."""
         groups: dict[Use, list[Ref]] = {use: [] for use in Use}
         for ref in self.refs:
-            is_merged = ref.tree in self.merged_trees
+            is_merged = ref.commit in self.merged
             if ref.task in finished or (ref.task is None and is_merged):
                 groups[Use.UNNEEDED if is_merged else Use.UNMERGED].append(ref)
             else:
@@ -120,3 +120,28 @@ class SavedWork:
         branches = {name.removeprefix(_HEADS): commits[name] for name in names if name.startswith(_HEADS)}
         if left := [branch for branch, commit in branches.items() if not await local.move(branch, "", commit)]:
             raise OSError(f"the branch {left[0]} stays, because it is checked out or has just moved")
+
+
+async def _merged_commits(git: Git, refs: Sequence[Ref], branches: Sequence[str]) -> frozenset[str]:
+    """The commits of those refs whose work is on the branches."""
+    listing = ("rev-list", "--no-commit-header")
+    trees = dict(line.split() for line in (await git(*listing, "--format=%H %T", *branches, "--")).splitlines())
+    asked = "".join(f"{ref.commit}\n" for ref in refs)
+    beyond = await git(*listing, "--format=%H %P", "--stdin", "--not", *branches, "--", send=asked)
+    parents = {commit: its_parents for commit, *its_parents in map(str.split, beyond.splitlines())}
+    merged_trees = set(trees.values())
+
+    def has_earlier_work(ref: Ref) -> bool:
+        """Whether it ends with the files that it began with, or has a root commit, which a stash has for new files."""
+        seen, waiting = set[str](), [ref.commit]
+        while waiting:
+            commit = waiting.pop()
+            if trees.get(commit) == ref.tree or parents.get(commit) == []:
+                return True
+            seen.add(commit)
+            waiting += set(parents.get(commit, ())) - seen
+        return False
+
+    return frozenset(
+        ref.commit for ref in refs if ref.commit in trees or (ref.tree in merged_trees and not has_earlier_work(ref))
+    )
