@@ -28,7 +28,7 @@ import msgspec
 
 from cluster.agents.git.command import GitError, git
 from cluster.agents.interfaces import Identity
-from cluster.agents.names import hold, word_of
+from cluster.agents.names import is_held, word_of
 from cluster.agents.receipts.registry import registration
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
@@ -122,15 +122,17 @@ class Home(NamedTuple):
     @property
     def is_up(self) -> bool:
         """Whether `swoosh up` runs for this repository."""
-        lock = hold(self.lock) if self.lock.exists() else None
-        if lock is not None:
-            os.close(lock)
-        return lock is None and self.lock.exists()
+        return is_held(self.lock)
 
     @property
     def lock(self) -> Path:
         """The file that `swoosh up` holds while it runs."""
         return self.folder / "lock"
+
+    @property
+    def merge_lock(self) -> Path:
+        """The file that a merger holds while it runs."""
+        return self.worktrees / "merge.lock"
 
     def membership(self) -> Membership:
         """Which cluster and project the repository belongs to.

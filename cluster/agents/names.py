@@ -36,6 +36,15 @@ def hold(path: Path) -> int | None:
     return descriptor
 
 
+def is_held(path: Path) -> bool:
+    """Whether somebody has locked a file with ``hold``."""
+    if not path.exists():
+        return False
+    if (lock := hold(path)) is not None:
+        os.close(lock)
+    return lock is None
+
+
 def hold_name(folder: Path, name: str) -> int | None:
     """Lock the name of an agent."""
     return hold(folder / f"{name}.lock")

@@ -10,6 +10,7 @@ from cluster.agents.home import Membership, clone_of
 from cluster.agents.local.cleaning import removal
 from cluster.agents.local.cleaning.items import Use
 from cluster.agents.merging import caches
+from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.names import hold, hold_name
 from cluster.agents.workspace import location
 from cluster.runtime.clock import SystemClock
@@ -158,3 +159,21 @@ async def test_a_clone_goes_once_it_is_long_unused_and_has_nothing_of_its_own(us
     assert [name for name, clone in clones.items() if not clone.exists()] == ["old"]
     await clean("--yes", "--unmerged")
     assert [name for name, clone in clones.items() if clone.exists()] == ["recent", "council"]
+
+
+async def test_a_clone_stays_while_its_merger_has_nothing_to_do(user):
+    home = await clone_of(f"{user.folder}/quiet")
+    async with GitMergeRepository(home, SystemClock()).reserved():
+        user.sh(f"find {home.top} -exec touch -t 200001010000 {{}} +")
+        await clean("--yes", "--unmerged")
+        assert home.top.exists()
+
+
+async def test_a_repository_that_has_moved_keeps_its_workspaces_in_use(user):
+    workspace, home = await user.open(), await user.home()
+    home.register()
+    lock, moved = hold_name(home.folder / "agents", "ada"), user.top.rename(user.folder / "moved")
+    await clean(moved, "--yes", "--unmerged")
+    assert workspace.folder.exists()
+    os.close(lock)
+    workspace.held.close()

@@ -15,11 +15,13 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, cache_folder, known_folders
 from cluster.agents.local.cleaning.items import Item, Use, files
 from cluster.agents.local.cleaning.refs import WORK_PREFIXES
+from cluster.agents.names import is_held
 from cluster.agents.workspace.location import roots
+from cluster.agents.workspace.records import Records
 from cluster.runtime.clock import Clock
 
 UNUSED_DAYS = 30
-"""A helper holds no lock on its clone, so only a long time without a fetch shows that none uses it."""
+"""A clone in which no merger works is kept for so long after its last change, since its helper may only be paused."""
 _DAY_SECONDS = 24 * 3600
 
 
@@ -44,6 +46,10 @@ def _of_repositories(home: Home | None) -> Iterator[Item]:
         elif home is None or folder != home.folder:
             what = f"the repository {_home_at(folder).top}; run `swoosh clean` there"
             yield files(what, Use.KEPT, [folder, *_folders_of(folder)])
+    own = (
+        [record.folder for record in Records(home)] if home else []
+    )  # a repository that has moved keeps its workspaces
+    left = [folder for folder in left if not any(each.is_relative_to(folder) for each in own)]
     with_work = [folder for folder in left if any(folder.glob("agents/*/*"))]
     yield files("folders of repositories that are gone", Use.UNNEEDED, {*left} - {*with_work})
     yield files("workspaces of repositories that are gone or have moved", Use.UNMERGED, with_work)
@@ -78,6 +84,7 @@ async def _use_of_clone(clone: Path, clock: Clock) -> Use:
     with suppress(GitError, OSError):
         changed = max(path.lstat().st_mtime for path in (clone, *clone.iterdir(), *clone.glob("objects/*")))
         is_recent = clock.wall_us() / 1e6 - changed < UNUSED_DAYS * _DAY_SECONDS
-        if not is_recent and not any(clone.glob("swoosh/content/*")):
+        is_used = is_recent or is_held(_home_at(clone.resolve() / "swoosh").merge_lock)
+        if not is_used and not any(clone.glob("swoosh/content/*")):
             return Use.UNMERGED if await Git(clone)("for-each-ref", "--count=1", *WORK_PREFIXES) else Use.UNNEEDED
     return Use.KEPT
