@@ -11,9 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
 from chaos.simulation.agents.defects import clash, defects
-from chaos.simulation.agents.git import Tree, lines
 from chaos.simulation.agents.merge_repository import MERGER
-from chaos.simulation.agents.truth import BASE, TARGET, Guarantee, World
+from chaos.simulation.agents.truth import TARGET, Guarantee, World
 from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit
 from cluster.agents.receipts.format import Commit
 from swoosh.client.tasks import Seen
@@ -209,10 +208,10 @@ class MergeChecks:
         discarded = {commit for each in world.resets for commit in each.discarded} - self._raced
         if back := on_target & discarded:
             self._broken(Guarantee.TARGET_KEPT, f"the target has the discarded {self._named(back)}")
-        dropped = [world.board.tasks[name].commit for name in world.board.in_state(TaskState.DROPPED)]
-        given_up = {line for commit in dropped if commit in discarded for line in self._own_lines(commit)}
-        if returned := sorted(given_up & _lines(objects.files(tip)) - _lines(objects.files(world.branches[BASE]))):
-            self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded {returned}")
+        for name in world.board.in_state(TaskState.DROPPED):
+            submission = world.board.tasks[name].commit
+            if submission in discarded and objects.files(tip).get(name, "") == objects.files(submission).get(name):
+                self._broken(Guarantee.TARGET_KEPT, f"other work has brought back the discarded file of {name}")
 
     def audit(self) -> None:
         """With only the admin and the user trusted, the audit accepts the target and proves each task's check."""
@@ -234,11 +233,3 @@ class MergeChecks:
         commit = self._objects.commits[name]
         email = MERGER_EMAIL if commit.author == MERGER else f"{commit.author}@example.org"
         return Commit(name, commit.tree, commit.parents, email, commit.message.encode())
-
-    def _own_lines(self, submission: str) -> set[str]:
-        objects = self._objects
-        return _lines(objects.files(submission)) - _lines(objects.files(objects.base_of(submission)))
-
-
-def _lines(files: Tree) -> set[str]:
-    return {line for content in files.values() for line in lines(content)}

@@ -127,15 +127,16 @@ class Person(_Steps):
         """Take the target back by so many commits with `swoosh target reset`. With 0, a rewind is made to stand."""
         world, objects = self._world, self._objects
         tip, recorded = world.branches.get(TARGET), world.queue.commit
-        if not tip or not recorded:
+        if not tip or not recorded or world.resetting:
             return
         commit, given_up = self._before(tip, commits), tip if objects.contains(tip, recorded) else recorded
         lost = objects.history(given_up) - objects.history(commit, *world.base_tips)
         tasks = [name for name, task in world.board.tasks.items() if task.commit in lost]
-        world.resetting[commit] = Reset(commit, frozenset(lost))
+        world.resetting = Reset(commit, frozenset(lost))
         world.note("user", f"resets the target from {given_up[:8]} to {commit[:8]}, without [{' '.join(tasks)}]")
         how = {"previous": recorded, "discarded": given_up, "tasks": tasks, "reason": "a bad night", "drop": drop}
         is_recorded = await self.step(self.board.reset_target, TARGET, commit, **how)
+        world.resetting = None
         is_interrupted = world.context.chance.at("reset is interrupted", commit) < 0.5  # then a merger moves the branch
         if is_recorded and not is_interrupted and world.branches.get(TARGET) == tip != commit:
             self._push(commit)

@@ -215,8 +215,8 @@ class World:
         """The name of the outage during which every check fails."""
         self.submissions: dict[str, str] = {}
         """The task of each submission that was accepted."""
-        self.resetting: dict[str, Reset] = {}
-        """The last reset to each commit that the person has asked for. ``resets`` are those in the log."""
+        self.resetting: Reset | None = None
+        """The reset that the person is asking for. ``resets`` are those in the log."""
         self.resets: list[Reset] = []
         self.foreign: set[str] = set()
         """The commits that the person has put on the target, and has not given up since."""
@@ -252,7 +252,8 @@ class World:
 
     def on_reset(self) -> None:
         """Note that the log has accepted a reset."""
-        reset = self.resetting[self.queue.commit]
+        reset = self.resetting
+        assert reset is not None
         self.resets.append(reset._replace(entries=len(self.boards)))
         self.foreign &= self.objects.history(reset.commit)
 
