@@ -101,7 +101,7 @@ def show(connection: Connection, project: str, task: str) -> None:
         print_json(msgspec.to_builtins(found))
         return
     home = home_here() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
-    past = [*_attempts(task, found, home), *check_lines(found, seen.rules, lambda check: where_output_is(home, check))]
+    past = [*_attempts(task, found, home), *check_lines(found, lambda check: where_output_is(home, check))]
     by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
     state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
     details = status.details(task, seen, running_check(queue, now))

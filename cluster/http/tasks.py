@@ -60,5 +60,5 @@ def _board_row(name: str, board: state.Tasks) -> dict[str, Any]:
     """A task without its text, what it waits for, and if it is merged, whether it was checked."""
     task = board.entries[name]
     row = msgspec.to_builtins(msgspec.structs.replace(task, text=""))
-    merged = {"CheckStatus": check_status(task, board.rules)} if task.state == state.TaskState.MERGED else {}
+    merged = {"CheckStatus": check_status(task)} if task.state == state.TaskState.MERGED else {}
     return {"id": name, **row, "WaitsFor": task.waits_for(board.entries), **merged}

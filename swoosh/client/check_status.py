@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from msgspec.structs import replace
-
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import BoardTask
 
 
 class CheckStatus(StrEnum):
@@ -19,10 +17,9 @@ class CheckStatus(StrEnum):
     """The project had no check command, or no check was recorded with the merge."""
 
 
-def check_status(task: BoardTask, rules: TaskRules) -> CheckStatus:
-    """The status of a merged task. A project without a check command passes its checks, but those do not count."""
-    without_command = (TaskRules().check_hash, replace(rules, check="").check_hash)
-    passed = [each for each in task.checks or () if each.passed and each.rules not in without_command]
+def check_status(task: BoardTask) -> CheckStatus:
+    """The status of a merged task. Without a check command, a pass is recorded with no output, and does not count."""
+    passed = [each for each in task.checks or () if each.passed and each.output]
     if not passed:
         return CheckStatus.UNCHECKED
     return CheckStatus.FLAKY if any(each.flaky for each in passed) else CheckStatus.CHECKED

@@ -13,20 +13,19 @@ PASSED = Check(7, "batch", "a" * 40, RULES.check_hash, "passed", tasks=3, durati
 
 
 @pytest.mark.parametrize(
-    ("rules", "checks", "line"),
+    ("checks", "line"),
     [
-        (RULES, [PASSED], "Check 7, together with 2 other tasks: passed after 4 s"),
-        (TaskRules(), [replace(PASSED, tasks=1, flaky=True)], "Check 7, alone: passed after 4 s (flaky: it had"),
-        (RULES, [], "Counts as unchecked: no check is recorded"),
-        (RULES, [replace(PASSED, rules=TaskRules().check_hash)], "Counts as unchecked: the project had no check"),
-        (RULES, [replace(PASSED, rules=TaskRules(setup="make").check_hash)], "Counts as unchecked: the project"),
+        ([PASSED], "Check 7, together with 2 other tasks: passed after 4 s"),
+        ([replace(PASSED, tasks=1, flaky=True)], "Check 7, alone: passed after 4 s (flaky: it had"),
+        ([], "Counts as unchecked: no check is recorded"),
+        ([replace(PASSED, rules=TaskRules(setup="older").check_hash, output="")], "Counts as unchecked: the project"),
     ],
 )
-def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(rules, checks, line):
+def test_a_merged_task_looks_checked_only_if_a_check_command_has_passed(checks, line):
     task = BoardTask("Write it", state="MERGED", checks=tuple(checks))
-    (told,) = check_lines(task, rules, lambda _: None)
+    (told,) = check_lines(task, lambda _: None)
     assert told.startswith(line)
-    assert ("unchecked" in status.summary("a", Seen(rules, {"a": task}))) == ("unchecked" in line)
+    assert ("unchecked" in status.summary("a", Seen(RULES, {"a": task}))) == ("unchecked" in line)
 
 
 def test_a_check_whose_merger_has_died_is_over_at_its_time_limit():

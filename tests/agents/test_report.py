@@ -103,15 +103,10 @@ def test_it_says_why_open_tasks_were_not_done():
 def test_it_says_which_merges_were_checked_and_what_came_past_the_queue():
     rules = TaskRules(check="make test", setup="npm ci")
 
-    def merged(rules, **more):
+    def merged(**more):
         return BoardTask("", state="MERGED", checks=(Check(1, "batch", COMMIT, rules.check_hash, "passed", **more),))
 
-    tasks = {
-        "a": merged(rules),
-        "b": merged(rules, flaky=True),
-        "c": merged(replace(rules, check="")),
-        "d": TASKS["parser"],
-    }
+    tasks = {"a": merged(output="hash"), "b": merged(output="hash", flaky=True), "c": merged(), "d": TASKS["parser"]}
     found = report(rules=rules, tasks=tasks, queue=MergeQueue(flaky=2, foreign=("f" * 40,)))
     assert [each.check for each in found.merged] == ["checked", "flaky", "unchecked", "unchecked"]
     text = "\n".join(report_lines(found))

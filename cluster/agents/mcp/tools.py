@@ -230,7 +230,7 @@ def _about(name: str, board: Seen, since: str, running: RunningCheck | None, hom
         yield f"Why it waits: {why}"
     elif task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
         yield reverted
-    yield from check_lines(task, board.rules, lambda check: where_output_is(home, check))
+    yield from check_lines(task, lambda check: where_output_is(home, check))
     if task.note:
         yield f"Note: {task.note}"
     if task.commit:

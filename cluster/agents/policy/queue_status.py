@@ -9,9 +9,8 @@ import msgspec
 
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import SHORT, listed, one_line, short_line
-from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text
-from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskRules, TaskState
+from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskState
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -20,7 +19,6 @@ CHECKS_SHOWN, WAITING_SHOWN = 8, 30
 IDLE_MS = 60_000
 """If tasks wait for so long without a reason and without a check, no merger seems to run."""
 _TASKS_NAMED = 5
-_NO_COMMAND = "nothing was checked, since there is no check command"
 _OUTCOMES: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
 
 # --- checks -----------------------------------------------------------------------------------------------------------
@@ -29,11 +27,6 @@ _OUTCOMES: dict[str, str] = {CheckOutcome.SETUP_FAILED: "setup failed"}
 def running_check(queue: MergeQueue, now_ms: int) -> RunningCheck | None:
     """The check that is running. One that has outlasted its time limit has lost its merger, and is over."""
     return queue.running if queue.running and now_ms < queue.running.until_ms else None
-
-
-def has_run(check: Check, rules: TaskRules) -> bool:
-    """Whether a check says anything about the files. Without a check command, the merger records a pass, too."""
-    return not check.passed or check_status(BoardTask("", checks=(check,)), rules) is not CheckStatus.UNCHECKED
 
 
 def checked_text(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
@@ -55,23 +48,21 @@ def checked_text(purpose: str, tasks: Sequence[str], count: int = 0) -> str:
 def outcome_text(outcome: str, output: str, duration_ms: int) -> str:
     """How a check ended, and after what time. One that passed without any ``output`` has run no check command."""
     if outcome == CheckOutcome.PASSED and not output:
-        return _NO_COMMAND
+        return "nothing was checked, since there is no check command"
     return f"{_OUTCOMES.get(outcome, one_line(outcome))} after {elapsed(duration_ms)}"
 
 
-def result_text(check: Check, rules: TaskRules) -> str:
+def result_text(check: Check) -> str:
     """How a recorded check ended."""
-    if not has_run(check, rules):
-        return _NO_COMMAND
     flaky = " (flaky: it had failed on the same files)" if check.flaky else ""
-    return f"{_OUTCOMES.get(check.outcome, one_line(check.outcome))} after {elapsed(check.duration_ms)}{flaky}"
+    return outcome_text(check.outcome, check.output, check.duration_ms) + flaky
 
 
-def check_lines(task: BoardTask, rules: TaskRules, output_of: Callable[[Check], str | None]) -> Iterator[str]:
+def check_lines(task: BoardTask, output_of: Callable[[Check], str | None]) -> Iterator[str]:
     """The checks of a task's last submission. ``output_of`` tells where the output of one is, if it has any."""
-    checks = [each for each in task.checks or () if has_run(each, rules)]
+    checks = [each for each in task.checks or () if each.output or not each.passed]
     for check in checks:
-        yield f"Check {check.number}, {company(check.tasks)}: {result_text(check, rules)}"
+        yield f"Check {check.number}, {company(check.tasks)}: {result_text(check)}"
         if where := output_of(check):
             yield f"  output: {where}"
     if task.state == TaskState.MERGED and not checks:
@@ -160,7 +151,7 @@ def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
         waiting=[
             Waiting(name, max(0, now_ms - task.since_ms), _why(name, task, queue, now_ms)) for name, task in accepted
         ],
-        checks=[_finished(check, rules, now_ms) for check in reversed(queue.checks)],
+        checks=[_finished(check, now_ms) for check in reversed(queue.checks)],
         flaky=queue.flaky,
         target_failure=queue.target_failure or None,
         foreign=queue.foreign,
@@ -195,8 +186,8 @@ def _why(name: str, task: BoardTask, queue: MergeQueue, now_ms: int) -> str:
     return f"waits for its turn{note}"
 
 
-def _finished(check: Check, rules: TaskRules, now_ms: int) -> Finished:
-    age_ms, result = max(0, now_ms - check.ended_ms), result_text(check, rules)
+def _finished(check: Check, now_ms: int) -> Finished:
+    age_ms, result = max(0, now_ms - check.ended_ms), result_text(check)
     return Finished(
         check.number, check.purpose, check.tasks, check.outcome, check.flaky, check.duration_ms, age_ms, check.tree,
         check.output, result,

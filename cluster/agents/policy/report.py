@@ -156,7 +156,7 @@ def report_of(
 
 def _merged(name: str, board: Seen) -> MergedTask:
     task = board.tasks[name]
-    return MergedTask(name, task.title, task.merged, check_status(task, board.rules))
+    return MergedTask(name, task.title, task.merged, check_status(task))
 
 
 def news_beyond(agents: Collection[str], before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> list[str]:

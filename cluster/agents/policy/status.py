@@ -183,7 +183,7 @@ def summary(name: str, board: Seen, running: RunningCheck | None = None) -> str:
         notes.append(short_line(task.note))
     elif task.state == TaskState.DONE and task.commit:
         notes.append(f"look: {diff_command(task, board.rules.target)}")
-    elif task.state == TaskState.MERGED and (checked := check_status(task, board.rules)) is not CheckStatus.CHECKED:
+    elif task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
         notes.append(checked)
     told = "; ".join(filter(None, notes))
     return one_line(task.title) + (f" ({told})" if told else "")
