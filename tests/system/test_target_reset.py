@@ -8,6 +8,7 @@ from cluster.agents.home import home_of
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.reset import TargetResetter
 from cluster.agents.policy.reset import backup_branch, reset_lines
+from cluster.agents.policy.revert import source_for
 from cluster.agents.policy.target import TARGET
 from tests.helpers.merging import Story, sure
 
@@ -61,6 +62,15 @@ async def test_a_rewind_by_hand_stands_and_a_foreign_commit_is_listed(story):
     await story.merge()
     assert (plan.dropped, [each.id for each in plan.commits]) == (("a", "b", "c"), [foreign])
     assert (story.merges(), set((await story.states()).values())) == ([], {"DROPPED"})
+
+
+async def test_an_unfinished_revert_of_a_lost_task_is_dropped(story):
+    tasks = await story.tasks()
+    reverts = [{"id": f"revert-{name}", "title": "Revert", "source": source_for(name, tasks[name])} for name in "ac"]
+    sure(await story.board().add(reverts))
+    await reset(story, f"{TARGET}~1")
+    states = await story.states()
+    assert (states["c"], states["revert-c"], states["revert-a"]) == ("OPEN", "DROPPED", "OPEN")
 
 
 async def test_both_tips_of_a_diverged_target_are_kept_on_the_shared_remote(story):

@@ -13,8 +13,9 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
 from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.target import lags_behind_reset
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.reset import Reset, to_drop
+from cluster.agents.policy.reset import Reset, to_drop, unfinished_reverts
 from cluster.agents.policy.target import TARGET, Commit, is_merge_of
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.steps import refused_by
@@ -76,6 +77,7 @@ class TargetResetter:
             reopened=tuple(name for name in names if name not in dropped),
             dropped=tuple(name for name in names if name in dropped),
             commits=tuple(commits),
+            reverts=tuple(unfinished_reverts(names, self._board.tasks)),
         )
 
     async def carry_out(self, reset: Reset, board: Board) -> None:
@@ -93,6 +95,8 @@ class TargetResetter:
                 await repository.move(backup, discarded, "")
         await repository.pin(commit)
         await _record(reset, board)
+        for name in reset.reverts:  # a refusal means that it has ended meanwhile
+            await board.drop(name, "the work that it was to revert was discarded")
         if reset.tip == commit or await repository.move(reset.branch, commit, reset.tip):
             return
         if (await repository.tips(reset.branch)).get(reset.branch) == reset.tip:  # else a merger was faster
@@ -103,12 +107,8 @@ class TargetResetter:
 
     async def _default(self, tip: str) -> str:
         """Where the branch is, unless it has not followed the last reset yet."""
-        queue, repository = self._queue, self._repository
-        if queue.resetting and self._recorded and await repository.has(self._recorded):
-            discarded = queue.discarded[-1]
-            if await repository.has(discarded) and await repository.shares_beyond(tip, discarded, self._recorded):
-                return self._recorded
-        return tip
+        is_known = bool(self._recorded) and await self._repository.has(self._recorded)
+        return self._recorded if is_known and await lags_behind_reset(self._repository, self._queue, tip) else tip
 
     async def _resolve(self, revision: str, tips: dict[str, str]) -> str:
         """The commit that the user means. With a shared remote, the names of target and base mean its branches."""

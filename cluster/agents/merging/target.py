@@ -24,7 +24,7 @@ from cluster.agents.policy.target import (
 )
 from cluster.agents.policy.text import SHORT, listed, named_files
 from cluster.runtime.clock import Clock
-from swoosh.state import CheckPurpose, TaskRules
+from swoosh.state import CheckPurpose, MergeQueue, TaskRules
 
 _TASKS_NAMED = 10
 
@@ -51,6 +51,14 @@ class _Run(NamedTuple):
     rules: TaskRules
     output: str
     until: float
+
+
+async def lags_behind_reset(repository: MergeRepository, queue: MergeQueue, tip: str) -> bool:
+    """Whether a reset is recorded, and the branch still has discarded work. The recorded commit must be here."""
+    for discarded in reversed(queue.discarded) if queue.resetting else ():
+        if await repository.has(discarded) and await repository.shares_beyond(tip, discarded, queue.commit):
+            return True
+    return False
 
 
 class TargetKeeper:
@@ -109,7 +117,7 @@ class TargetKeeper:
             return await self._record(snapshot, target.branch, target.tip)
         if not await repository.has(recorded):
             return self._blocked(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.place}")
-        if queue.resetting and await self._has_discarded_work(snapshot, target.tip, recorded):
+        if await lags_behind_reset(repository, queue, target.tip):
             if not await self.can_move(target):
                 return Progress.BLOCKED
             await self.move(snapshot, target, recorded)
@@ -198,10 +206,6 @@ class TargetKeeper:
 
     async def _lost_tasks(self, recorded: str, tip: str) -> list[str]:
         return merged_tasks(await self._repository.history(recorded, without=[tip], first_parent=False))
-
-    async def _has_discarded_work(self, snapshot: Snapshot, tip: str, recorded: str) -> bool:
-        discarded = snapshot.queue.discarded[-1]
-        return await self._repository.has(discarded) and await self._repository.shares_beyond(tip, discarded, recorded)
 
     # --- the user's commits -------------------------------------------------------------------------------------------
 

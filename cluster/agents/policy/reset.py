@@ -31,6 +31,7 @@ class Reset:
         missing: those of them that the repository does not have, so that they cannot be kept.
         reopened, dropped: the tasks that the target loses.
         commits: the other commits that it loses, oldest first.
+        reverts: unfinished tasks that were to revert one of the lost tasks, and are dropped.
     """
 
     branch: str
@@ -42,6 +43,7 @@ class Reset:
     reopened: tuple[str, ...]
     dropped: tuple[str, ...]
     commits: tuple[Commit, ...]
+    reverts: tuple[str, ...]
 
     @property
     def kept(self) -> dict[str, str]:
@@ -50,7 +52,7 @@ class Reset:
 
     def document(self) -> dict[str, Any]:
         """For the JSON output."""
-        tasks = {"reopened": self.reopened, "dropped": self.dropped}
+        tasks = {"reopened": self.reopened, "dropped": (*self.dropped, *self.reverts)}
         commits = [{"commit": each.id, "subject": each.subject} for each in self.commits]
         return {"target": self.branch, "commit": self.commit.id, **tasks, "commits": commits, "kept": self.kept}
 
@@ -59,6 +61,14 @@ def to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> s
     """Which of the lost tasks are dropped: all with ``drop``, and else the reverts of tasks that are lost, too."""
     names = set(lost)
     return names if drop else {name for name in lost if reverted_by(tasks[name]) in names}
+
+
+def unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:
+    """The reverts of lost tasks that are not on the target yet. They would undo the work when it is done again."""
+    names = set(lost)
+    return [
+        name for name, task in tasks.items() if reverted_by(task) in names and not (task.is_finished or name in names)
+    ]
 
 
 def reset_lines(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
@@ -77,7 +87,9 @@ def reset_lines(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
 
 
 def _consequences(reset: Reset, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
-    lost = {*reset.reopened, *reset.dropped}
+    if reset.reverts:
+        yield f"These reverts are no longer needed, and are dropped: {listed(reset.reverts, _TASKS_NAMED)}."
+    lost = {*reset.reopened, *reset.dropped, *reset.reverts}
     others = {name: task for name, task in tasks.items() if name not in lost}
     for names, then in (
         (reset.reopened, "reopened ones, and wait for them again"),
