@@ -101,6 +101,19 @@ async def test_a_setup_command_alone_is_not_shown_as_a_passed_check(story):
     assert outcome_text(check.outcome, check.output, check.duration_ms).startswith("nothing was checked")
 
 
+async def test_files_that_have_failed_are_checked_again_when_they_are_submitted_again(story, tmp_path):
+    await merged(story, "a", check=f"test ! -e a || ls {tmp_path}/tool")
+    commit = (await story.tasks())["a"].commit
+    await story.accept("a", commit)
+    await story.merge()
+    task = (await story.tasks())["a"]
+    assert task.failures == 2 and "tool" in task.reasons[-1]
+    (tmp_path / "tool").touch()
+    await story.accept("a", commit)
+    await story.merge()
+    assert story.merges() == ["a"]
+
+
 async def test_work_that_conflicts_only_with_a_bad_submission_is_merged(story):
     await story.rules("! ls *.bad")
     await story.work("bad", {"readme": "bad", "x.bad": "text"})
@@ -194,6 +207,16 @@ async def test_a_reset_stands_and_work_on_top_of_what_it_discards_goes_back(stor
     tasks = await story.tasks()
     assert (story.merges(), tasks["a"].state, (await story.queue()).resetting) == (["apart"], "OPEN", False)
     assert (tasks["on-top"].state, tasks["on-top"].failures) == ("OPEN", 0)
+
+
+async def test_the_branch_follows_two_resets_that_came_one_after_the_other(story):
+    tip = await merged(story, "a")
+    other = story.atlas.git("commit-tree", "main^{tree}", "-p", "main", "-m", "By hand")
+    reset = story.board("op").reset_target
+    sure(await reset(TARGET, story.base, previous=tip, discarded=tip, tasks=["a"], reason="a bad night"))
+    sure(await reset(TARGET, story.base, previous=story.base, discarded=other, tasks=[], reason="and that, too"))
+    await story.merge()
+    assert story.atlas.git("rev-parse", TARGET) == story.base
 
 
 async def test_foreign_commits_are_reported_once_and_kept(story):

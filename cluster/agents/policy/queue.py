@@ -172,4 +172,5 @@ def _judge(first: Candidate, results: Results) -> Decision:
     passes = [each for each in results.of(results.target) if each.passed and each.number > failures[0].number]
     if not passes or not results.has_passed(results.target):
         return CheckTarget()
-    return Blame(failures[-1]) if failures[-1].number > passes[0].number else CheckBatch(1)
+    is_own = failures[-1] in first.checks  # else an earlier submission had the same files; the machine may be mended
+    return Blame(failures[-1]) if is_own and failures[-1].number > passes[0].number else CheckBatch(1)
