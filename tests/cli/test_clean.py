@@ -92,6 +92,13 @@ async def test_work_that_is_only_in_earlier_commits_is_unmerged(user):
     assert "refs/swoosh/saved/parser/snapshot" not in refs(user)
 
 
+async def test_what_a_reset_has_discarded_is_not_merged(user):
+    user.sh(WORK + "git branch -m swoosh/merged swoosh/discarded/0123")
+    before = refs(user)
+    await clean(user.top, "--yes")
+    assert refs(user) == before and "logs/parser.1.log" in files(user)
+
+
 async def test_the_board_says_what_is_finished(user, operator):
     user.sh(WORK + "rm -r cluster")
     (await user.home()).join(Membership((operator.url,), "default"), Key.generate())

@@ -1,8 +1,8 @@
 """The refs with which SWOOSH keeps the work of agents in the user's repository, and which of them are merged.
 
-Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks. The
-files do not tell if the work is only in a ref's earlier commits, as after `git stash --include-untracked` or a revert.
-Branches on a remote are left alone, since they take no space here.
+Work counts as merged if its commit, or a commit with exactly its files, is on a branch other than those of tasks and
+of discarded work. Equal files are not enough if the work is only in a ref's earlier commits, as after a revert or
+`git stash --include-untracked`. Branches on a remote are left alone, since they take no space here.
 """
 
 from __future__ import annotations
@@ -23,9 +23,12 @@ WORK_PREFIXES = (
     *("refs/heads/swoosh/kept/", "refs/heads/swoosh/tasks/"),
 )
 _TASK = re.compile(r"refs/(?:swoosh/(?:saved|published)|heads/swoosh/(?:kept|tasks))/([^/]+)")
+_UNMERGED_BRANCHES = ("swoosh/tasks/*", "swoosh/kept/*", "swoosh/discarded/*")
 _OTHER_BRANCHES = (
-    *("--exclude=swoosh/tasks/*", "--exclude=swoosh/kept/*", "--branches"),
-    *("--exclude=*/swoosh/tasks/*", "--exclude=*/swoosh/kept/*", "--remotes"),
+    *(f"--exclude={pattern}" for pattern in _UNMERGED_BRANCHES),
+    "--branches",
+    *(f"--exclude=*/{pattern}" for pattern in _UNMERGED_BRANCHES),
+    "--remotes",
 )
 
 
