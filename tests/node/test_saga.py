@@ -181,6 +181,7 @@ CALLS = [edge for edge, (after, place) in EDGES.items() if place != "effect.prop
 
 
 @pytest.mark.parametrize(("first", "second"), list(product(CALLS, CALLS)))
+@pytest.mark.system
 def test_a_second_crash_during_recovery_changes_nothing(first: str, second: str) -> None:
     """The next leader continues the same step, and dies during it too."""
     with town(3) as made:

@@ -306,6 +306,7 @@ print(len(list(RocksKeyValue.open(Path(sys.argv[1])).iterate(Family.LOG))))
 
 @pytest.mark.parametrize("kind", sorted(ENDLESS))
 @pytest.mark.parametrize("name", ["MANIFEST-*", "*.log"])
+@pytest.mark.system
 def test_a_damaged_record_type_never_hangs_a_start(tmp_path: Path, name: str, kind: int) -> None:
     subprocess.run([sys.executable, "-c", WRITER, str(tmp_path / "store")], check=False)
     file = max((tmp_path / "store").glob(name), key=lambda path: path.stat().st_size)

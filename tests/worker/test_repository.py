@@ -246,6 +246,7 @@ HOSTILE: dict[str, tuple[Plant, str]] = {
 
 
 @pytest.mark.parametrize("name", HOSTILE)
+@pytest.mark.system
 async def test_dangerous_file_names_are_refused_by_name(tmp_path: Path, name: str) -> None:
     plant, why = HOSTILE[name]
     repository = Repository(tmp_path / "upstream")
