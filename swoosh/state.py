@@ -394,6 +394,7 @@ class Check(Item, frozen=True):
     ``purpose`` and ``outcome`` hold values of ``CheckPurpose`` and ``CheckOutcome``. ``rules`` is the
     ``TaskRules.check_hash`` of the commands; the log entry has their text. ``tasks`` counts the submissions that were
     checked together. ``output`` is the hash of what was printed, which stays on the machine that ran the check.
+    A check that passed without ``output`` has run no check command.
     ``machine`` tells apart the places where checks run, since a merger believes only the failures of its own.
     ``flaky`` says that it passed on a tree on which the same machine's check before had failed.
     """

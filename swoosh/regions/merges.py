@@ -112,7 +112,8 @@ class TargetMove(Inputs, frozen=True):
 class TargetReset(Inputs, frozen=True):
     """The commit to which the target goes back, the recorded one that it replaces, and the tip that is ``discarded``.
 
-    The merged ``tasks`` that the target loses are opened again, or with ``drop`` dropped.
+    The merged ``tasks`` that the target loses are opened again, or with ``drop`` dropped. ``foreign`` are the
+    recorded foreign commits that it loses.
     """
 
     branch: TargetBranch
@@ -122,10 +123,13 @@ class TargetReset(Inputs, frozen=True):
     previous: str = ""
     tasks: Annotated[tuple[str, ...], Meta(max_length=limits.MEMBERS_MAX)] = ()
     drop: bool = False
+    foreign: Annotated[tuple[str, ...], Meta(max_length=limits.TARGET_COMMITS_KEPT)] = ()
 
     def __post_init__(self) -> None:
         tasks.check_commit("commit", self.commit)
         tasks.check_commit("discarded", self.discarded)
+        for commit in self.foreign:
+            tasks.check_commit("foreign", commit)
         tasks.check_ids("tasks", *self.tasks)
 
 
@@ -248,7 +252,8 @@ def reset_target(c: Context) -> Mapping[str, Any]:
     """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted."""
     sent, queue, board = c.inputs, _queue(c), c.regions.tasks.entries
     discarded = attempts.latest(queue.discarded, [sent.discarded], limits.TARGET_COMMITS_KEPT)
-    moved = replace(queue, branch=sent.branch, commit=sent.commit, target_failure="")
+    foreign = tuple(each for each in queue.foreign if each not in sent.foreign)
+    moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=foreign, target_failure="")
     reset = replace(moved, discarded=discarded, resetting=True, resets=queue.resets + 1)
     lost = [(name, board[name]) for name in sent.tasks if name in board and _may_be_on_target(board[name])]
     return _changed(c, reset, [(name, _taken_back(c, task)) for name, task in lost])

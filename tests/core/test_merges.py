@@ -102,6 +102,7 @@ TOO_LONG = "x" * (limits.TEXT_CHARS_MAX + 1)
         ("TARGET_RESET", "commit", ""),
         ("TARGET_RESET", "discarded", ""),
         ("TARGET_RESET", "reason", ""),
+        ("TARGET_RESET", "foreign", ["main"]),
         ("TARGET_RESET", "tasks", ["Not an id"]),
         ("TASK_DONE", "signature", SIGNATURE + "\n"),
         ("TASK_DONE", "commit", "main"),
@@ -261,6 +262,12 @@ def test_a_move_that_was_decided_before_a_reset_does_not_undo_it(story):
     assert tries(story, "TARGET_MOVED", previous=BASE).failing_guard == "target_unchanged"
     does(story, "TARGET_MOVED", commit=BASE, previous=BASE, resets=1)
     assert tries(story, "TARGET_MOVED", previous=BASE).failing_guard == "target_unchanged"
+
+
+def test_a_reset_forgets_the_foreign_commits_that_the_target_loses(story):
+    does(story, "TARGET_MOVED", foreign=[BASE, TIP])
+    does(story, "TARGET_RESET", previous=TIP, foreign=[TIP])
+    assert queue(story).foreign == (BASE,)
 
 
 def test_who_wrote_discarded_work_before_the_upgrade_stays_its_author():
