@@ -412,14 +412,17 @@ class Board:
         tasks: Sequence[str],
         reason: str,
         drop: bool = False,
+        foreign: Sequence[str] = (),
         idem_key: str | None = None,
     ) -> Outcome:
         """Move the target back to ``commit``, and give up its tip ``discarded``. ``previous`` is its recorded commit.
 
         The merged ``tasks`` that it loses are opened again, or dropped. A running merger moves the branch.
+        ``foreign`` are those of its recorded foreign commits that it loses.
         """
         move = {"branch": branch, "commit": commit, "previous": previous, "discarded": discarded}
-        return await self._step("TARGET_RESET", idem_key, **move, tasks=list(tasks), reason=reason, drop=drop)
+        lost = {"tasks": list(tasks), "foreign": list(foreign)}
+        return await self._step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
 
     async def _signed_step(
         self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]

@@ -62,6 +62,7 @@ async def test_a_rewind_by_hand_stands_and_a_foreign_commit_is_listed(story):
     await story.merge()
     assert (plan.dropped, [each.id for each in plan.commits]) == (("a", "b", "c"), [foreign])
     assert (story.merges(), set((await story.states()).values())) == ([], {"DROPPED"})
+    assert (await story.queue()).foreign == ()
 
 
 async def test_an_unfinished_revert_of_a_lost_task_is_dropped(story):

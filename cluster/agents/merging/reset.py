@@ -77,6 +77,7 @@ class TargetResetter:
             reopened=tuple(name for name in names if name not in dropped),
             dropped=tuple(name for name in names if name in dropped),
             commits=tuple(commits),
+            foreign=tuple(each for each in self._queue.foreign if each in lost),
             reverts=tuple(unfinished_reverts(names, self._board.tasks)),
         )
 
@@ -193,7 +194,14 @@ async def _record(reset: Reset, board: Board) -> None:
     reason = f"its work was discarded when {reset.branch} was reset to {commit[:SHORT]}"
     for discarded, names, drop in steps:
         outcome = await board.reset_target(
-            reset.branch, commit, previous=previous, discarded=discarded, tasks=names, reason=reason, drop=drop
+            reset.branch,
+            commit,
+            previous=previous,
+            discarded=discarded,
+            tasks=names,
+            reason=reason,
+            drop=drop,
+            foreign=reset.foreign,
         )
         if not isinstance(outcome, Accepted):
             raise ValueError(_moved(reset) if refused_by(outcome, "target_unchanged") else why_not(outcome))

@@ -31,6 +31,7 @@ class Reset:
         missing: those of them that the repository does not have, so that they cannot be kept.
         reopened, dropped: the tasks that the target loses.
         commits: the other commits that it loses, oldest first.
+        foreign: the lost commits that the log lists as foreign.
         reverts: unfinished tasks that were to revert one of the lost tasks, and are dropped.
     """
 
@@ -43,6 +44,7 @@ class Reset:
     reopened: tuple[str, ...]
     dropped: tuple[str, ...]
     commits: tuple[Commit, ...]
+    foreign: tuple[str, ...]
     reverts: tuple[str, ...]
 
     @property
