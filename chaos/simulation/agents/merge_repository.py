@@ -178,10 +178,14 @@ class FakeMergeRepository:
             files = self._objects.trees[tree]
             return self._store(self._objects.commit(files, dict.fromkeys(parents), MERGER, message, dated=True))
 
-    async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
+    async def check(
+        self, commit: str, rules: TaskRules, seconds: float, on_start: Callable[[], Awaitable[None]] | None = None
+    ) -> CheckResult:
         async with self._call("check"):
             self._require(commit)
             self._require_space()
+            if on_start:
+                await on_start()
             return await self._run_check(commit, rules)
 
     # --- shared -------------------------------------------------------------------------------------------------------
