@@ -1,7 +1,7 @@
 """``make bench``: throughput, latency and processor time of three SWOOSH nodes, beside Restate and etcd.
 
 All are measured in one run, in turns, with the same callers on the same machine. Ratios of one run can be compared with
-those of another; the other figures are those of the machine. The table is printed as docs/operations.md has it, and
+those of another; the other figures are those of the machine. The table is printed as docs/benchmarks.md has it, and
 added as a line to ``out/bench.jsonl``.
 """
 

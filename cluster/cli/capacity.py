@@ -1,6 +1,6 @@
 """``swoosh plan-capacity``: how much one cluster carries, from measured figures, and how many clusters a plan needs.
 
-It asks no node. The figures are those of docs/operations.md; a test compares them.
+It asks no node. The figures are those of docs/benchmarks.md; a test compares them.
 """
 
 from __future__ import annotations
