@@ -133,6 +133,20 @@ async def test_work_that_began_on_a_landed_batch_may_change_what_two_of_its_task
     assert story.merges() == ["a", "b", "c"]
 
 
+async def test_while_no_workspace_can_be_made_no_check_is_shown_and_the_log_does_not_grow(story, monkeypatch):
+    async def full(*words, **more):
+        raise OSError("No space left on device")
+
+    await merged(story)
+    await story.work("a", {"a": "text"})
+    monkeypatch.setattr("cluster.agents.workspace.factory.Workspaces.open_clean", full)
+    merger = await story.merger()
+    await merger.catch_up()
+    assert (await story.queue()).running is None and "No space left" in (await story.tasks())["a"].delay
+    monkeypatch.setattr(merger._board, "_step", lambda *words, **more: pytest.fail("it took a step"))
+    await merger.catch_up()
+
+
 async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path, monkeypatch):
     await story.rules(f"echo >> {tmp_path}/runs")
     await story.work("parser", {"parser": "text"})
@@ -140,8 +154,9 @@ async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path
     check = merger._repository.check
 
     async def pausing(*arguments):
+        result = await check(*arguments)
         sure(await operator.propose("CONTROL_PAUSED", inputs={"reason": "lunch"}))
-        return await check(*arguments)
+        return result
 
     monkeypatch.setattr(merger._repository, "check", pausing)
     await merger.catch_up()

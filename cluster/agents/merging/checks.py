@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cluster.agents.merging.caches import Caches
 from cluster.agents.merging.check_output import keep_output, running_file
-from cluster.agents.merging.interfaces import CheckResult, CheckStatus
+from cluster.agents.merging.interfaces import CheckResult, CheckStatus, OnStart
 from cluster.agents.process import Output, run
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.workspace import SETUP_SECONDS, GitWorkspace
@@ -21,8 +21,10 @@ _NOT_FOUND = 127
 """The shell's exit code for a program that does not exist."""
 
 
-async def check(workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
-    """Run the setup command, and then the check for at most ``seconds``.
+async def check(
+    workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None
+) -> CheckResult:
+    """Make a workspace, call ``on_start``, run the setup command, and then the check for at most ``seconds``.
 
     Raises:
         RepositoryError, OSError: the workspace cannot be made, or the output cannot be written.
@@ -30,6 +32,8 @@ async def check(workspaces: Workspaces, commit: str, rules: TaskRules, seconds: 
     await workspaces.remove_strays()
     workspace = await workspaces.open_clean("check", commit, rules, setup=False)
     try:
+        if on_start:
+            await on_start()
         caches = Caches(workspaces.root, workspace.folder, rules.caches or ())
         await caches.move_in()
         result = await run_commands(workspaces, workspace, rules.setup or "", rules.check, seconds)

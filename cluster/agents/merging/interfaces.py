@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -10,6 +10,8 @@ from typing import NamedTuple, Protocol
 
 from cluster.agents.policy.target import Commit
 from swoosh.state import TaskRules
+
+OnStart = Callable[[], Awaitable[None]] | None
 
 
 class Merged(NamedTuple):
@@ -161,6 +163,9 @@ class MergeRepository(Protocol):
         """Write a commit in the merger's name, on no branch. The message is kept exactly."""
         ...
 
-    async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
-        """Run the setup command and the check once, in a new workspace with the files of ``commit``."""
+    async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
+        """Run the setup command and the check once, in a new workspace with the files of ``commit``.
+
+        ``on_start`` is called when that workspace exists, before any command runs.
+        """
         ...

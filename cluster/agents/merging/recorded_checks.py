@@ -35,15 +35,19 @@ class RecordedChecks:
     ) -> CheckResult:
         """Check a commit into which these tasks were merged.
 
-        The board first gets the present reasons why tasks wait: with an outdated one, it would seem during a long check
-        that only a person can help. A ``retest`` of files that are known to fail leaves them as they are.
+        At its start, the board gets the present reasons why tasks wait: with an outdated one, it would seem during a
+        long check that only a person can help. A ``retest`` of files that are known to fail leaves them as they are.
+        Nothing is recorded if no workspace can be made, since that is tried again every few seconds.
         """
-        rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
-        if rules.check or rules.setup:
+
+        async def announce() -> None:
             if not retest:
                 await self._log.explain()
             await self._log.start_check(purpose, tasks, self._seconds)
-            result = await self._repository.check(merged.commit, rules, self._seconds)
+
+        rules, result, began = snapshot.rules, CheckResult(), self._clock.monotonic()
+        if rules.check or rules.setup:
+            result = await self._repository.check(merged.commit, rules, self._seconds, announce)
         counted = tasks if purpose is CheckPurpose.BATCH else ()
         check = FinishedCheck(
             purpose=purpose,

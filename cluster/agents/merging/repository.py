@@ -17,7 +17,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.checks import check
 from cluster.agents.merging.history import read_history
-from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
+from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged, OnStart
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.target import Commit
 from cluster.agents.workspace.factory import Workspaces
@@ -152,6 +152,6 @@ class GitMergeRepository:
         variables = signing_as(MERGER, **{"i18n.commitEncoding": "UTF-8"})
         return await self._git("commit-tree", "--no-gpg-sign", *words, tree, send=message, **variables)
 
-    async def check(self, commit: str, rules: TaskRules, seconds: float) -> CheckResult:
+    async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
         """See ``MergeRepository.check``."""
-        return await check(self._workspaces, commit, rules, seconds)
+        return await check(self._workspaces, commit, rules, seconds, on_start)
