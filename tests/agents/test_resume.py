@@ -23,13 +23,14 @@ async def reopened(user, *discarded):
     return repository, await repository.open(ADA, "parser", 9, RULES, discarded)
 
 
-@pytest.mark.parametrize("how", ["by a merger, on a machine that lacks the tip", "by a person"])
+@pytest.mark.parametrize("how", ["by a merger, on a machine that lacks the tip", "by a person", "brought back"])
 async def test_only_the_attempts_own_changes_are_resumed_after_a_reset(user, how):
     if how == "by a person":
         user.sh(f"git switch -qc swoosh/merged; echo bad > night; {COMMIT} night; git switch -q main")
     else:
         land(user, "echo bad > night")
-    discarded = user.sh("git rev-parse swoosh/merged") if how == "by a person" else "1" * 40
+    old_tip = user.sh("git rev-parse swoosh/merged")
+    discarded = "1" * 40 if "lacks the tip" in how else old_tip
     await user.attempt(f"echo 1 > own; {COMMIT} own; echo d >> parser.py")
     user.sh("git branch -f swoosh/merged main")
     repository, workspace = await reopened(user, discarded)
@@ -37,7 +38,10 @@ async def test_only_the_attempts_own_changes_are_resumed_after_a_reset(user, how
     await repository.publish("parser", await workspace.save(), None, owner=True)
     await workspace.remove()
 
-    tip = land(user, "echo bad > night")  # the same work, done again
+    if how == "brought back":
+        tip = user.sh(f"git branch -f swoosh/merged {old_tip}; git rev-parse swoosh/merged")
+    else:
+        tip = land(user, "echo bad > night; touch again")  # the same work, done again
     repository, workspace = await reopened(user, discarded)
     saved = await workspace.save()
     submission = await repository.gate(ADA, "parser", saved, "Parse", RULES)

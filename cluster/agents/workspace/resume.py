@@ -71,29 +71,42 @@ async def _is_merged_since(git: Git, task: str, commit: str, targets: Sequence[s
 
 
 async def _lost(branches: Branches, work: str, base: str, discarded: Sequence[str]) -> tuple[str, ...]:
-    """See ``Earlier.lost``. A merger's commit counts too, since this machine may lack the tip that was discarded.
-
-    Only the first parent of a snapshot tells on what its files are based. Another may be the work that it resumed.
-    """
+    """See ``Earlier.lost``. A merger's commit counts too, since this machine may lack the tip that was discarded."""
     git = branches.git
-    while snapshot := await git("rev-list", "--no-walk", "--min-parents=1", f"--grep=^{TRAILER}:", work):
-        work = f"{snapshot}^"
+    work = await _below_snapshots(git, work)
     merged = (await git(*_MERGERS_COMMITS, "--grep=^Task: ", work, f"^{base}", "--")).split()
     return tuple(await branches.shared_beyond(work, [*discarded, *merged], [base]))
 
 
-async def _apply(git: Git, earlier: Earlier) -> Unmerged:
-    """Merge the changes of the earlier work, and not those of the lost commits below it.
+async def _below_snapshots(git: Git, work: str) -> str:
+    """The commit on which the files of a snapshot are based; any other commit is returned as it is."""
+    while snapshot := await git("rev-list", "--no-walk", "--min-parents=1", f"--grep=^{TRAILER}:", work):
+        work = f"{snapshot}^"
+    return work
+
+
+async def _to_merge(git: Git, work: str) -> str:
+    """A commit with the files of ``work``, and only the history on which they are based.
+
+    A snapshot also has the work that it resumed as a parent, and with it any discarded commits below that. If those
+    have come back to the target, git would take the snapshot to have undone them.
+    """
+    below = await _below_snapshots(git, work)
+    return work if below == work else await git("commit-tree", f"{work}^{{tree}}", "-p", below, "-m", "Earlier work")
+
+
+async def _apply(git: Git, work: str, lost: Sequence[str]) -> Unmerged:
+    """Merge the changes of the earlier work, and not those of the ``lost`` commits below it.
 
     For that, HEAD is for a moment a commit with the same files that has the lost commits as parents.
     """
     options = ("--squash", "--ff", "--allow-unrelated-histories")
-    if not earlier.lost:
-        return await merge_into_checkout(git, earlier.commit, *options)
+    if not lost:
+        return await merge_into_checkout(git, work, *options)
     base, move_head = await git("rev-parse", "HEAD"), (*NO_HOOKS, "update-ref", "--no-deref", "-m", "swoosh", "HEAD")
-    parents = [word for parent in (base, *earlier.lost) for word in ("-p", parent)]
+    parents = [word for parent in (base, *lost) for word in ("-p", parent)]
     await git(*move_head, await git("commit-tree", f"{base}^{{tree}}", *parents, "-m", "Resume earlier work"))
-    unmerged = await merge_into_checkout(git, earlier.commit, *options)
+    unmerged = await merge_into_checkout(git, work, *options)
     await git(*move_head, base)
     (git.folder / ".git" / "ORIG_HEAD").unlink(missing_ok=True)
     return unmerged
@@ -101,13 +114,14 @@ async def _apply(git: Git, earlier: Earlier) -> Unmerged:
 
 async def resume(git: Git, earlier: Earlier) -> Resumed:
     """Merge earlier work into the files and the index of a fresh checkout."""
-    unmerged = await _apply(git, earlier)
+    work = await _to_merge(git, earlier.commit)
+    unmerged = await _apply(git, work, earlier.lost)
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)
     marked = await git.entries("diff", "-z", "--name-only", "--no-textconv", "--text", f"-G{_MARKER}", "HEAD", "--")
     for name, stages in list(unmerged.items()):
         original, _, side = name.rpartition("~")
-        if side in ("HEAD", earlier.commit) and os.path.lexists(git.folder / name):
+        if side in ("HEAD", work) and os.path.lexists(git.folder / name):
             await _rename_to_other_version(git, name, original)
             unmerged[original] = unmerged.pop(name)
         elif (
