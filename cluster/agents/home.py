@@ -21,6 +21,7 @@ import os
 import platform
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -29,14 +30,13 @@ import msgspec
 from cluster.agents.git.command import GitError, git
 from cluster.agents.interfaces import Identity
 from cluster.agents.names import is_held, word_of
-from cluster.agents.receipts.registry import registration
+from cluster.agents.receipts.registry import register
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
 from swoosh import state, text
 from swoosh.client import Accepted, Board, Client, Key, Policy, Refused, Unavailable
 from swoosh.hashing import digest_hex
 from swoosh.outcome import Code
-from swoosh.proposal import CLUSTER
 
 AGENT_ROLES = ("agent", "provider:agent")
 _WORKSPACE, _TOKEN_FILE, _REGISTERED, _ADMINS = "workspace", "token", "repositories", "admins"
@@ -231,13 +231,8 @@ class Home(NamedTuple):
             return key, known[key.principal]
         if name in known.values():
             name = f"{name}-{word_of(platform.node())}"
-        outcome = await client.propose(
-            "IDENTITY_ADDED",
-            project=CLUSTER,
-            **await registration(client, key.principal, state.Identity(name, AGENT_ROLES, (project,))),
-            idem_key=f"agent:{key.principal[-64:]}",
-            on_stale="resubmit",
-        )
+        propose = partial(client.propose, idem_key=f"agent:{key.principal[-64:]}", on_stale="resubmit")
+        outcome = await register(client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose)
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:
             add = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
             raise PermissionError(f"the agent {name} is not registered: {outcome}. An admin lets it in: {add}")

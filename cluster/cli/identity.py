@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from cluster.agents.receipts.registry import Registry, registration
+from cluster.agents.receipts.registry import Registry, register
 from cluster.agents.receipts.trust import RECEIPT_ROLES
 from cluster.cli.inspect import survey
 from cluster.cli.propose import Step, report, signs
@@ -53,11 +53,11 @@ def add(
 ) -> None:
     """Let the key PRINCIPAL (see `swoosh keys new`) sign under NAME."""
 
-    async def register(client: Client) -> Outcome:
-        content = await registration(client, principal, Identity(name, _listed(roles), _listed(projects)))
-        return await submit(client, "IDENTITY_ADDED", project=CLUSTER, on_stale="resubmit", **content)
+    async def send(client: Client) -> Outcome:
+        new = Identity(name, _listed(roles), _listed(projects))
+        return await register(client, principal, new, partial(submit, client, on_stale="resubmit"))
 
-    report(connection, connection.ask(register, key))
+    report(connection, connection.ask(send, key))
 
 
 @identity.command(epilog="Example: swoosh identity certify --key admin.pem")
@@ -103,8 +103,7 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
 
 async def _certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
     """Register a key again as it is. It is refused if anything has changed since ``decided_on``, such as its roles."""
-    content = await registration(client, principal, identity)
-    return await submit(client, "IDENTITY_ADDED", project=CLUSTER, decided_on=decided_on, **content)
+    return await register(client, principal, identity, partial(submit, client, decided_on=decided_on))
 
 
 def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:

@@ -178,7 +178,7 @@ def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     there = ("--join", f"127.0.0.1:{base + 1}", "--key", key)
     assert up(*there, "--setup", "").interrupt() == 0
     done = swoosh("up", "--protect", "deploy", cwd=top, XDG_CACHE_HOME=str(tmp_path / "cache"))
-    assert done.returncode == 1 and "older statechart, which cannot store --setup or --protect" in done.stderr
+    assert done.returncode == 1 and "older statechart, which cannot store --setup, --protect or --cache" in done.stderr
 
 
 def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[..., Program]) -> None:
@@ -203,8 +203,11 @@ def test_an_earlier_cluster_takes_up_the_new_statechart(
 
 
 @pytest.mark.timeout(300)
-def test_agents_on_several_machines_share_a_board(found: Found, start: Start, tmp_path: Path) -> None:
+def test_agents_on_several_machines_share_a_board(
+    found: Found, start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The machines are two clones, whose folders have other names than the project. The nodes ask for a token."""
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     cluster = found("--windows", "always_open")
     for node in cluster.nodes:
         seal_for(cluster.home(node), "tokens.age", "sesame")

@@ -162,7 +162,7 @@ class AgentSimulation(Simulation):
         identities = {key_of(name).principal: name for name in names}
         self._agents |= identities
         admin = self._nodes.client(f"admin/{names[0]}", self._context.client_keys["admin"])
-        entries = [await registration(admin, key, Identity(name, roles)) for key, name in identities.items()]
+        entries = [registration(admin, key, Identity(name, roles)) for key, name in identities.items()]
         outcomes = await admin.batch([Draft("IDENTITY_ADDED", project=CLUSTER, **each) for each in entries])
         assert all(isinstance(each, Accepted) for each in outcomes), outcomes
 

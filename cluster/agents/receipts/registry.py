@@ -8,14 +8,16 @@ keep evidence. The proposal's own signature would not do: the WAL lacks it.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from swoosh import principal, statements
 from swoosh.addresses import Grammar
-from swoosh.client import Client, ClientError, Unavailable
+from swoosh.client import Client, ClientError, Outcome, Refused, Unavailable
+from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import Identity
 
@@ -23,20 +25,26 @@ _ADDRESS = "ucxl://admin:admin@swoosh:certificate/{newest}/{key}/{signature}"
 _CERTIFICATE = re.compile(_ADDRESS.format(newest="[^/]+", key="([0-9a-f]{64})", signature="([0-9a-f]{128})"))
 
 
-async def registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
-    """The ``inputs`` and ``evidence`` of an IDENTITY_ADDED that registers a key, with the client's certificate for it.
+async def register(client: Client, key: str, identity: Identity, propose: Callable[..., Awaitable[Outcome]]) -> Outcome:
+    """Register a key with the client's certificate for it. ``propose`` takes the step, as ``Client.propose`` does.
 
-    Raises:
-        Unavailable: no node answered in time.
+    A cluster may insist on one of two grammars for evidence. Reading which one could need a token, so both are tried.
     """
+    step = partial(propose, "IDENTITY_ADDED", project=CLUSTER)
+    outcome = await step(**registration(client, key, identity))
+    if isinstance(outcome, Refused) and outcome.code == Code.MALFORMED:
+        return await step(**registration(client, key, identity, Grammar.RUST))
+    return outcome
+
+
+def registration(client: Client, key: str, identity: Identity, grammar: Grammar = Grammar.GO) -> dict[str, Any]:
+    """The ``inputs`` and ``evidence`` of an IDENTITY_ADDED, with the client's certificate for the key."""
     inputs = {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
     raw = principal.key_of(key)
     if raw is None:
         return {"inputs": inputs}  # the cluster refuses it, and says why
-    state = await client.state(CLUSTER, projection=["Settings"])
-    grammar = state.projection["Settings"]["Values"].get("evidence_grammar") if state else None
     signature = client.sign_statement(_statement(principal.name_of(raw), identity))
-    address = _ADDRESS.format(newest="^^" if grammar == Grammar.RUST else "*^", key=raw.hex(), signature=signature)
+    address = _ADDRESS.format(newest="^^" if grammar is Grammar.RUST else "*^", key=raw.hex(), signature=signature)
     return {"inputs": inputs, "evidence": [address]}
 
 
