@@ -30,6 +30,8 @@ from chaos.live.programs import Trouble, free_ports, ordered
 from chaos.live.scripted import TOOL, TOOL_VERSION, ScriptedProject
 from chaos.output import Ending
 from cluster.from_whoosh.parts import PARTS, part_of
+from swoosh.client import Client
+from swoosh.proposal import CLUSTER
 
 PATIENCE_SECONDS = 30.0
 PAUSE_SECONDS = 0.2
@@ -147,10 +149,15 @@ class Operator:
         self._cluster, self._say = cluster, say
 
     async def switch(self, part: str, route: str) -> None:
-        """Switch a part as soon as it may be switched."""
+        """Switch a part as soon as it may be switched, and wait until every running node has the new route."""
         if route == "swoosh":
             await self._cluster.wait_for(f"the gate of {part} to open", lambda: self._may(part))
         await self._do("switch", part, route, "--key", str(self._cluster.keys / "admin.pem"))
+        for node in self._cluster.running:
+            async with Client([self._cluster.nodes[node]]) as client:
+                latest = await client.state(CLUSTER, projection=["Flags"])
+                assert latest is not None
+                await client.state(CLUSTER, projection=["Flags"], consistency="local", min_index=latest.index)
 
     async def sign(self, number: int) -> None:
         """Put a plan into force."""
