@@ -41,7 +41,6 @@ class Claim:
     """One claim on a task.
 
     Attributes:
-        finished_tasks: how many tasks were finished when it began.
         helpers: the other tasks that have been on their way to the target all through it.
         is_lost: its lease ran out, or its process died.
     """
@@ -49,7 +48,6 @@ class Claim:
     agent: str
     life: Life
     began: float
-    finished_tasks: int
     helpers: set[str]
     ended: float | None = None
     is_lost: bool = False
@@ -95,7 +93,7 @@ class AgentChecks:
 
     def _on_claim(self, name: str, task: BoardTask) -> None:
         world, agent = self._world, self._agents[task.owner]
-        claim = Claim(agent, world.lives[agent], world.now, world.finished_tasks, self._under_way() - {name})
+        claim = Claim(agent, world.lives[agent], world.now, self._under_way() - {name})
         self._claims[name, task.claims] = claim
 
     def _on_claim_ended(self, name: str, old: BoardTask, new: BoardTask, records: Sequence[WalRecord]) -> None:
@@ -213,7 +211,7 @@ class AgentChecks:
         if run is not None and run.act in _TASKS_FAULT:
             return None
         if run is not None and run.act is Act.GIVE_UP:
-            if run.finished_tasks > claim.finished_tasks:
+            if run.finished_meanwhile > 0:
                 return "the target has moved since it gave up"
             return f"it only waits for {', '.join(sorted(claim.helpers))}" if claim.helpers else None
         # Two breakdowns can hit the same task, with good runs between them. No driver can tell that from a bad task.

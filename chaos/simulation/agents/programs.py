@@ -107,6 +107,7 @@ class Program:
         world.note(run.agent, f"runs for {run.task}: {run.act}")
         for listener in world.on_run:
             listener(run)
+        finished_before = world.finished_tasks
         try:
             return await self._play(run)
         except asyncio.CancelledError:
@@ -115,7 +116,7 @@ class Program:
                 self._write(job.task)
             raise
         finally:
-            run.ended, run.finished_tasks = world.now, world.finished_tasks
+            run.ended, run.finished_meanwhile = world.now, world.finished_tasks - finished_before
 
     def _chance(self, what: str) -> float:
         return self._world.context.chance.at(what, *self._draw)

@@ -152,8 +152,8 @@ class ProgramRun:
     base: str
     act: Act
     ended: float | None = None
-    finished_tasks: int = 0
-    """How many tasks were finished when it ended."""
+    finished_meanwhile: int = 0
+    """How many tasks were finished while it ran."""
 
     @property
     def is_running(self) -> bool:
