@@ -566,31 +566,31 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [task_ready]
+      guards: [task_ready, agents_unpaused, budget_left]
       inputs: TaskClaim
       entry: entries.task
       unseen: true
       logged: [task, agent]
       effect: take_task_v2
-      why: One agent takes one open task; nobody else has it.
+      why: One agent takes one open task; nobody else has it. The agents are not paused, and no budget is spent.
     TASK_RENEWED:
       region: tasks
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
       guards: [task_held]
-      inputs: TaskLease
+      inputs: Heartbeat
       entry: entries.task
       unseen: true
       logged: [task]
-      effect: extend_claim
-      why: The agent is still at work.
+      effect: extend_claim_v2
+      why: The agent is still at work, and says what it has used so far.
     TASK_DONE:
       region: tasks
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [task_held, attempt_current]
+      guards: [task_held, attempt_current, messages_read]
       inputs: TaskSubmission
       entry: entries.task
       unseen: true
@@ -689,8 +689,84 @@ project:
       entry: entries.task
       unseen: true
       logged: [task]
-      effect: drop_task
+      effect: drop_task_v2
       why: The task is not wanted any more.
+    TASK_STOPPED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [task_stoppable]
+      inputs: TaskStop
+      entry: entries.task
+      unseen: true
+      logged: [task]
+      effect: stop_task
+      why: A person takes the task from its agent. It waits until they open it again, and that costs no try.
+    TASK_MESSAGED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [task_takes_messages]
+      inputs: NewMessage
+      entry: entries.task
+      unseen: true
+      logged: [task]
+      effect: add_message
+      why: A person tells something to the agent that works on the task, and to every later one.
+    TASK_REQUEST_MADE:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, operator]
+      guards: [task_held]
+      inputs: NewRequest
+      entry: entries.task
+      unseen: true
+      logged: [task, kind]
+      effect: record_request
+      why: A running agent asks for a permission or an answer, and keeps its claim while it waits.
+    TASK_REQUEST_ANSWERED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [request_open]
+      inputs: RequestAnswer
+      entry: entries.task
+      unseen: true
+      logged: [task, attempt, number]
+      effect: answer_request
+      why: A person answers the request of a running agent.
+    BUDGETS_SET:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      inputs: BudgetChanges
+      unseen: true
+      effect: set_budgets
+      why: An operator says how many tokens, or how much money, each task and each day may use.
+    AGENTS_PAUSED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      inputs: PauseRequest
+      unseen: true
+      logged: [now]
+      effect: pause_agents
+      why: No attempt begins until the agents are resumed. Verdicts and merges go on.
+    AGENTS_RESUMED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      inputs: Nothing
+      unseen: true
+      effect: resume_agents
+      why: Agents may take tasks again.
     CHECK_STARTED:
       region: tasks
       from: [OPEN]

@@ -265,7 +265,7 @@ class TaskState(StrEnum):
     """Approved, and awaits its merge."""
     MERGED = "MERGED"
     STUCK = "STUCK"
-    """Waits for a person: it has used up its tries, or an agent has asked a question."""
+    """Waits for a person: it has used up its tries or its budget, was stopped, or an agent has asked a question."""
     DROPPED = "DROPPED"
 
 
@@ -309,6 +309,17 @@ class AttemptCause(StrEnum):
     SLEEP = "sleep"
     LEASE = "lease"
     """The agent crashed or sent no heartbeat in time."""
+    BUDGET = "budget"
+    """The budget of the task or of the day ran out."""
+    PAUSE = "pause"
+    """A person paused all agents."""
+
+
+class WaitCause(StrEnum):
+    """Why a stuck task waits for a person, besides its tries and the outcomes of attempts."""
+
+    BUDGET = "budget"
+    STOPPED = "stopped"
 
 
 class Usage(Item, frozen=True):
@@ -321,6 +332,48 @@ class Usage(Item, frozen=True):
     output_tokens: int | None = None
     cached_tokens: int | None = None
     cost_micros: int | None = None
+
+    @property
+    def tokens(self) -> int | None:
+        """Input and output together. Budgets count these."""
+        if self.input_tokens is None and self.output_tokens is None:
+            return None
+        return (self.input_tokens or 0) + (self.output_tokens or 0)
+
+
+class UsageTotal(Item, frozen=True):
+    """What several attempts and reviews have used, including what running ones have reported so far.
+
+    ``attempts`` and ``duration_ms`` count those that have ended. ``without_tokens`` and ``without_cost`` say how many
+    of them did not report that figure; the sum is then too low. A figure that none has reported is None.
+    """
+
+    usage: Usage = Usage()
+    attempts: int = 0
+    duration_ms: int = 0
+    without_tokens: int = 0
+    without_cost: int = 0
+
+
+class ProjectUsage(Item, frozen=True):
+    """What the agents of a project have used: in all, and on each of the latest days in UTC on which they worked."""
+
+    total: UsageTotal = UsageTotal()
+    days: dict[str, UsageTotal] = {}
+
+
+class Budget(Item, frozen=True):
+    """How much may be used. It is spent when one of its limits is reached. None is no limit."""
+
+    tokens: int | None = None
+    cost_micros: int | None = None
+
+
+class AgentPause(Item, frozen=True):
+    """A person has paused all agents. With ``now``, running attempts stop too; otherwise they finish."""
+
+    since_ms: int
+    now: bool = False
 
 
 class Attempt(Item, frozen=True):
@@ -350,8 +403,9 @@ class Attempt(Item, frozen=True):
 class Wait(Item, frozen=True):
     """Why an open or stuck task waits, other than for its dependencies or because it failed.
 
-    ``outcome`` is blocked, question, unavailable or conflict. A blocked task is tried again once ``until_merges`` tasks
-    are finished. ``until_ms`` is when an unavailable agent expects to work again; 0 if it did not say.
+    ``outcome`` is blocked, question, unavailable, conflict, or a value of ``WaitCause``. A blocked task is tried again
+    once ``until_merges`` tasks are finished. ``until_ms`` is when an unavailable agent expects to work again; 0 if it
+    did not say.
     """
 
     outcome: str
@@ -365,6 +419,71 @@ class AnsweredQuestion(Item, frozen=True):
 
     question: str
     answer: str
+
+
+class TaskMessage(Item, frozen=True):
+    """What the principal ``by`` has told the agents that work on a task. A task's messages are numbered from 1."""
+
+    number: int
+    text: str
+    by: str
+    sent_ms: int
+
+
+class RequestKind(StrEnum):
+    """What a running agent wants from a person."""
+
+    PERMISSION = "permission"
+    QUESTION = "question"
+
+
+class Choice(Item, frozen=True):
+    """An answer that an agent offers. ``allows`` says that it grants a permission."""
+
+    id: str
+    label: str
+    allows: bool = False
+
+
+class AgentRequest(Item, frozen=True):
+    """Something for which a running agent waits. The requests of an attempt are numbered from 1.
+
+    ``kind`` is a value of ``RequestKind``, and ``detail`` the command or change that it is about. ``answer`` is the id
+    of a choice, or any text if there are no choices; None until a person has given it.
+    """
+
+    number: int
+    kind: str
+    text: str
+    detail: str = ""
+    choices: tuple[Choice, ...] = ()
+    asked_ms: int = 0
+    answer: str | None = None
+
+
+class LineComment(Item, frozen=True):
+    """A reviewer's comment on a line of a submission; on the whole file if ``line`` is 0.
+
+    ``quote`` is the code that it is about. With ``removed``, the line is one of the file before the change.
+    """
+
+    file: str
+    line: int
+    text: str
+    quote: str = ""
+    removed: bool = False
+
+
+class PastVerdict(Item, frozen=True):
+    """A verdict of the principal ``by`` on the submission ``commit``, which attempt number ``attempt`` had made."""
+
+    attempt: int
+    commit: str
+    by: str
+    verdict: str
+    given_ms: int
+    reason: str = ""
+    comments: tuple[LineComment, ...] = ()
 
 
 class CheckPurpose(StrEnum):
@@ -467,6 +586,11 @@ class BoardTask(Item, frozen=True):
 
     ``conflicts`` are the files in which its work conflicted last, until it is merged. ``fails_with`` are the tasks
     together with which it has failed the check, although each passed alone.
+
+    ``used`` is the usage of all its attempts and reviews, and ``so_far`` what the running attempt has reported. Its
+    budget counts from ``budget_start``. ``past_verdicts`` are the latest ones on all its submissions, newest last.
+    ``messages`` are the latest ones from people, and ``messages_read`` is the number of the last that an agent has had.
+    ``request`` is the latest one of the running attempt.
     """
 
     title: str
@@ -501,6 +625,23 @@ class BoardTask(Item, frozen=True):
     check_failure: str | msgspec.UnsetType = msgspec.UNSET
     conflicts: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     fails_with: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    used: UsageTotal | msgspec.UnsetType = msgspec.UNSET
+    so_far: Usage | msgspec.UnsetType = msgspec.UNSET
+    budget_start: Usage | msgspec.UnsetType = msgspec.UNSET
+    past_verdicts: tuple[PastVerdict, ...] | msgspec.UnsetType = msgspec.UNSET
+    messages: tuple[TaskMessage, ...] | msgspec.UnsetType = msgspec.UNSET
+    messages_read: int | msgspec.UnsetType = msgspec.UNSET
+    request: AgentRequest | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def messages_sent(self) -> int:
+        """How many messages people have sent about it."""
+        return self.messages[-1].number if self.messages else 0
+
+    @property
+    def open_request(self) -> AgentRequest | None:
+        """The request for whose answer its agent waits now."""
+        return self.request if self.request and self.request.answer is None else None
 
     def is_written_by(self, principal: str) -> bool:
         """Whether this principal may have written part of the work."""
@@ -523,7 +664,8 @@ class TaskRules(Item, frozen=True):
     an empty one checks nothing. ``approvals`` are needed for each task, and after ``tries`` failures a person decides.
 
     Statechart 5 adds ``setup``, a command that prepares each workspace; ``protected``, patterns of paths whose change
-    needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next.
+    needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next. No
+    attempt begins while the agents are ``paused``, or once the ``task_budget`` or the ``day_budget`` is spent.
     """
 
     base: str = ""
@@ -534,6 +676,9 @@ class TaskRules(Item, frozen=True):
     setup: str | msgspec.UnsetType = msgspec.UNSET
     protected: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     caches: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    task_budget: Budget | msgspec.UnsetType = msgspec.UNSET
+    day_budget: Budget | msgspec.UnsetType = msgspec.UNSET
+    paused: AgentPause | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def check_hash(self) -> str:
@@ -548,6 +693,7 @@ class Tasks(Region, frozen=True):
     rules: TaskRules = TaskRules()
     entries: MerkleMap[BoardTask] = field(default_factory=MerkleMap)
     queue: MergeQueue | msgspec.UnsetType = msgspec.UNSET
+    usage: ProjectUsage | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def unfinished_count(self) -> int:

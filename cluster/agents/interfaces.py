@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Protocol
 
 from cluster.agents.policy.runs import Run
-from swoosh.state import AttemptRole, TaskRules, Usage
+from swoosh.state import AgentRequest, AttemptRole, TaskRules, Usage
 
 
 class RepositoryError(Exception):
@@ -277,7 +277,8 @@ class Job:
     """What an agent's program is started for.
 
     ``log_name`` names its transcript. ``attachments`` are files that the prompt refers to, by name and content. They
-    are put into the workspace's folder first.
+    are put into the workspace's folder first. A follow-up in the same workspace has the same ``log_name``, and
+    continues the transcript.
     """
 
     role: AttemptRole
@@ -288,6 +289,7 @@ class Job:
     check: str
     log_name: str
     attachments: Mapping[str, str] = field(default_factory=dict)
+    is_follow_up: bool = False
 
 
 class Execution(Protocol):
@@ -319,6 +321,19 @@ class Execution(Protocol):
     @property
     def transcript_hash(self) -> str:
         """The hash of that file, ``sha256-…``, once the run is over."""
+        ...
+
+    def tell(self, text: str) -> bool:
+        """Pass a person's message to the running program. False if it takes none, or none any more."""
+        ...
+
+    @property
+    def request(self) -> AgentRequest | None:
+        """What the program waits for a person to answer, if anything. Each request of a run has a higher number."""
+        ...
+
+    def answer(self, number: int, answer: str) -> None:
+        """Pass on the answer to a request: the id of a choice, or text. One that comes too late is ignored."""
         ...
 
 

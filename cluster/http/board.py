@@ -83,6 +83,8 @@ def changes(versions: BoardVersions, project: state.Project, since: str, as_of: 
     head = {**as_of, "whole": known is None}
     if known is None or known.queue != board.queue:
         head["queue"] = board.queue or state.MergeQueue()
+    if known is None or known.usage != board.usage:
+        head["usage"] = board.usage or state.ProjectUsage()
     return _pieces(
         project, head, board.entries.entries() if known is None else board.entries.changes_since(known.entries)
     )
@@ -96,7 +98,8 @@ def excerpt(
     tasks = board.entries
     shown = list(dict.fromkeys([*(name for name in names if name in tasks), *lists.first(each)]))
     numbers = {"counts": lists.counts, "finished": lists.finished}
-    head = {**as_of, **numbers, "shown": shown, "queue": board.queue or state.MergeQueue()}
+    beside = {"queue": board.queue or state.MergeQueue(), "usage": board.usage or state.ProjectUsage()}
+    head = {**as_of, **numbers, "shown": shown, **beside}
     return _pieces(project, head, _with_related(tasks, shown, sorted(lists.conflicted)))
 
 

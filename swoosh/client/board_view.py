@@ -16,7 +16,7 @@ from swoosh.client.answers import ClientError, Rejected, Stamped
 from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
 from swoosh.outcome import Code
-from swoosh.state import BoardTask, MergeQueue, TaskRules
+from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules
 
 READS_UNTIL_RETRY = 50
 """After a node has lacked ``GET /board``, so many reads use ``GET /state``. By then it may have been upgraded."""
@@ -29,19 +29,21 @@ class BoardVersion(NamedTuple):
     rules: TaskRules
     tasks: IndexedTasks
     queue: MergeQueue
+    usage: ProjectUsage
 
 
 class _Changes(Stamped, frozen=True):
-    """An answer to ``GET /board``. A task that is None is gone; a queue that is None is unchanged."""
+    """An answer to ``GET /board``. A task that is None is gone; a queue or usage that is None is unchanged."""
 
     version: str
     whole: bool
     rules: TaskRules
     tasks: dict[str, BoardTask | None]
     queue: MergeQueue | None = None
+    usage: ProjectUsage | None = None
 
 
-_EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue())
+_EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue(), ProjectUsage())
 
 
 class BoardView:
@@ -107,7 +109,8 @@ async def _whole_state(client: Client, project: str) -> _Changes:
     if state is None:
         raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
     region = state.projection["Tasks"]
-    members = {"rules": region["Rules"], "tasks": region["Entries"], "queue": region.get("Queue")}
+    members = {"rules": region["Rules"], "tasks": region["Entries"]}
+    members |= {"queue": region.get("Queue"), "usage": region.get("Usage")}
     about = {"hlc_last": state.hlc_last, "version": state.region_hashes.get("Tasks", ""), "whole": True}
     return msgspec.convert(about | members, _Changes)
 
@@ -115,7 +118,7 @@ async def _whole_state(client: Client, project: str) -> _Changes:
 def _applied(known: BoardVersion, changes: _Changes) -> BoardVersion:
     base = _EMPTY if changes.whole else known
     tasks = _with_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
-    return BoardVersion(changes.version, changes.rules, tasks, changes.queue or base.queue)
+    return BoardVersion(changes.version, changes.rules, tasks, changes.queue or base.queue, changes.usage or base.usage)
 
 
 def _with_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:

@@ -23,7 +23,7 @@ from swoosh.client.client import AT_ONCE, Client
 from swoosh.client.task_index import LISTED_STATES, Group, IndexedTasks, Totals, index_of, listing_rank, totals_of
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import BoardTask, MergeQueue, TaskRules, Usage
+from swoosh.state import BoardTask, Budget, Choice, LineComment, MergeQueue, ProjectUsage, TaskRules, Usage
 
 QUIET = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED")
 """Changes of the board that give nobody anything to do."""
@@ -87,12 +87,21 @@ class Seen(NamedTuple):
         return totals_of(self.tasks)
 
 
+class Snapshot(NamedTuple):
+    """All that the log knows of a project's tasks at one moment: the board, the merge queue and the usage."""
+
+    board: Seen
+    queue: MergeQueue
+    usage: ProjectUsage
+
+
 class Excerpt(NamedTuple):
     """A part of a board. ``board`` has the tasks in ``shown``, and the others that explain why those wait."""
 
     board: Seen
     shown: list[str]
     queue: MergeQueue
+    usage: ProjectUsage = ProjectUsage()
 
 
 class _ExcerptAnswer(Stamped, frozen=True):
@@ -104,13 +113,15 @@ class _ExcerptAnswer(Stamped, frozen=True):
     shown: list[str]
     counts: dict[str, int]
     finished: int
+    usage: ProjectUsage = ProjectUsage()
 
 
 class Report(NamedTuple):
     """What an agent says about one attempt; ``swoosh.state.Attempt`` explains the members. It needs statechart 5.
 
     ``number`` is the task's ``claims`` after the claim. An agent that reports ``wrote=False`` has changed nothing, and
-    so may still review the task later.
+    so may still review the task later. One that says how many ``messages`` it has had cannot submit while there are
+    more.
     """
 
     number: int
@@ -119,11 +130,11 @@ class Report(NamedTuple):
     wrote: bool = True
     usage: Usage = Usage()
     transcript: str = ""
+    messages: int | None = None
 
     def inputs(self) -> dict[str, Any]:
         """The report as it is sent."""
-        known = {name: count for name, count in msgspec.structs.asdict(self.usage).items() if count is not None}
-        return {**self._asdict(), "usage": known}
+        return _known({**self._asdict(), "usage": _figures(self.usage)})
 
 
 class Ending(NamedTuple):
@@ -169,6 +180,14 @@ def _given(**inputs: Any) -> dict[str, Any]:
     return {name: value for name, value in inputs.items() if value}
 
 
+def _known(members: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in members.items() if value is not None}
+
+
+def _figures(amounts: Usage | Budget) -> dict[str, Any]:
+    return _known(msgspec.structs.asdict(amounts))
+
+
 class Board:
     """The tasks of one project. The client's key signs every step.
 
@@ -190,8 +209,13 @@ class Board:
 
     async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
         """As ``read``, together with what the log knows of the target and its checks at the same moment."""
+        board, queue, _ = await self.snapshot()
+        return board, queue
+
+    async def snapshot(self) -> Snapshot:
+        """As ``read``, together with the merge queue and the usage at the same moment."""
         board = await self._view.read(self.client, self.project)
-        return Seen(board.rules, IndexedTasks.of(board.tasks)), board.queue
+        return Snapshot(Seen(board.rules, IndexedTasks.of(board.tasks)), board.queue, board.usage)
 
     async def excerpt(self, *names: str, each: int = 0) -> Excerpt:
         """Those of the named tasks that exist, and the first ``each`` of every state, at most 1,000.
@@ -207,14 +231,14 @@ class Board:
         try:
             answer = await self.client._read(_ExcerptAnswer, "/board/excerpt", query)
         except Rejected:  # a node of an earlier release; if the refusal had another reason, the read raises it again
-            board, queue = await self.read_with_queue()
+            board, queue, usage = await self.snapshot()
             shown = [name for name in names if name in board.tasks]
             for state in LISTED_STATES:
                 shown += sorted(board.in_state(state), key=lambda name: (listing_rank(board.tasks[name]), name))[:each]
-            return Excerpt(board, list(dict.fromkeys(shown)), queue)
+            return Excerpt(board, list(dict.fromkeys(shown)), queue, usage)
         tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
         tasks.totals = Totals(answer.counts, answer.finished)
-        return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue)
+        return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue, answer.usage)
 
     async def hold(self) -> str:
         """Why the project takes no step on its tasks now; empty if it does.
@@ -249,6 +273,12 @@ class Board:
         """
         return await self._step("TASKS_ADDED", idem_key, tasks=list(tasks))
 
+    async def edit(
+        self, task: str, title: str, text: str, *, outside: bool = False, idem_key: str | None = None
+    ) -> Outcome:
+        """Replace the title and the text of an open or stuck task. ``outside`` is as in ``add``."""
+        return await self._step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
+
     async def configure(self, rules: TaskRules, *, idem_key: str | None = None) -> Outcome:
         """Set base, target, check, approvals and tries. ``change_rules`` sets the other rules."""
         inputs = {name: getattr(rules, name) for name in ("base", "target", "check", "approvals", "tries")}
@@ -273,9 +303,22 @@ class Board:
         """Take an open task. Unless the claim is renewed, it ends after this time."""
         return await self._step("TASK_CLAIMED", idem_key, task=task, agent=agent, lease_ms=int(seconds * 1000))
 
-    async def renew(self, task: str, *, seconds: float, note: str = "", idem_key: str | None = None) -> Outcome:
-        """Keep the task, and say how it goes."""
-        return await self._step("TASK_RENEWED", idem_key, task=task, lease_ms=int(seconds * 1000), note=note)
+    async def renew(
+        self,
+        task: str,
+        *,
+        seconds: float,
+        note: str = "",
+        usage: Usage | None = None,
+        messages: int = 0,
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Keep the task, and say how it goes.
+
+        With statechart 5, also say what the attempt has used since its start, and how many ``messages`` it has had.
+        """
+        more = _given(usage=usage and _figures(usage), messages=messages)
+        return await self._step("TASK_RENEWED", idem_key, task=task, lease_ms=int(seconds * 1000), note=note, **more)
 
     async def done(
         self,
@@ -328,10 +371,18 @@ class Board:
         return await self._step("TASK_ANSWERED", idem_key, task=task, answer=answer)
 
     async def judge(
-        self, task: str, commit: str, verdict: str, reason: str = "", *, idem_key: str | None = None
+        self,
+        task: str,
+        commit: str,
+        verdict: str,
+        reason: str = "",
+        *,
+        comments: Sequence[LineComment] = (),
+        idem_key: str | None = None,
     ) -> Outcome:
-        """``approve`` or ``reject`` the work of somebody else."""
-        inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason}
+        """``approve`` or ``reject`` the work of somebody else. A rejection's ``comments`` need statechart 5."""
+        more = _given(comments=[msgspec.structs.asdict(each) for each in comments])
+        inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason, **more}
         statement = statements.verdict(self.project, task, commit, verdict, statements.text_hash(reason))
         return await self._signed_step("TASK_JUDGED", idem_key, statement, inputs)
 
@@ -373,6 +424,56 @@ class Board:
     async def drop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Take a task off the board."""
         return await self._step("TASK_DROPPED", idem_key, task=task, reason=reason)
+
+    # --- steering; these steps need statechart 5 ----------------------------------------------------------------------
+
+    async def stop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
+        """Take a task from its agent, or keep agents from taking it. It is stuck until ``reopen``."""
+        return await self._step("TASK_STOPPED", idem_key, task=task, reason=reason)
+
+    async def message(self, task: str, text: str, *, idem_key: str | None = None) -> Outcome:
+        """Tell something to the agent that works on a task, and to every later one."""
+        return await self._step("TASK_MESSAGED", idem_key, task=task, text=text)
+
+    async def request(
+        self,
+        task: str,
+        kind: str,
+        text: str,
+        *,
+        detail: str = "",
+        choices: Sequence[Choice] = (),
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Ask a person something, and keep the claim. The answer appears in the task's ``request``.
+
+        ``kind`` is a value of ``RequestKind``.
+        """
+        asked = {"kind": kind, "text": text, "detail": detail}
+        offered = [msgspec.structs.asdict(each) for each in choices]
+        return await self._step("TASK_REQUEST_MADE", idem_key, task=task, **asked, choices=offered)
+
+    async def answer_request(
+        self, task: str, attempt: int, number: int, answer: str, *, idem_key: str | None = None
+    ) -> Outcome:
+        """Answer request ``number`` of the running attempt, whose number is the task's ``claims``."""
+        inputs = {"task": task, "attempt": attempt, "number": number, "answer": answer}
+        return await self._step("TASK_REQUEST_ANSWERED", idem_key, **inputs)
+
+    async def set_budgets(
+        self, *, task: Budget | None = None, day: Budget | None = None, idem_key: str | None = None
+    ) -> Outcome:
+        """Set the budget of each task or of each day. One that is not given stays; ``Budget()`` removes it."""
+        given = _known({"task": task and _figures(task), "day": day and _figures(day)})
+        return await self._step("BUDGETS_SET", idem_key, **given)
+
+    async def pause(self, *, now: bool = False, idem_key: str | None = None) -> Outcome:
+        """Let no attempt begin. With ``now``, agents also stop the running ones, and save their work."""
+        return await self._step("AGENTS_PAUSED", idem_key, now=now)
+
+    async def resume(self, *, idem_key: str | None = None) -> Outcome:
+        """Let the agents go on after ``pause``."""
+        return await self._step("AGENTS_RESUMED", idem_key)
 
     # --- the merge queue; these steps need statechart 5 ---------------------------------------------------------------
 

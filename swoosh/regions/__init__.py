@@ -1,7 +1,7 @@
 """The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code. The board is one region in three files: tasks.py, attempts.py and merges.py.
+one's state, not its code. The board is one region in four files: tasks, attempts, merges and steering.
 """
 
 from swoosh.regions import (
@@ -17,6 +17,7 @@ from swoosh.regions import (
     merges,
     policy,
     registry,
+    steering,
     tasks,
 )
 
@@ -33,5 +34,6 @@ __all__ = [
     "merges",
     "policy",
     "registry",
+    "steering",
     "tasks",
 ]

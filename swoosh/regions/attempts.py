@@ -12,6 +12,9 @@
 Everybody who claimed a task counts as one of its authors, unless they report that they changed nothing. An author may
 not judge it, unless they are an operator.
 
+What an attempt uses is added to the task, the day and the project as it is reported: with heartbeats, and at its end.
+A task that has spent its budget is STUCK whenever it would otherwise be OPEN.
+
 This is the same region as tasks.py. Each effect here wraps the released one, which older log entries still need.
 The helpers of tasks.py keep their released names, so this file uses some that begin with an underscore.
 """
@@ -25,7 +28,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
-from swoosh import limits
+from swoosh import budgets, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import signed_by_operator
 from swoosh.hashing import is_hex
@@ -38,9 +41,13 @@ from swoosh.state import (
     AttemptOutcome,
     AttemptRole,
     BoardTask,
+    LineComment,
+    PastVerdict,
     TaskRules,
     Usage,
+    UsageTotal,
     Wait,
+    WaitCause,
 )
 
 NOTES_MAX = 16
@@ -50,6 +57,7 @@ REASON_CHARS_KEPT = 300
 LOST_LEASES_FREE = 2
 """How often in a row a task may lose its agent before that costs a try. The task itself may be what crashes it."""
 SIGNATURE_DIGITS = 128
+QUOTE_CHARS_MAX = 1_000
 
 Amount = Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
@@ -67,9 +75,17 @@ class UsageReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     cached_tokens: Amount | None = None
     cost_micros: Amount | None = None
 
+    @property
+    def usage(self) -> Usage:
+        """The same figures, as the state keeps them."""
+        return Usage(**msgspec.structs.asdict(self))
+
 
 class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What an agent says about its attempt; see ``Attempt``. ``wrote`` is false if it changed nothing."""
+    """What an agent says about its attempt; see ``Attempt``. ``wrote`` is false if it changed nothing.
+
+    ``messages`` is how many of the task's messages it has had. An agent that leaves it out may submit with unread ones.
+    """
 
     number: Count
     base: str = ""
@@ -77,12 +93,21 @@ class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     wrote: bool = True
     usage: UsageReport = UsageReport()
     transcript: str = ""
+    messages: Count | None = None
 
     def __post_init__(self) -> None:
         if self.base:
             tasks.check_commit("base", self.base)
         if self.transcript:
             check_hashes("transcript", self.transcript)
+
+
+@inputs
+class Heartbeat(tasks.TaskLease, frozen=True):
+    """Extends a claim. It may say how the work goes, what the attempt has used, and how many messages it has had."""
+
+    usage: UsageReport = UsageReport()
+    messages: Count = 0
 
 
 @inputs
@@ -103,17 +128,31 @@ class TaskSubmission(tasks.TaskWork, frozen=True):
         _check_signature(self.signature)
 
 
+class NewComment(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """See ``LineComment``."""
+
+    file: Text
+    line: Count
+    text: Text
+    quote: Annotated[str, Meta(max_length=QUOTE_CHARS_MAX)] = ""
+    removed: bool = False
+
+
 @inputs
 class SignedVerdict(tasks.TaskVerdict, frozen=True):
     """``approve`` or ``reject`` for exactly this commit (or evidence); a rejection says why.
 
-    The ``signature`` of an approval goes into the receipt of the merge.
+    The ``signature`` of an approval goes into the receipt of the merge. The ``comments`` of a rejection go to the next
+    attempt.
     """
 
     signature: str = ""
+    comments: Annotated[tuple[NewComment, ...], Meta(max_length=limits.COMMENTS_MAX)] = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()
+        if self.comments and self.verdict != tasks.REJECT:
+            raise ValueError("comments: send them with a rejection, since no agent reads those of an approval")
         _check_signature(self.signature)
 
 
@@ -270,6 +309,18 @@ def take_task_v2(c: Context) -> Mapping[str, Any]:
     return amended(c, tasks.take_task(c), authors=authors, wait=UNSET, holds=UNSET, remarks=UNSET)
 
 
+@effect
+def extend_claim_v2(c: Context) -> Mapping[str, Any]:
+    """Extend the claim from now, and record how the work goes and what it has used."""
+    task = _task(c)
+    before = task.so_far or Usage()
+    so_far = budgets.larger(before, c.inputs.usage.usage)
+    renewed = amended(c, tasks.extend_claim(c), messages_read=_messages_read(task, c.inputs.messages))
+    if so_far == before:
+        return renewed
+    return _charged(c, amended(c, renewed, so_far=so_far), UsageTotal(budgets.growth(before, so_far)))
+
+
 @guard
 def attempt_current(c: Context) -> Verdict:
     """Reads the claim; refuses a report about an earlier attempt, or about that of somebody else."""
@@ -287,9 +338,9 @@ def finish_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the submission and its attempt. One that is held awaits a person, also if no approval is needed."""
     sent = c.inputs
     held = {"state": "DONE"} if sent.holds else {}
-    attempts = _appended(_task(c), _present_attempt(c, "submitted", "", ""))
     notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET, "signature": sent.signature or UNSET}
-    return amended(c, tasks.finish_task(c), attempts=attempts, checks=UNSET, check_failure=UNSET, **notes, **held)
+    finished = amended(c, tasks.finish_task(c), checks=UNSET, check_failure=UNSET, **notes, **held)
+    return _ended(c, finished, _present_attempt(c, "submitted", "", "", sent.attempt), sent.attempt)
 
 
 @effect
@@ -297,16 +348,24 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the attempt, and open the task again, or let it wait for a person."""
     task, sent = _task(c), c.inputs
     outcome, cause = _ending(c)
-    attempts = _appended(task, _present_attempt(c, outcome, cause, sent.reason))
-    changes: dict[str, Any] = {"attempts": attempts, "authors": _authors(c)}
+    attempt = _present_attempt(c, outcome, cause, sent.reason, sent.attempt)
+    changes: dict[str, Any] = {"authors": _authors(c)}
     if outcome in _WAITS:
         changes["wait"] = Wait(outcome, sent.reason, sent.until_merges, sent.until_ms)
     if outcome == "blocked":
         changes["after"] = _dependencies(c)
     if outcome == "question":
         changes |= {"state": "STUCK", "reasons": task.reasons}
-    failed = outcome == "failed" or _lost_leases(attempts) > LOST_LEASES_FREE
-    return amended(c, tasks._reopened(c, failed=failed), **changes)
+    failed = outcome == "failed" or _lost_leases(_appended(task, attempt)) > LOST_LEASES_FREE
+    return _ended(c, amended(c, tasks._reopened(c, failed=failed), **changes), attempt, sent.attempt)
+
+
+def cut_short(c: Context, changed: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The result of a step that takes a task from its agent, if it has one, with the record of that attempt."""
+    if _task(c).state != "CLAIMED":
+        return changed
+    attempt = _present_attempt(c, "interrupted", "stopped", c.inputs.reason, None)
+    return _ended(c, amended(c, changed, authors=with_owner(_task(c))), attempt, None)
 
 
 def _ending(c: Context) -> tuple[str, str]:
@@ -372,10 +431,22 @@ def record_attempt(c: Context) -> Mapping[str, Any]:
     )  # fmt: skip
     known = _work_attempt(task, ended.number) if sent.role == "work" else None
     if known is None:
-        attempts = _appended(task, _reported(ended, sent.attempt))
+        attempt = _reported(ended, sent.attempt)
+        attempts, more = _appended(task, attempt), budgets.total_of(attempt)
     else:
-        attempts = _replaced(task, known, _reported(replace(known, cause=sent.cause or known.cause), sent.attempt))
-    return tasks._put(c, [(sent.task, replace(task, attempts=attempts))])
+        attempt = _reported(replace(known, cause=sent.cause or known.cause), sent.attempt)
+        attempts, more = _replaced(task, known, attempt), _correction(known, attempt)
+    return _charged(c, tasks._put(c, [(sent.task, replace(task, attempts=attempts))]), more, attempt.ended_ms)
+
+
+def _correction(old: Attempt, new: Attempt) -> UsageTotal:
+    """What to add to totals that count an attempt as ``old``, so that they count it as ``new``."""
+    before, after = budgets.total_of(old), budgets.total_of(new)
+    return UsageTotal(
+        budgets.growth(old.usage, new.usage),
+        without_tokens=after.without_tokens - before.without_tokens,
+        without_cost=after.without_cost - before.without_cost,
+    )
 
 
 # --- questions --------------------------------------------------------------------------------------------------------
@@ -398,7 +469,7 @@ def answer_question(c: Context) -> Mapping[str, Any]:
     task = _task(c)
     answered = AnsweredQuestion(task.wait.reason if task.wait else "", c.inputs.answer)
     answers = (*(task.answers or ()), answered)[-limits.ANSWERS_KEPT :]
-    return tasks._changed(c, state="OPEN", wait=UNSET, answers=answers)
+    return amended(c, tasks._changed(c, state="OPEN", wait=UNSET), answers=answers)
 
 
 # --- verdicts and merges ----------------------------------------------------------------------------------------------
@@ -416,7 +487,8 @@ def judged_by_no_author(c: Context) -> Verdict:
 @effect
 def judge_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission."""
-    task, judged = _task(c), tasks.judge_task_v2(c)
+    task = _task(c)
+    judged = amended(c, tasks.judge_task_v2(c), past_verdicts=_past_verdicts(c))
     if c.inputs.verdict == tasks.REJECT:
         return amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=with_owner(task))
     verdicts = dict(judged["tasks"].entries[c.inputs.task].verdicts)
@@ -425,9 +497,18 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     return amended(c, judged, verdicts=verdicts, **held)
 
 
+def _past_verdicts(c: Context) -> tuple[PastVerdict, ...]:
+    """The task's verdicts, with the one that is given now."""
+    task, sent = _task(c), c.inputs
+    comments = tuple(LineComment(**msgspec.structs.asdict(each)) for each in sent.comments)
+    given = PastVerdict(task.claims, sent.commit, c.principal, sent.verdict, c.now_ms, sent.reason, comments)
+    return (*(task.past_verdicts or ()), given)[-limits.VERDICTS_KEPT :]
+
+
 @effect
 def reopen_task_v2(c: Context) -> Mapping[str, Any]:
     """Open the task again. A conflict leaves its failures as they are. Tasks that fail together name each other.
+    An operator who opens a stuck task that has spent its budget gives it a new one.
 
     The other task is not among what a caller must have seen, because a name is added to it whatever its state is.
     """
@@ -438,7 +519,10 @@ def reopen_task_v2(c: Context) -> Mapping[str, Any]:
         opened = tasks._reopened(c, failed=False)
         return amended(c, opened, attempts=attempts, authors=authors, wait=wait, conflicts=sent.files or UNSET)
     attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
-    opened = amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET)
+    is_retried = task.state == "STUCK" and signed_by_operator(c) and not sent.failed
+    renews = is_retried and budgets.task_spent(c.regions.tasks.rules, task)
+    start = task.used.usage if task.used and renews else task.budget_start
+    opened = amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET, budget_start=start)
     board = opened["tasks"].entries
     if sent.fails_with not in board or sent.fails_with == sent.task:
         return opened
@@ -448,6 +532,33 @@ def reopen_task_v2(c: Context) -> Mapping[str, Any]:
 
 def _failing_with(task: BoardTask, other: str) -> BoardTask:
     return replace(task, fails_with=latest(task.fails_with or (), [other], limits.CONFLICTS_KEPT))
+
+
+# --- usage ------------------------------------------------------------------------------------------------------------
+
+
+def within_budget(rules: TaskRules, task: BoardTask, now_ms: int) -> BoardTask:
+    """The task as it is, unless it is open and has spent its budget. Then it waits for a person."""
+    if task.state == "OPEN" and (spent := budgets.task_spent(rules, task)):
+        return replace(task, state="STUCK", wait=Wait(WaitCause.BUDGET.value, spent), since_ms=now_ms)
+    return task
+
+
+def _ended(c: Context, changed: Mapping[str, Any], attempt: Attempt, report: AttemptReport | None) -> Mapping[str, Any]:
+    """The result of a step that ends the present attempt, with its record and what its heartbeats had not told."""
+    task = _task(c)
+    read = _messages_read(task, (report.messages or 0) if report else 0)
+    recorded = amended(c, changed, attempts=_appended(task, attempt), so_far=UNSET, request=UNSET, messages_read=read)
+    untold = budgets.growth(task.so_far or Usage(), attempt.usage)
+    return _charged(c, recorded, replace(budgets.total_of(attempt), usage=untold))
+
+
+def _charged(c: Context, changed: Mapping[str, Any], more: UsageTotal, at_ms: int | None = None) -> Mapping[str, Any]:
+    """The result of a step, with ``more`` added to the task, to the project, and to the day of ``at_ms`` or today."""
+    board = changed["tasks"]
+    used = budgets.summed([board.entries[c.inputs.task].used or UsageTotal(), more])
+    usage = budgets.with_use(board.usage, more, c.now_ms if at_ms is None else at_ms)
+    return amended(c, {"tasks": replace(board, usage=usage)}, used=used)
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------
@@ -464,21 +575,28 @@ def _task(c: Context) -> BoardTask:
 
 
 def amended(c: Context, changed: Mapping[str, Any], **changes: Any) -> Mapping[str, Any]:
-    """The result of a released effect, with further changes to the same task."""
-    return tasks._put(c, [(c.inputs.task, replace(changed["tasks"].entries[c.inputs.task], **changes))])
+    """The result of another effect, with further changes to the same task, which is then held to its budget."""
+    board = changed["tasks"]
+    task = within_budget(board.rules, replace(board.entries[c.inputs.task], **changes), c.now_ms)
+    return {"tasks": replace(board, entries=board.entries.update([(c.inputs.task, task)]))}
 
 
-def _present_attempt(c: Context, outcome: str, cause: str, reason: str) -> Attempt:
+def _messages_read(task: BoardTask, reported: int) -> int | UnsetType:
+    return max(task.messages_read or 0, min(reported, task.messages_sent)) or UNSET
+
+
+def _present_attempt(c: Context, outcome: str, cause: str, reason: str, report: AttemptReport | None) -> Attempt:
     """The record of the attempt that has the claim and ends now."""
     task = _task(c)
     ended = Attempt(
         task.claims, "work", task.agent, task.owner, outcome, task.since_ms, c.now_ms, cause, reason[:REASON_CHARS_KEPT]
     )
-    return ended if c.inputs.attempt is None else _reported(ended, c.inputs.attempt)
+    ended = replace(ended, usage=task.so_far or Usage())
+    return ended if report is None else _reported(ended, report)
 
 
 def _reported(attempt: Attempt, report: AttemptReport) -> Attempt:
-    usage = Usage(**msgspec.structs.asdict(report.usage))
+    usage = budgets.larger(attempt.usage, report.usage.usage)
     return replace(attempt, base=report.base, merges=report.merges, usage=usage, transcript=report.transcript)
 
 

@@ -3,7 +3,7 @@
 The log decides what the target is. A merger records each check before it acts on the result, and each move of the
 branch afterwards. So another merger can go on where one has stopped, and notices when the branch loses merged work.
 
-This is the same region as tasks.py and attempts.py.
+This is the same region as tasks.py, attempts.py and steering.py.
 """
 
 from __future__ import annotations
@@ -268,7 +268,8 @@ def _taken_back(c: Context, task: BoardTask) -> BoardTask:
     task = replace(task, since_ms=c.now_ms, merged="", delay="", checks=UNSET, check_failure=UNSET, conflicts=UNSET)
     if c.inputs.drop:
         return replace(task, state="DROPPED", note=c.inputs.reason)
-    return replace(task, **tasks._opened(task, c.inputs.reason), failures=0, authors=attempts.with_owner(task) or UNSET)
+    task = replace(task, **tasks._opened(task, c.inputs.reason), failures=0, authors=attempts.with_owner(task) or UNSET)
+    return attempts.within_budget(c.regions.tasks.rules, task, c.now_ms)
 
 
 # --- shared -----------------------------------------------------------------------------------------------------------

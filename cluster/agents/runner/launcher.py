@@ -17,7 +17,7 @@ from cluster.agents.policy.runs import Run
 from cluster.agents.policy.text import clean, one_line
 from cluster.agents.runner import transcript
 from cluster.runtime.clock import Clock
-from swoosh.state import AttemptRole, Usage
+from swoosh.state import AgentRequest, AttemptRole, Usage
 
 SILENCE_SECONDS = 1_200.0
 """An agent prints nothing while one of its commands runs, and agents allow a command up to ten minutes."""
@@ -78,6 +78,18 @@ class ProcessExecution:
     def transcript_hash(self) -> str:
         """The hash of the transcript, once the run is over."""
         return transcript.hash_of(self.transcript)
+
+    def tell(self, text: str) -> bool:
+        """Pass a person's message to the running program. False if it takes none, or none any more."""
+        return False
+
+    @property
+    def request(self) -> AgentRequest | None:
+        """What the program waits for a person to answer, if anything."""
+        return None
+
+    def answer(self, number: int, answer: str) -> None:
+        """Pass on the answer to a request."""
 
     async def run(self) -> Run:
         """Run the program to its end. If this is cancelled, the program and all its processes are stopped.
