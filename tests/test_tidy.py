@@ -473,7 +473,7 @@ def test_the_core_never_walks_a_set_unsorted() -> None:
 
 SDK_KNOWS = re.compile(
     r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits"
-    r"|statements|state\.(?:BoardTask|MergeQueue|TaskRules|Usage))\b"
+    r"|statements|state\.(?:BoardTask|Budget|Choice|LineComment|MergeQueue|ProjectUsage|TaskRules|Usage))\b"
 )
 
 
