@@ -1,13 +1,13 @@
 """What an agent does, in the same terms for all agents. Each adapter translates its agent's output into these events.
 
-Their texts come from the agent as they are. Clean them before they reach a terminal or the board.
+Their texts come from the agent as they are. The transcript's writer cleans them before anybody sees them.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from swoosh.state import AttemptCause, Usage
+from swoosh.state import AgentRequest, AttemptCause, Usage
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,11 +19,39 @@ class Message:
 
 
 @dataclass(frozen=True, slots=True)
+class Thinking:
+    """The model's reasoning, if the agent tells it. A ``fragment`` continues the reasoning before it."""
+
+    text: str
+    fragment: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class ToolCall:
-    """The agent uses a tool. ``subject`` is the command, file or pattern that it is about."""
+    """The agent uses a tool.
+
+    Attributes:
+        subject: the command, file or pattern that it is about.
+        id: the agent's name for this call, which its result repeats.
+        detail: its other arguments, in readable form.
+        diff: what it changes in a file, as lines that begin with ``+``, ``-``, a space or ``@@``.
+    """
 
     tool: str
     subject: str = ""
+    id: str = field(default="", compare=False)
+    detail: str = field(default="", compare=False)
+    diff: str = field(default="", compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ToolResult:
+    """The tool call with this ``id`` has ended. A command that exits with another code than 0 has ``failed``."""
+
+    id: str
+    output: str = ""
+    failed: bool = False
+    exit_code: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +90,45 @@ class Printed:
     text: str
 
 
-Event = Message | ToolCall | Error | Used | Progress | Printed
+@dataclass(frozen=True, slots=True)
+class Prompt:
+    """What the agent's program was started with."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class PersonMessage:
+    """A person's message was passed to the running agent."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """The agent waits for a person's permission or answer."""
+
+    request: AgentRequest
+
+
+@dataclass(frozen=True, slots=True)
+class Answered:
+    """A request has got its answer: the label of the choice, or the person's text."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """SWOOSH itself says something about the run, such as how the program ended."""
+
+    text: str
+
+
+Event = (
+    (Message | Thinking | ToolCall | ToolResult | Error | Used | Progress | Printed)  # from the agent
+    | (Prompt | PersonMessage | Asked | Answered | Note)  # from whoever runs it
+)
 
 
 def describe(event: Event) -> str | None:

@@ -1,0 +1,1 @@
+"""Transcripts: what an agent was told, did and said, without secrets, in a file that people read while it grows."""

@@ -1,0 +1,53 @@
+"""The two files of a transcript, which are deleted together.
+
+``logs/NAME.log`` has what the agent's program printed, byte for byte; the board has its hash. ``logs/NAME.jsonl`` has
+the entries that people read.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from swoosh.hashing import digest_file
+
+BYTES_KEPT = 1 << 30
+_BLOCK_BYTES, _CHUNK_BYTES = 4 << 10, 1 << 20
+
+
+def path_of(logs: Path, name: str) -> Path:
+    """Where the raw output of the transcript of this name is."""
+    return logs / f"{name}.log"
+
+
+def entries_beside(output: Path) -> Path:
+    """The file with the entries that belong to this raw output."""
+    return output.with_suffix(".jsonl")
+
+
+def delete_oldest(logs: Path, before: float) -> None:
+    """Delete the oldest transcripts until the rest fits into ``BYTES_KEPT``.
+
+    Those that have changed since ``before``, in seconds since 1970, may be in use and stay. Other processes may be
+    deleting the same files.
+    """
+    found, size = list[tuple[float, int, Path]](), 0
+    for path in logs.glob("*.log"):
+        changed, its_size = 0.0, 0
+        for each in (path, entries_beside(path)):
+            with suppress(FileNotFoundError):
+                about = each.stat()
+                changed, its_size = max(changed, about.st_mtime), its_size + max(about.st_size, _BLOCK_BYTES)
+        found.append((changed, its_size, path))
+    for changed, its_size, path in sorted(found, reverse=True):
+        size += its_size
+        if size > BYTES_KEPT and changed < before:
+            entries_beside(path).unlink(missing_ok=True)
+            path.unlink(missing_ok=True)
+
+
+def hash_of(path: Path) -> str:
+    """The hash of a transcript's raw output, ``sha256-…``. One that could not be written counts as empty."""
+    with suppress(OSError), path.open("rb") as file:
+        return digest_file(iter(lambda: file.read(_CHUNK_BYTES), b""))
+    return digest_file(())
