@@ -26,6 +26,8 @@ _GROUPS = {
         "stop": "report",
         "tasks": "tasks",
         "task": "tasks",
+        "pause": "steering",
+        "resume": "steering",
         "queue": "queue",
         "target": "target",
         "agent": "agent",

@@ -7,12 +7,16 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, TypeVar
 
+import click
+
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError
-from cluster.cli.shared import Connection, chart_in_force, fail
+from cluster.agents.policy.refusals import is_chart_too_old, why_not
+from cluster.cli.completion import task_ids
+from cluster.cli.shared import Connection, chart_in_force, fail, key_option
 from cluster.network.ports import is_unserved
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Client, Key
+from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.state import MergeQueue
 
 OLDER_CHART = (
@@ -21,6 +25,16 @@ OLDER_CHART = (
 )
 
 T = TypeVar("T")
+
+your_key = key_option("Your key")
+task_argument = click.argument("task", shell_complete=task_ids)
+
+
+def accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
+    """End the command unless the step was taken. ``until_upgraded`` is what to do if the statechart is too old."""
+    if not isinstance(outcome, Accepted):
+        advice = f". Until then, {until_upgraded}" if until_upgraded and is_chart_too_old(outcome) else ""
+        fail(why_not(outcome) + advice)
 
 
 def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:

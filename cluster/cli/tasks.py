@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
+from cluster.agents import steering
 from cluster.agents.home import Home
 from cluster.agents.policy import listing, status
 from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
-from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.text import one_line
-from cluster.cli.board import ask, ask_with_git, home_here, now_ms, users_home
+from cluster.cli import steering as steering_commands
+from cluster.cli.board import accepted, ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
     FILE,
     Connection,
     connected,
     fail,
-    key_option,
     plain,
     print_json,
     print_table,
@@ -31,16 +31,13 @@ from cluster.cli.shared import (
     read_text,
     say,
 )
-from swoosh.client import Accepted, Board, Client, Key, Outcome
+from swoosh.client import Board, Client, Key, Outcome
 from swoosh.client.tasks import Excerpt, Seen
 from swoosh.hashing import names_result
 from swoosh.state import AttemptRole, BoardTask, MergeQueue, TaskState
 
 if TYPE_CHECKING:
     from cluster.agents.merging.revert import Reverted
-
-_key = key_option("Your key")
-_id = click.argument("task", shell_complete=task_ids)
 
 
 @click.command(epilog="Example: swoosh tasks --all")
@@ -60,7 +57,7 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
         seen, queue = await Board(client, project).read_with_queue()
         return Excerpt(seen, list(seen.tasks), queue)
 
-    seen, names, queue = ask(connection, read)
+    seen, names, queue, _ = ask(connection, read)
     if connection.as_json:
         print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(dict(seen.tasks))})
         return
@@ -76,11 +73,11 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
 
 @click.group()
 def task() -> None:
-    """Add a task, answer its question, or say what you think of it."""
+    """Add, inspect, steer or review one task."""
 
 
 @task.command(epilog="Example: swoosh task show parser")
-@_id
+@task_argument
 @project_option
 @connected
 def show(connection: Connection, project: str, task: str) -> None:
@@ -90,7 +87,7 @@ def show(connection: Connection, project: str, task: str) -> None:
 
     async def read(client: Client) -> tuple[Seen, MergeQueue]:
         board, revert = Board(client, project), first_revert_id(task)
-        seen, _, queue = await board.excerpt(task, revert)
+        seen, _, queue, _ = await board.excerpt(task, revert)
         return await board.read_with_queue() if revert in seen.tasks else (seen, queue)  # there may be further ones
 
     seen, queue = ask(connection, read)
@@ -143,7 +140,7 @@ def _transcript(home: Home | None, file_name: str) -> Path | None:
 @click.option("--id", "name", help="Its short name. Default: made from the title.")
 @click.option("--from", "path", type=FILE, help="Add the open items of this Markdown file instead.")
 @project_option
-@_key
+@your_key
 @connected
 def add(
     connection: Connection,
@@ -173,27 +170,13 @@ def add(
         for sentence in left_out(entries, known):
             say(sentence)
         for step in in_steps(new, known):
-            _accepted(await board.add(step))
+            accepted(await board.add(step))
         return [each["id"] for each in new]
 
     added = ask(connection, put, key)
     if not added:
         fail(f"{path} has no open item, `- [ ] Do this`, that the board lacks")
     say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
-
-
-@task.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
-@_id
-@click.argument("text")
-@project_option
-@_key
-@connected
-def answer(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
-    """Answer an agent's question. The task is open again, and the next attempt gets the answer."""
-    if not text.strip():
-        raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
-    _accepted(ask(connection, lambda client: Board(client, project).answer(task, text), key))
-    say(f"{task} is open again; the next attempt gets your answer.")
 
 
 _NO_SANDBOX = (
@@ -203,10 +186,10 @@ _NO_SANDBOX = (
 
 
 @task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
-@_id
+@task_argument
 @click.argument("reason", default="")
 @project_option
-@_key
+@your_key
 @connected
 def revert(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
     """Undo a merged task, through the merge queue.
@@ -241,17 +224,17 @@ def _verdict_command(verdict: str, help_: str, default: str | None) -> None:
     @_command(verdict, help_, default)
     @click.option("--commit", default="", help="Only if this is the work: what you have looked at.")
     @project_option
-    @_key
+    @your_key
     @connected
     def command(connection: Connection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
         _refuse_inside_attempt(task, key)
 
         async def judge(client: Client) -> str:
             board = Board(client, project)
-            held = (await board.excerpt(task)).board.tasks.get(task)
+            held = await steering.find(board, task)
             work = (held.commit or held.evidence) if held else ""
             judged = work if not commit or names_result(commit, work) else commit
-            _accepted(await board.judge(task, judged, verdict, reason))
+            accepted(await board.judge(task, judged, verdict, reason))
             return work
 
         say(f"{verdict}: {task}, {one_line(ask(connection, judge, key))}")
@@ -280,34 +263,29 @@ def _step_command(
 
     @_command(name, help_, default)
     @project_option
-    @_key
+    @your_key
     @connected
     def command(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
-        _accepted(ask(connection, lambda client: step(Board(client, project), task, reason), key))
+        accepted(ask(connection, lambda client: step(Board(client, project), task, reason), key))
 
 
 def _command(name: str, help_: str, default: str | None) -> Callable[[Callable[..., None]], click.Command]:
     """Makes a function `swoosh task NAME TASK REASON`. Without a ``default``, the user must give the reason."""
     example = f"Example: swoosh task {name} parser" + " 'It lacks a test'" * (default is None)
     reason = click.argument("reason") if default is None else click.argument("reason", default=default)
-    return lambda function: task.command(name, help=help_, epilog=example)(_id(reason(function)))
-
-
-async def _retry(board: Board, task: str, reason: str) -> Outcome:
-    """Open a task again. If it was reverted, its next attempt learns why."""
-    from cluster.agents.policy.revert import retry_reason
-
-    return await board.reopen(task, retry_reason(task, (await board.read()).tasks, reason))
+    return lambda function: task.command(name, help=help_, epilog=example)(task_argument(reason(function)))
 
 
 _verdict_command("approve", "Accept the work, so that it is merged.", default="")
 _verdict_command("reject", "Open it again, and say what is wrong.", default=None)
-_step_command("retry", "Open a stuck or finished task again.", _retry, "try it again")
-_step_command("release", "Take it from the agent that has it.", Board.give_back, "a person took it back")
-_step_command("drop", "Take it off the board. Nothing waits for it any more.", Board.drop, "not needed any more")
+_step_command("retry", "Open a stuck or finished task again.", steering.retry, steering.RETRY_REASON)
+_RELEASE_HELP = """Take it from the agent that has it.
 
-
-def _accepted(outcome: Outcome) -> None:
-    """End the command if the step was refused."""
-    if not isinstance(outcome, Accepted):
-        fail(why_not(outcome))
+The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
+"""
+_step_command("release", _RELEASE_HELP, Board.give_back, "a person took it back")
+_step_command("drop", "Take it off the board. Nothing waits for it any more.", Board.drop, steering.DROP_REASON)
+task.add_command(steering_commands.answer)
+task.add_command(steering_commands.message)
+task.add_command(steering_commands.stop)
+task.add_command(steering_commands.edit)

@@ -1,0 +1,159 @@
+"""Steering the agents: ``swoosh task answer``, ``message``, ``stop`` and ``edit``, ``swoosh pause`` and ``resume``."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from cluster.agents import steering
+from cluster.agents.policy.text import one_line
+from cluster.cli.board import accepted, ask, task_argument, your_key
+from cluster.cli.shared import Connection, connected, fail, project_option, say
+from swoosh.client import Board, Client, Key
+from swoosh.state import BoardTask, TaskState
+
+
+@click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
+@task_argument
+@click.argument("text")
+@project_option
+@your_key
+@connected
+def answer(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+    """Answer an agent's question, or its request for a permission.
+
+    If the agent is still running, it goes on with your answer. If it offers choices, give the id or the label of one;
+    `swoosh task show` lists them. If its attempt has ended, the task opens again and the next attempt gets the answer.
+    """
+    if not text.strip():
+        raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
+
+    async def send(client: Client) -> str:
+        board = Board(client, project)
+        found = await steering.find(board, task)
+        if found is None or (request := found.open_request) is None:
+            accepted(await board.answer(task, text))
+            return f"{task} is open again; the next attempt gets your answer."
+        try:
+            chosen = steering.answer_to(request, text)
+        except ValueError as error:
+            fail(str(error))
+        accepted(await board.answer_request(task, found.claims, request.number, chosen))
+        return f"{one_line(found.agent)} goes on with your answer."
+
+    say(ask(connection, send, key))
+
+
+@click.command(epilog="Example: swoosh task message parser 'Keep the old file format'")
+@task_argument
+@click.argument("text")
+@project_option
+@your_key
+@connected
+def message(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+    """Send a message to the agent that works on a task.
+
+    The agent gets it at once if its program allows that, and otherwise as a follow-up in the same workspace, before
+    its work is submitted. Later attempts get the message too.
+    """
+    if not text.strip():
+        raise click.UsageError("the message is empty")
+
+    async def send(client: Client) -> BoardTask | None:
+        board = Board(client, project)
+        accepted(await board.message(task, text), until_upgraded="release the task, and edit its text")
+        return await steering.find(board, task)
+
+    found = ask(connection, send, key)
+    if found and found.state == TaskState.CLAIMED:
+        say(f"Sent to {one_line(found.agent)}, which works on {task}.")
+    else:
+        say(f"No agent works on {task} now; its next attempt gets your message.")
+
+
+@click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
+@task_argument
+@click.argument("reason", default=steering.STOP_REASON)
+@project_option
+@your_key
+@connected
+def stop(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+    """Stop the work on a task until you retry it.
+
+    Its agent saves what it has written, and the task loses no try. No agent takes it until `swoosh task retry`. To let
+    the next agent take it at once, use `swoosh task release` instead.
+    """
+    outcome = ask(connection, lambda client: Board(client, project).stop(task, reason), key)
+    accepted(outcome, until_upgraded="`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back")
+    say(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
+
+
+@click.command(epilog="Example: swoosh task edit parser --title 'Write the TOML parser'")
+@task_argument
+@click.option("--title", help="The new title.")
+@click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
+@project_option
+@your_key
+@connected
+def edit(connection: Connection, project: str, key: Key, task: str, title: str | None, text: str | None) -> None:
+    """Change the title or the text of an open or stuck task.
+
+    Without an option, this opens both in your editor. To change a task that an agent works on, stop it first.
+    """
+    if text == "-":
+        text = sys.stdin.read().strip()
+    uses_editor = title is None and text is None
+    if uses_editor:
+        title, text = _in_editor(task, ask(connection, lambda client: steering.find(Board(client, project), task)))
+    if title is not None and not title.strip():
+        fail("the title is empty, so the task was not changed")
+    try:
+        accepted(ask(connection, lambda client: steering.edit(Board(client, project), task, title, text), key))
+    except click.exceptions.Exit:
+        if uses_editor:
+            say(f"This is what you wrote:\n\n{title}\n\n{text}")
+        raise
+    say(f"{task} is changed.")
+
+
+def _in_editor(name: str, task: BoardTask | None) -> tuple[str, str]:
+    """The title and the text after the user has edited them. The first line is the title, as in a commit message."""
+    if task is None:
+        fail(f"there is no task {name}; `swoosh tasks --all` lists them")
+    if task.state not in (TaskState.OPEN, TaskState.STUCK):
+        fail(f"task {name} is {task.state}; only an open or stuck task can be edited")
+    written = click.edit(f"{one_line(task.title)}\n\n{task.text}\n", extension=".md")
+    if written is None:
+        fail("the file was not saved, so the task was not changed")
+    title, _, text = written.partition("\n")
+    return title.strip(), text.strip("\n")
+
+
+@click.command(epilog="Example: swoosh pause --now")
+@click.option("--now", is_flag=True, help="Stop the running attempts too. Their work is saved, and they lose no try.")
+@project_option
+@your_key
+@connected
+def pause(connection: Connection, project: str, key: Key, now: bool) -> None:
+    """Pause all agents: no new attempt begins.
+
+    Running attempts finish, unless you give --now. You can still add, answer and review tasks, and accepted work is
+    still merged. The step CONTROL_PAUSED of `swoosh propose` is different: it holds the whole project, so that it takes
+    no step on any task.
+    """
+    outcome = ask(connection, lambda client: Board(client, project).pause(now=now), key)
+    accepted(outcome, until_upgraded="`swoosh stop` ends the agents of this repository")
+    running = "are stopped, and their work is saved" if now else "finish first; `swoosh pause --now` stops them"
+    say(f"The agents are paused until `swoosh resume`. Running attempts {running}.")
+
+
+@click.command(epilog="Example: swoosh resume")
+@project_option
+@your_key
+@connected
+def resume(connection: Connection, project: str, key: Key) -> None:
+    """Let the agents go on after `swoosh pause`."""
+    outcome = ask(connection, lambda client: Board(client, project).resume(), key)
+    accepted(outcome, until_upgraded="its agents cannot be paused, so there is nothing to resume")
+    say("The agents go on.")
