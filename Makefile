@@ -40,7 +40,11 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 	@touch $@
 
 .PHONY: demo
-demo: $(STAMP) ## Agents write a small book together on three nodes, while much goes wrong
+demo: $(STAMP) ## The page, with scripted agents at work on a small project, until Ctrl-C
+	@$(BIN)/python -m chaos demo
+
+.PHONY: demo-faults
+demo-faults: $(STAMP) ## Agents write a small book together on three nodes, while much goes wrong
 	@$(BIN)/python -m chaos book
 
 .PHONY: demo-dashboards

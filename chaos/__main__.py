@@ -23,7 +23,7 @@ import uvloop
 
 from chaos import replay
 from chaos.bench import agents, audit, compare, core, floods, pages, steady, workspaces
-from chaos.demo import book, dashboards
+from chaos.demo import book, dashboards, links
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
 from chaos.live.disk import RUN_PREFIX
 from chaos.live.plan import BadPlan, load, names
@@ -61,7 +61,7 @@ def main() -> int:
         print(trouble, file=sys.stderr)
         return Ending.VIOLATED
     except KeyboardInterrupt:
-        return 0 if options.scenario == "dashboards" else 130  # the only way to end that one
+        return 0 if options.scenario in ("demo", "dashboards") else 130  # the only way to end these
     finally:
         if options.keep:
             print(f"logs, stores and all else of this run are in {directory}")
@@ -201,6 +201,7 @@ def _parser() -> argparse.ArgumentParser:
     option = add("audit", lambda o, d: audit.conduct(o.merges, d), "how long does it take to verify a long history?")
     option("--merges", type=at_least_one, default=10_000)
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
+    add("demo", lambda o, d: links.conduct(d), "the page, with scripted agents at work")
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
     option = add(
         "replay", lambda o, d: replay.conduct(o.repository, o.range, o.seed, d),

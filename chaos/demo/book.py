@@ -1,4 +1,4 @@
-"""``make demo``: six agents write a small book together, while much goes wrong.
+"""``make demo-faults``: six agents write a small book together, while much goes wrong.
 
 The commands are those that a user types, on a new repository and three nodes. Only the coding agent is a shell script,
 so that nobody needs a model. On the way the leading node is killed, one agent is killed and one freezes, two tasks
