@@ -1,0 +1,190 @@
+// Asks the server that served this page, and no other host, and keeps what views have read up to date.
+
+const TOKEN = "swoosh-token";
+const ANSWER_MS = 8_000;
+const ACTION_MS = 30_000;
+const RETRY_MS = 1_000;
+const GAP_MS = 250; // between two reads of one view, however much happens
+const POLL_MS = 3_000; // not every change is a step: leases end, and agents report what they do
+const HIDDEN_POLL_MS = 5_000;
+const UNAUTHORISED = 401;
+const BAD_GATEWAY = 502;
+
+/** What this server can do: `can_act`, its `project` and the `user`. It is filled before a view is mounted. */
+export const session = {};
+
+/** An answer other than success. `status` is 0 if none came, and `message` is a sentence for the user. */
+export class Failed extends Error {
+  constructor(status, body = {}) {
+    super(body.error ?? "The server does not answer. Try again when it is back.");
+    this.status = status;
+    this.body = body;
+  }
+
+  /** Whether the server is away or wants a token. The frame tells the user of both, so a view need not. */
+  get isOutage() {
+    return this.status === 0 || this.status === UNAUTHORISED || this.status >= BAD_GATEWAY;
+  }
+
+  get needsToken() {
+    return this.status === UNAUTHORISED;
+  }
+}
+
+// --- the token -------------------------------------------------------------------------------------------------------
+
+/** Keeps a token in `localStorage` (for all tabs) or `sessionStorage` (for this one). Leaves out what no token has, such
+ * as an invisible character that was copied with it: a header cannot hold it. */
+export function keepToken(token, storage) {
+  sessionStorage.removeItem(TOKEN);
+  storage.setItem(TOKEN, token.replace(/[^\x21-\x7e]/g, ""));
+}
+
+export function token() {
+  return sessionStorage.getItem(TOKEN) ?? localStorage.getItem(TOKEN);
+}
+
+// --- requests --------------------------------------------------------------------------------------------------------
+
+/** The successful `Response` for a path. Values of the query that are null or undefined are left out. */
+export async function request(path, query = {}, options = {}) {
+  const asked = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value !== null && value !== undefined)));
+  const headers = { ...options.headers, ...(token() && { Authorization: `Bearer ${token()}` }) };
+  const response = await fetch(asked ? `${path}?${asked}` : path, { ...options, headers }).catch(noAnswer);
+  if (!response.ok) throw new Failed(response.status, await response.json().catch(() => ({})));
+  return response;
+}
+
+function noAnswer() {
+  throw new Failed(0);
+}
+
+/** The JSON at a path. Throws `Failed`. */
+export async function get(path, query = {}, { patience = ANSWER_MS, headers } = {}) {
+  const response = await request(path, query, { headers, signal: AbortSignal.timeout(patience) });
+  return response.json().catch(noAnswer);
+}
+
+/** Does an action in the user's name, and lets all views read again. Throws `Failed`. */
+export async function act(name, body = {}) {
+  const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+  try {
+    const response = await request(`local/actions/${name}`, {}, { ...options, signal: AbortSignal.timeout(ACTION_MS) });
+    return await response.json().catch(noAnswer);
+  } finally {
+    announceChange();
+  }
+}
+
+// --- live updates ----------------------------------------------------------------------------------------------------
+
+const listeners = new Set();
+
+/** Calls back after each step of the project that is shown. Returns a function that ends this. */
+export function onChange(callback) {
+  listeners.add(callback);
+  return () => listeners.delete(callback);
+}
+
+export function announceChange() {
+  for (const callback of [...listeners]) callback();
+}
+
+/** Calls `read` now, after each change and every few seconds, one call at a time, and gives `draw` each answer that
+ * differs from the last. `fail` gets each `Failed`; after one, the next answer is drawn in any case. A hidden tab rests
+ * unless `whileHidden` is set. Returns `{refresh, stop}`: call `refresh` when `read` would ask for something else. */
+export function live(read, draw, { fail = () => {}, whileHidden = false } = {}) {
+  let drawn = null;
+  let isStopped = false;
+  let isDue = false;
+  let endWait = () => {};
+  const refresh = () => {
+    isDue = true;
+    endWait();
+  };
+  const readOnce = async () => {
+    try {
+      const data = await read();
+      const text = JSON.stringify(data);
+      if (!isStopped && text !== drawn) draw(data);
+      drawn = text;
+    } catch (error) {
+      drawn = null;
+      if (!(error instanceof Failed)) reportError(error);
+      else if (!isStopped) fail(error);
+    }
+  };
+  const run = async () => {
+    while (!isStopped) {
+      isDue = false;
+      await Promise.all([(whileHidden || !document.hidden) && readOnce(), sleep(GAP_MS)]);
+      if (isDue) continue;
+      await new Promise((done) => {
+        endWait = done;
+        setTimeout(done, document.hidden ? HIDDEN_POLL_MS : POLL_MS);
+      });
+    }
+  };
+  const stopListening = onChange(refresh);
+  run();
+  const stop = () => {
+    isStopped = true;
+    stopListening();
+  };
+  return { refresh, stop };
+}
+
+/** Listens to `GET watch`: calls `hear(name, data)` for each event, with "open" and "close" at a stream's start and end.
+ * Connects again when the stream ends. A hidden tab closes it, because a browser allows only six connections to a host.
+ * Returns a function that ends this. */
+export function watch(query, hear) {
+  let isStopped = false;
+  let connection = null;
+  const closeIfHidden = () => document.hidden && connection?.abort();
+  const run = async () => {
+    for (await shown(); !isStopped; await shown()) {
+      connection = new AbortController();
+      try {
+        const response = await request("watch", query, { signal: connection.signal });
+        hear("open");
+        await readEvents(response.body, hear);
+      } catch {
+        // The server stopped, or the tab was hidden.
+      }
+      if (!isStopped) hear("close");
+      if (!connection.signal.aborted) await sleep(RETRY_MS);
+    }
+  };
+  document.addEventListener("visibilitychange", closeIfHidden);
+  run();
+  return () => {
+    isStopped = true;
+    connection?.abort();
+    document.removeEventListener("visibilitychange", closeIfHidden);
+  };
+}
+
+async function readEvents(stream, hear) {
+  const reader = stream.pipeThrough(new TextDecoderStream()).getReader();
+  let text = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const blocks = (text + part.value).split("\n\n");
+    text = blocks.pop();
+    for (const block of blocks) {
+      const [name, data] = [/^event: ([^\n]*)/m, /^data: ([^\n]*)/m].map((line) => block.match(line)?.[1]);
+      if (name && data) hear(name, JSON.parse(data));
+    }
+  }
+}
+
+/** Resolves when somebody looks at the page. */
+export function shown() {
+  return new Promise((done) => {
+    if (!document.hidden) return done();
+    document.addEventListener("visibilitychange", () => done(), { once: true });
+  });
+}
+
+export function sleep(milliseconds) {
+  return new Promise((done) => setTimeout(done, milliseconds));
+}

@@ -1,0 +1,92 @@
+// Times, counts and money for people. A figure that is not known (null) is never shown as zero.
+
+import { element, render } from "./dom.js";
+
+export const UNKNOWN = "unknown";
+const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const DOLLARS = new Intl.NumberFormat("en", { style: "currency", currency: "USD" });
+const COMMIT_DIGITS = 10;
+
+/** 1234 is "1,234". */
+export function count(number) {
+  return number.toLocaleString("en");
+}
+
+/** "1 task", "2 tasks". */
+export function plural(number, noun) {
+  return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+/** 1234567 is "1.23M". */
+export function tokens(number) {
+  return number === null || number === undefined ? UNKNOWN : COMPACT.format(number).replace("K", "k");
+}
+
+/** Millionths of a dollar: 1230000 is "$1.23". */
+export function money(micros) {
+  if (micros === null || micros === undefined) return UNKNOWN;
+  return micros > 0 && micros < 5_000 ? "<$0.01" : DOLLARS.format(micros / 1e6);
+}
+
+/** "45s", "3m 20s", "2h 5m", "3d 4h". */
+export function duration(milliseconds) {
+  if (milliseconds === null || milliseconds === undefined) return UNKNOWN;
+  const seconds = Math.max(0, Math.floor(milliseconds / 1000));
+  const [minutes, hours, days] = [60, 3_600, 86_400].map((unit) => Math.floor(seconds / unit));
+  if (days) return `${days}d ${hours % 24}h`;
+  if (hours) return `${hours}h ${minutes % 60}m`;
+  return minutes ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;
+}
+
+export function shortCommit(commit) {
+  return commit.slice(0, COMMIT_DIGITS);
+}
+
+/** A <time> with the time of day, and the date unless it is today. */
+export function time(milliseconds) {
+  const then = new Date(milliseconds);
+  if (Number.isNaN(then.getTime())) return element("span", {}, UNKNOWN); // an agent may report any number
+  const isToday = then.toDateString() === new Date().toDateString();
+  const clock = then.toLocaleTimeString([], { hourCycle: "h23" });
+  return element("time", { datetime: then.toISOString() }, isToday ? clock : `${then.toLocaleDateString()} ${clock}`);
+}
+
+const TICKING = {
+  ago: (passed) => (passed < 60_000 ? "just now" : `${duration(passed).split(" ")[0]} ago`),
+  elapsed: duration,
+};
+
+/** A <time> such as "5m ago", which keeps itself up to date. */
+export function ago(milliseconds) {
+  return ticking("ago", milliseconds);
+}
+
+/** A <time> such as "3m 20s" since a start, which keeps itself up to date. */
+export function elapsed(milliseconds) {
+  return ticking("elapsed", milliseconds);
+}
+
+function ticking(kind, milliseconds) {
+  const then = new Date(milliseconds);
+  if (Number.isNaN(then.getTime())) return element("span", {}, UNKNOWN);
+  const attributes = { datetime: then.toISOString(), title: then.toLocaleString(), "data-ticks": kind };
+  return element("time", attributes, TICKING[kind](Date.now() - milliseconds));
+}
+
+setInterval(() => {
+  if (document.hidden) return;
+  for (const shown of document.querySelectorAll("time[data-ticks]")) {
+    render(shown, TICKING[shown.dataset.ticks](Date.now() - Date.parse(shown.dateTime)));
+  }
+}, 1000);
+
+/** A reason for people: hashes and other long numbers are cut to the digits that one compares. */
+export function brief(reason) {
+  return reason.replaceAll(/(?:sha256-)?\b([0-9a-f]{8})[0-9a-f]{8,}\b/g, "$1…");
+}
+
+/** A phase as it is read aloud: PLAN_ROLES is "plan roles", and REVERB, in which results are handed in, "hand in". */
+export function words(phase) {
+  const spoken = phase.toLowerCase().replaceAll("_", " ");
+  return spoken === "reverb" ? "hand in" : spoken;
+}

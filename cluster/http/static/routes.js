@@ -1,0 +1,38 @@
+// The page's addresses. A route is `{view, project, task, tab, query}`, and all of it is in the fragment of the URL.
+
+const PROJECT_VIEWS = ["board", "graph", "usage", "statechart"];
+export const CLUSTER = "#/cluster";
+
+/** The address of a project's board, graph, usage or statechart. Empty values of the query are left out. */
+export function projectHref(project, view = "board", query = {}) {
+  const base = `#/${encodeURIComponent(project)}`;
+  return withQuery(view === "board" && base !== CLUSTER ? base : `${base}/${view}`, query); // a project may be named "cluster"
+}
+
+export function taskHref(project, task, tab = null, query = {}) {
+  return withQuery(`#/${[project, "tasks", task, tab].filter(Boolean).map(encodeURIComponent).join("/")}`, query);
+}
+
+function withQuery(path, query) {
+  const text = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value)));
+  return text ? `${path}?${text}` : path;
+}
+
+/** The route of a fragment. Its view is "start" if the fragment is empty, "project" for the short form `#PROJECT`, and
+ * "unknown" if it means nothing. */
+export function parse(fragment) {
+  const [, path, search] = fragment.match(/^#?([^?]*)\??(.*)$/s);
+  const route = { view: "unknown", project: null, task: null, tab: null, query: Object.fromEntries(new URLSearchParams(search)) };
+  if (`#${path}` === CLUSTER) return { ...route, view: "cluster" };
+  let parts;
+  try {
+    parts = path.split("/").filter(Boolean).map(decodeURIComponent);
+  } catch {
+    return route;
+  }
+  const [project, view = "board", task, tab = null] = parts;
+  if (!project) return { ...route, view: "start" };
+  if (!path.startsWith("/")) return { ...route, view: "project", project };
+  if (view === "tasks" && task) return { ...route, view: "task", project, task, tab };
+  return PROJECT_VIEWS.includes(view) ? { ...route, view, project } : route;
+}
