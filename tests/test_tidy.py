@@ -240,7 +240,7 @@ PLACES = (
             "cluster/config/reader.py",
             "cluster/config/process.py",
             "cluster/cli/known_clusters.py",
-            "cluster/cli/tasks.py",
+            "cluster/cli/verdicts.py",
             "cluster/agents/",
         ),
         advice="add a key to cluster/config/file.py and take it as an argument",

@@ -1,4 +1,4 @@
-"""Steering the agents: ``swoosh task answer``, ``message``, ``stop`` and ``edit``, ``swoosh pause`` and ``resume``."""
+"""The commands that steer the agents: those of ``swoosh task``, and ``swoosh pause`` and ``swoosh resume``."""
 
 from __future__ import annotations
 
@@ -87,6 +87,45 @@ def stop(connection: Connection, project: str, key: Key, task: str, reason: str)
     outcome = ask(connection, lambda client: Board(client, project).stop(task, reason), key)
     accepted(outcome, until_upgraded="`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back")
     say(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
+
+
+@click.command(epilog="Example: swoosh task release parser")
+@task_argument
+@click.argument("reason", default="a person took it back")
+@project_option
+@your_key
+@connected
+def release(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+    """Take it from the agent that has it.
+
+    The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
+    """
+    accepted(ask(connection, lambda client: Board(client, project).give_back(task, reason), key))
+
+
+@click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
+@task_argument
+@click.argument("reason", default=steering.RETRY_REASON)
+@project_option
+@your_key
+@connected
+def retry(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+    """Open a stuck or finished task again.
+
+    Its next attempt gets the reason as a hint. A task that has spent its budget gets a new one.
+    """
+    accepted(ask(connection, lambda client: steering.retry(Board(client, project), task, reason), key))
+
+
+@click.command(epilog="Example: swoosh task drop parser")
+@task_argument
+@click.argument("reason", default=steering.DROP_REASON)
+@project_option
+@your_key
+@connected
+def drop(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+    """Take it off the board. Nothing waits for it any more."""
+    accepted(ask(connection, lambda client: Board(client, project).drop(task, reason), key))
 
 
 @click.command(epilog="Example: swoosh task edit parser --title 'Write the TOML parser'")

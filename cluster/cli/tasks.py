@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 import msgspec
 
-from cluster.agents import steering
 from cluster.agents.home import Home
 from cluster.agents.policy import listing, status
 from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
 from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.text import one_line
-from cluster.cli import steering as steering_commands
+from cluster.cli import steering, verdicts
 from cluster.cli.board import accepted, ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
@@ -31,9 +29,8 @@ from cluster.cli.shared import (
     read_text,
     say,
 )
-from swoosh.client import Board, Client, Key, Outcome
+from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt, Seen
-from swoosh.hashing import names_result
 from swoosh.state import AttemptRole, BoardTask, MergeQueue, TaskState
 
 if TYPE_CHECKING:
@@ -218,74 +215,12 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
         print_json({"task": task, "revert": result.task, "state": result.state})
 
 
-def _verdict_command(verdict: str, help_: str, default: str | None) -> None:
-    """Define `swoosh task approve` or `swoosh task reject`."""
-
-    @_command(verdict, help_, default)
-    @click.option("--commit", default="", help="Only if this is the work: what you have looked at.")
-    @project_option
-    @your_key
-    @connected
-    def command(connection: Connection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
-        _refuse_inside_attempt(task, key)
-
-        async def judge(client: Client) -> str:
-            board = Board(client, project)
-            held = await steering.find(board, task)
-            work = (held.commit or held.evidence) if held else ""
-            judged = work if not commit or names_result(commit, work) else commit
-            accepted(await board.judge(task, judged, verdict, reason))
-            return work
-
-        say(f"{verdict}: {task}, {one_line(ask(connection, judge, key))}")
-
-
-def _refuse_inside_attempt(task: str, key: Key) -> None:
-    """End the command if an agent judges from inside its workspace, unless it was started to review this task."""
-    own_task, role = os.environ.get("SWOOSH_TASK_ID"), os.environ.get("SWOOSH_ROLE")
-    if not own_task or not role or (role == AttemptRole.REVIEW and own_task == task):
-        return
-    home = home_here()
-    if home is None or home.identity is None or home.key().principal != key.principal:
-        return
-    if role == AttemptRole.REVIEW:
-        fail(f"you were started to review task {own_task}, and cannot judge {task}; give your verdict on {own_task}")
-    fail(
-        f"an agent that works on task {own_task} cannot approve or reject anything; "
-        "leave your work in this folder and finish, and somebody else will review it"
-    )
-
-
-def _step_command(
-    name: str, help_: str, step: Callable[[Board, str, str], Coroutine[Any, Any, Outcome]], default: str
-) -> None:
-    """Define a command that signs one step about a task, with a reason."""
-
-    @_command(name, help_, default)
-    @project_option
-    @your_key
-    @connected
-    def command(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
-        accepted(ask(connection, lambda client: step(Board(client, project), task, reason), key))
-
-
-def _command(name: str, help_: str, default: str | None) -> Callable[[Callable[..., None]], click.Command]:
-    """Makes a function `swoosh task NAME TASK REASON`. Without a ``default``, the user must give the reason."""
-    example = f"Example: swoosh task {name} parser" + " 'It lacks a test'" * (default is None)
-    reason = click.argument("reason") if default is None else click.argument("reason", default=default)
-    return lambda function: task.command(name, help=help_, epilog=example)(task_argument(reason(function)))
-
-
-_verdict_command("approve", "Accept the work, so that it is merged.", default="")
-_verdict_command("reject", "Open it again, and say what is wrong.", default=None)
-_step_command("retry", "Open a stuck or finished task again.", steering.retry, steering.RETRY_REASON)
-_RELEASE_HELP = """Take it from the agent that has it.
-
-The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
-"""
-_step_command("release", _RELEASE_HELP, Board.give_back, "a person took it back")
-_step_command("drop", "Take it off the board. Nothing waits for it any more.", Board.drop, steering.DROP_REASON)
-task.add_command(steering_commands.answer)
-task.add_command(steering_commands.message)
-task.add_command(steering_commands.stop)
-task.add_command(steering_commands.edit)
+task.add_command(verdicts.approve)
+task.add_command(verdicts.reject)
+task.add_command(steering.answer)
+task.add_command(steering.message)
+task.add_command(steering.edit)
+task.add_command(steering.stop)
+task.add_command(steering.release)
+task.add_command(steering.retry)
+task.add_command(steering.drop)
