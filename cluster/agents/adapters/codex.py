@@ -7,14 +7,17 @@ no cost.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import shlex
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Event, Message, Progress, ToolCall, Used
+from cluster.agents.adapters.events import Event, Message, Progress, Thinking, ToolCall, ToolResult, Used
 from cluster.agents.adapters.structured import CodingAgent, LoginProbe, state_folder, total
+from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -22,6 +25,7 @@ _SANDBOX_FLAGS = (
     *("--sandbox", "-s", "--approve-for-me", "--full-auto"),
     *("--dangerously-bypass-approvals-and-sandbox", "--yolo"),
 )
+_SPLIT_CHARS_MAX = 20_000
 _NO_NETWORK = (
     "Your sandbox may forbid the network, even local ports. A test that fails only because of that is no fault of the "
     "work: it is run again outside your sandbox before the merge."
@@ -76,18 +80,12 @@ class Codex(CodingAgent):
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means. An item of the type ``error`` is only a warning."""
         match record:
-            case {"type": "thread.started"} | {"item": {"type": "reasoning"}}:
+            case {"type": "thread.started"}:
                 yield Progress()
-            case {"type": "item.completed", "item": {"type": "agent_message", "text": str(said)}}:
-                yield Message(said)
-            case {"type": "item.started", "item": {"type": "command_execution", "command": str(command)}}:
-                yield ToolCall("shell", command)
-            case {"type": "item.completed", "item": {"type": "file_change", "changes": [{"path": str(path)}, *_]}}:
-                yield ToolCall("edit", path)
-            case {"type": "item.started", "item": {"type": "mcp_tool_call", "tool": str(tool)}}:
-                yield ToolCall(tool)
-            case {"type": "item.completed", "item": {"type": "web_search", "query": str(query)}}:
-                yield ToolCall("search", query)
+            case {"type": "item.started", "item": dict(item)}:
+                yield from _started(item)
+            case {"type": "item.completed", "item": dict(item)}:
+                yield from _completed(item)
             case {"type": "error", "message": str(said)} | {"type": "turn.failed", "error": {"message": str(said)}}:
                 yield service_error(said, now_ms, retrying=said.startswith("Reconnecting"))
             case {"type": "turn.completed", "usage": dict(usage)}:
@@ -101,3 +99,52 @@ class Codex(CodingAgent):
                 )
             case _:
                 pass
+
+
+def _started(item: Mapping[str, Any]) -> Iterator[Event]:
+    call = str(item.get("id", ""))
+    match item:
+        case {"type": "command_execution", "command": str(command)}:
+            yield ToolCall("shell", _unwrapped(command), call)
+        case {"type": "mcp_tool_call", "tool": str(tool)}:
+            yield tool_call(tool, item.get("arguments"), call)
+        case {"type": "reasoning"}:
+            yield Progress()
+        case _:
+            pass
+
+
+def _completed(item: Mapping[str, Any]) -> Iterator[Event]:
+    call, failed = str(item.get("id", "")), item.get("status") in ("failed", "declined")
+    match item:
+        case {"type": "agent_message", "text": str(said)}:
+            yield Message(said)
+        case {"type": "reasoning"}:
+            yield Thinking(text_of(item.get("text")))
+        case {"type": "command_execution"}:
+            code = code if type(code := item.get("exit_code")) is int else None
+            yield ToolResult(call, text_of(item.get("aggregated_output")), failed or bool(code), code)
+        case {"type": "file_change", "changes": list(changes)}:
+            paths = [each["path"] for each in changes if isinstance(each, dict) and isinstance(each.get("path"), str)]
+            yield ToolCall("edit", ", ".join(paths), call)
+            yield ToolResult(call, failed=failed)
+        case {"type": "mcp_tool_call", "error": {"message": str(said)}}:
+            yield ToolResult(call, said, failed=True)
+        case {"type": "mcp_tool_call", "result": {"content": content}}:
+            yield ToolResult(call, text_of(content), failed)
+        case {"type": "web_search", "query": str(query)}:
+            yield ToolCall("search", query, call)
+            yield ToolResult(call)
+        case _:
+            pass
+
+
+def _unwrapped(command: str) -> str:
+    """The command that the model asked for, without the ``bash -lc`` that Codex puts around each."""
+    with suppress(ValueError):
+        match shlex.split(command) if len(command) <= _SPLIT_CHARS_MAX else None:
+            case [_, "-lc", inner]:
+                return inner
+            case _:
+                pass
+    return command

@@ -14,8 +14,9 @@ from typing import ClassVar
 
 from cluster.agents.adapters.base import Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Error, Event, Message, Progress, Used
-from cluster.agents.adapters.structured import CodingAgent, LoginProbe, check_commands, state_folder, tool_call, total
+from cluster.agents.adapters.events import Error, Event, Message, Progress, ToolResult, Used
+from cluster.agents.adapters.structured import CodingAgent, LoginProbe, check_commands, state_folder, total
+from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -93,7 +94,11 @@ class Gemini(CodingAgent):
             case {"type": "message", "role": "assistant", "content": str(said), **more}:
                 yield Message(said, fragment=more.get("delta") is True)
             case {"type": "tool_use", "tool_name": str(tool), **more}:
-                yield tool_call(tool, more.get("parameters"))
+                yield tool_call(tool, more.get("parameters"), more.get("tool_id"))
+            case {"type": "tool_result", "tool_id": str(call), "error": {"message": str(said)}}:
+                yield ToolResult(call, said, failed=True)
+            case {"type": "tool_result", "tool_id": str(call), **more}:
+                yield ToolResult(call, text_of(more.get("output")), failed=more.get("status") == "error")
             case {"type": "error", "severity": "error", "message": str(said)}:
                 yield service_error(said, now_ms)
             case {"type": "result", **result}:

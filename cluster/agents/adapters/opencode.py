@@ -15,16 +15,9 @@ from typing import Any, ClassVar
 
 from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Error, Event, Message, Progress, Used
-from cluster.agents.adapters.structured import (
-    CodingAgent,
-    LoginProbe,
-    check_commands,
-    micros,
-    state_folder,
-    tool_call,
-    total,
-)
+from cluster.agents.adapters.events import Error, Event, Message, Progress, Thinking, ToolResult, Used
+from cluster.agents.adapters.structured import CodingAgent, LoginProbe, check_commands, micros, state_folder, total
+from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -95,8 +88,11 @@ class OpenCode(CodingAgent):
                 yield Progress()
             case {"type": "text", "part": {"text": str(said)}}:
                 yield Message(said)
-            case {"type": "tool_use", "part": {"tool": str(tool), "state": dict(state)}}:
-                yield tool_call(tool, state.get("input"))
+            case {"type": "reasoning", "part": {"text": str(said)}}:
+                yield Thinking(said)
+            case {"type": "tool_use", "part": {"tool": str(tool), "state": dict(state), **part}}:
+                call = tool_call(tool, state.get("input"), part.get("callID"))  # it tells of a call only at its end
+                yield from (call, _result(call.id, state))
             case {"type": "step_finish", "part": {"id": str(step), "tokens": dict(tokens), **part}}:
                 yield Used(_usage(tokens, part.get("cost")), step)
             case {"type": "error", "error": {"name": str(kind), **error}}:
@@ -108,6 +104,16 @@ class OpenCode(CodingAgent):
         """Its retries are no events, and it does not say how long it waits."""
         found = _STREAM_ERROR.match(line[:4_000])
         return service_error(found[1].removeprefix("AI_APICallError: "), now_ms, retrying=True) if found else None
+
+
+def _result(call: str, state: Mapping[str, Any]) -> ToolResult:
+    match state:
+        case {"status": "error"}:
+            return ToolResult(call, text_of(state.get("error")), failed=True)
+        case {"metadata": {"exit": int(code)}}:
+            return ToolResult(call, text_of(state.get("output")), code != 0, int(code))
+        case _:
+            return ToolResult(call, text_of(state.get("output")))
 
 
 def _usage(tokens: Mapping[str, Any], cost: object) -> Usage:

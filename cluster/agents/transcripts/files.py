@@ -15,6 +15,11 @@ BYTES_KEPT = 1 << 30
 _BLOCK_BYTES, _CHUNK_BYTES = 4 << 10, 1 << 20
 
 
+def name_of(task: str, attempt: int, reviewer: str | None = None) -> str:
+    """The name of the transcript of an attempt, or of a reviewer's review of what that attempt has submitted."""
+    return f"{task}.{attempt}.{reviewer}" if reviewer else f"{task}.{attempt}"
+
+
 def path_of(logs: Path, name: str) -> Path:
     """Where the raw output of the transcript of this name is."""
     return logs / f"{name}.log"

@@ -33,7 +33,8 @@ _FORMS = tuple(
         # A line of a private key, also with a line number before it, and without the header that the scanner needs.
         rf"(\\n|(?<!{_BASE64})){_MIXED}(?=[A-Za-z+/]{{0,76}}+\d){_BASE64}{{64,77}}+{_END_OF_LINE}",
         # The shorter last line of a key.
-        rf"({re.escape(REDACTED)}(?:\n|\\n)(?: *\d+[\t:|→] ?)? *){_MIXED}(?![A-Z][a-z]+$){_BASE64}{{4,}}+{_END_OF_LINE}",
+        rf"({re.escape(REDACTED)}(?:\n|\\n)(?: *\d+[\t:|→] ?)? *)"
+        rf"{_MIXED}(?![A-Z][a-z]+$){_BASE64}{{4,}}+{_END_OF_LINE}",
         _URL_PASSWORD,
         r"([#?&]token=)[\w.~-]{16,}+",
         # A line of `env` or of a .env file.
@@ -66,9 +67,8 @@ class Scrubber:
         """Scrub a text that continues the scrubbed text ``before``, which may end with the name of a secret."""
         before = before[-_CONTEXT_CHARS:]
         both = self.scrub(before + text)
-        return both[len(os.path.commonprefix([before.rstrip(" "), both])) :].removeprefix(
-            before[len(before.rstrip(" ")) :]
-        )
+        same = next((at for at, (old, new) in enumerate(zip(before, both, strict=False)) if old != new), len(before))
+        return both[same:]
 
     def finished_length(self, text: str) -> int:
         """How much of a text that will be continued can be scrubbed now. The rest may be the start of a secret."""

@@ -61,11 +61,15 @@ class TranscriptWriter:
         self._unshown = ""
         """Its last line, until that is complete."""
         self._timer: Handle | None = None
+        self._last: events.Event | None = None
         if not append:
             self._path.unlink(missing_ok=True)
 
     def write(self, event: events.Event) -> None:
-        """Add the next event."""
+        """Add the next event. Some agents repeat their last message when they end, or a call; that is left out."""
+        if isinstance(event, events.Used | events.Progress) or self._repeats(event):
+            return
+        self._last = event
         match event:
             case events.Message(text=text, fragment=fragment):
                 self._gather(Kind.MESSAGE, text, continues=fragment)
@@ -84,6 +88,15 @@ class TranscriptWriter:
         self._flush(is_complete=True)
         self._show_lines(self._unshown)
         self._kind, self._written, self._written_bytes, self._unshown = None, "", 0, ""
+
+    def _repeats(self, event: events.Event) -> bool:
+        match self._last, event:
+            case events.Message(text=before), events.Message(text=text, fragment=False):
+                return text == before
+            case events.ToolCall(id=before), events.ToolCall(id=call):
+                return call == before != "" and event == self._last
+            case _:
+                return False
 
     def _gather(self, kind: Kind, text: str, *, continues: bool) -> None:
         if kind is not self._kind or not continues:

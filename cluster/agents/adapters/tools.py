@@ -1,0 +1,57 @@
+"""Reads the arguments and results of tool calls. Agents give their tools different names, but similar arguments."""
+
+from __future__ import annotations
+
+import difflib
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from cluster.agents.adapters.events import ToolCall
+
+_SUBJECTS = ("command", "file_path", "filePath", "pattern", "path", "dir_path", "url", "query", "description")
+_EDITS = (("old_string", "new_string"), ("oldString", "newString"))
+_COMPARED_LINES_MAX = 400
+"""Comparing takes up to quadratic time, so longer texts are shown as removed and added whole."""
+
+
+def tool_call(tool: str, arguments: object, call: object = "") -> ToolCall:
+    """The tool call with the id ``call``. Its subject is the argument that says most, and an edit becomes a diff."""
+    rest: dict[str, Any] = dict(arguments) if isinstance(arguments, dict) else {}
+    about = next((name for name in _SUBJECTS if isinstance(rest.get(name), str)), None)
+    subject, diff = rest.pop(about) if about else "", ""
+    for old, new in _EDITS:
+        if isinstance(rest.get(old), str) and isinstance(rest.get(new), str):
+            diff = edit_diff(rest.pop(old), rest.pop(new))
+    if about in {"file_path", "filePath"} and isinstance(rest.get("content"), str):
+        diff = edit_diff("", rest.pop("content"))
+    return ToolCall(tool, subject, call if isinstance(call, str) else "", _listed(rest), diff)
+
+
+def edit_diff(old: str, new: str) -> str:
+    """The change from one text to another, as the lines of a unified diff without line numbers."""
+    before, after = old.splitlines(), new.splitlines()
+    if max(len(before), len(after)) > _COMPARED_LINES_MAX:
+        return "\n".join([*(f"-{line}" for line in before), *(f"+{line}" for line in after)])
+    lines = list(difflib.unified_diff(before, after, lineterm=""))[3:]
+    return "\n".join("@@" if line.startswith("@@") else line for line in lines)
+
+
+def text_of(content: object) -> str:
+    """The text of a tool's result, which is a string or a list of content blocks. An image is only named."""
+    match content:
+        case str(text) | {"text": str(text)}:
+            return text
+        case list(blocks):
+            return "\n".join(filter(None, (text_of(each) for each in blocks if not isinstance(each, list))))
+        case {"type": str(kind)}:
+            return f"[{kind}]"
+        case _:
+            return ""
+
+
+def _listed(arguments: Mapping[str, Any]) -> str:
+    return "\n".join(
+        f"{name}: {value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)}"
+        for name, value in arguments.items()
+    )
