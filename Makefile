@@ -63,8 +63,8 @@ TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
 
 .PHONY: test-tools
-test-tools: ## Install the programs from npm that the slow suite drives: a coding agent, and an inspector of MCP servers
-	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5
+test-tools: ## Install the programs from npm that the slow suite drives: a coding agent, an inspector of MCP servers, and axe-core
+	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
 
 AGENTS ?= claude codex gemini opencode
 REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(BIN)/python -m pytest -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'

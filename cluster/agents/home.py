@@ -76,8 +76,15 @@ class Membership(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         Raises:
             OSError: the token cannot be read.
         """
-        token = Path(self.token_file).read_text().strip() if self.token_file else None
-        return Client(self.endpoints, key=key, token=token, policy=policy)
+        return Client(self.endpoints, key=key, token=self.token(), policy=policy)
+
+    def token(self) -> str | None:
+        """The token that the nodes want for reads, if any.
+
+        Raises:
+            OSError: it cannot be read.
+        """
+        return Path(self.token_file).read_text().strip() if self.token_file else None
 
 
 class Home(NamedTuple):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -81,6 +82,7 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
 )
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
 @click.option("--port", type=click.IntRange(1, 65_000), help="Of the first node. Default: a free one from 8101.")
+@click.option("--page-port", type=click.IntRange(1, 65_535), help="Of the page. Default: the last one, or a free one.")
 @click.option("--join", metavar="URL", help="Use the cluster there instead of running one; several URLs with commas.")
 @key_option(
     "With --join: a key with the roles operator and admin, for councils also proposer:*", required=False, known=False
@@ -106,6 +108,7 @@ def up(
     tries: int | None,
     nodes: str | None,
     port: int | None,
+    page_port: int | None,
     join: str | None,
     key: Key | None,
     token_file: Path | None,
@@ -143,7 +146,8 @@ def up(
         fail(str(error))
     plans = {path: read_text(path) for path in lists}
     rules = RuleOptions(base, check, approvals, tries, setup, protect or None, cache or None)
-    _run(Request(repository, plans, rules, cluster, agents, SandboxMode(sandbox) if sandbox else None, detach))
+    mode = SandboxMode(sandbox) if sandbox else None
+    _run(Request(repository, plans, rules, cluster, agents, mode, detach, page_port, sys.stderr.isatty()))
 
 
 def _run(request: Request) -> None:

@@ -1,9 +1,6 @@
 """The page for browsers, `GET /` and its files, and the docs for programs that read: `/llms.txt` lists them.
 
-The page shows what the other routes answer and changes nothing.
-
-The files in static/ are served as they are. They load nothing from other hosts, and the Content-Security-Policy lets
-the browser run no other script: text that users wrote into a project stays text.
+The page shows what the other routes answer and changes nothing. The files in static/ are served as they are.
 """
 
 from __future__ import annotations
@@ -13,14 +10,15 @@ from pathlib import Path
 
 from aiohttp import web
 
+from cluster.agents.policy import page_files
+from cluster.agents.policy.page_files import HEADERS
 from cluster.http import responses
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
 
 FOLDER = files("cluster.http").joinpath("static")
-MEDIA = {"html": "text/html", "css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"}
-MEDIA |= {"md": "text/markdown", "txt": "text/plain"}
+MEDIA = page_files.MEDIA | {"md": "text/markdown", "txt": "text/plain"}
 FILES = {f"/page/{file.name}": file.read_bytes() for file in FOLDER.iterdir() if file.name != "index.html"}
 INDEX = FOLDER.joinpath("index.html").read_bytes()
 _PLACES = (Path(__file__).parent / "manual", *Path(__file__).parents)
@@ -32,11 +30,6 @@ DOCS = {
     for path in (manual / "llms.txt", *(manual / "docs").rglob("*.md"))
 }
 PATHS = frozenset({"/", *FILES, *DOCS})
-HEADERS = {
-    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
-    "img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
-    "Cache-Control": "no-cache",
-}
 
 
 @routes.get("/")

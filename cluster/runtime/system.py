@@ -19,8 +19,9 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
-from typing import IO, NamedTuple
+from typing import IO, Any, NamedTuple
 
 IS_LINUX = sys.platform == "linux"
 
@@ -28,6 +29,8 @@ _PROC = Path("/proc")
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
 _FICLONE = 0x40049409
 _PARENT_POLL_SECONDS = 0.1
+_TABLE_READS = 3
+_End = tuple[str, int]
 _UNSUPPORTED = (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY)
 
 
@@ -146,6 +149,69 @@ def hosts_to_probe(host: str) -> tuple[str, ...]:
     With SO_REUSEADDR, macOS lets one address be bound although another program listens on all of them.
     """
     return (host,) if IS_LINUX else (host, "")
+
+
+def is_other_user(server: tuple[Any, ...], client: tuple[Any, ...]) -> bool:
+    """Whether a loopback connection that this process has accepted comes from another user. Root is no other user.
+
+    The arguments are the addresses of its two ends, each beginning with host and port. A connection that the client has
+    closed has no owner any more, and counts as another user's. The answer is False if the system does not list
+    connections, or if the client is outside of it, as a browser on Windows is for WSL.
+
+    macOS shows only the user's own connections, so there root counts as another user.
+    """
+    here, there = _end(*server[:2]), _end(*client[:2])
+    if not IS_LINUX:
+        return not _has_own_connection(there, here)
+    for _ in range(_TABLE_READS):  # the table can miss a row if it changes while it is read
+        rows = _tcp_rows(here[1])
+        if row := rows.get((there, here)):
+            return not row.has_owner or row.user not in (0, os.geteuid())
+    own_end = rows.get((here, there))
+    return bool(rows) and not (own_end and own_end.is_established)
+
+
+class _TcpRow(NamedTuple):
+    is_established: bool
+    has_owner: bool
+    """Linux lists a closed socket as root's."""
+    user: int
+
+
+def _end(host: str | bytes, port: int) -> _End:
+    """One end of a connection. An IPv4 address is the same whether an IPv4 or an IPv6 socket has it."""
+    address = ip_address(host)
+    return str(getattr(address, "ipv4_mapped", None) or address), port
+
+
+def _tcp_rows(port: int) -> dict[tuple[_End, _End], _TcpRow]:
+    """The sockets that have this port at one of their ends, by their own and their remote end."""
+
+    def parsed(text: str) -> _End:
+        host, _, number = text.partition(":")
+        words = (int(host[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(host), 8))
+        return _end(b"".join(words), int(number, 16))
+
+    rows = {}
+    for name in ("tcp", "tcp6"):
+        with suppress(OSError):
+            for line in (_PROC / "net" / name).read_text().splitlines():
+                if f":{port:04X} " in line:
+                    _, own, remote, state, _, _, _, user, _, inode, *_ = line.split()
+                    rows[parsed(own), parsed(remote)] = _TcpRow(state == "01", inode != "0", int(user))
+    return rows
+
+
+def _has_own_connection(own: _End, remote: _End) -> bool:
+    """Whether a process of this user has a socket with these ends."""
+    import psutil
+
+    for process in psutil.process_iter():
+        with suppress(OSError, psutil.Error):
+            sockets = process.net_connections("tcp") if process.uids().effective == os.geteuid() else []
+            if any(each.raddr and (_end(*each.laddr), _end(*each.raddr)) == (own, remote) for each in sockets):
+                return True
+    return False
 
 
 # --- processes --------------------------------------------------------------------------------------------------------

@@ -14,14 +14,14 @@ from swoosh.client.tasks import Seen
 
 
 async def greeting(
-    home: Home, board: Seen, agents: Agents | None, sandbox: SandboxMode, *, detached: bool
+    home: Home, board: Seen, agents: Agents | None, sandbox: SandboxMode, page: str, *, detached: bool
 ) -> list[str]:
-    """Where the work goes, and the commands that the user needs next."""
+    """Where the work goes, and the commands that the user needs next. ``page`` is the address of the page."""
     membership, rules, ready = home.membership(), board.rules, len(board.ready)
     checked = f" after `{rules.check}`" if rules.check else ""
     lines = [
         f"{membership.project} is ready. Agents begin on {rules.base}; accepted work goes to {rules.target}{checked}.",
-        f"Watch it:     {membership.endpoints[0]}/#{membership.project}",
+        f"Watch it:     {page}   (or type: swoosh open)",
         'Add a task:   swoosh task add "Say what should be done"' + (f"   ({ready} can begin now)" if ready else ""),
     ]
     if agents:

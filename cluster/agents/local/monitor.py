@@ -54,10 +54,10 @@ class Log:
         if self.path.exists() and self.path.stat().st_size > LOG_BYTES_MAX:
             self.path.replace(self.path.with_suffix(".log.1"))
 
-    def say(self, text: str) -> None:
-        """Show a message, and log it."""
+    def say(self, text: str, *, shown: str | None = None) -> None:
+        """Show a message, and log it. The display gets ``shown`` instead, which may contain a secret."""
         self.write(text)
-        self._display.say(text)
+        self._display.say(shown or text)
 
     def write(self, text: str) -> None:
         """Only log it."""

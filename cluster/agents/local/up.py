@@ -28,6 +28,9 @@ from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import TriedRules, missing_commit, try_rules
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.page.address import page_url, token_of
+from cluster.agents.page.context import Page
+from cluster.agents.page.server import serving
 from cluster.agents.plans.checklist import Entry
 from cluster.agents.plans.files import entries_of
 from cluster.agents.policy.report import Report, RunRecord, RunState
@@ -35,6 +38,7 @@ from cluster.agents.policy.rules import RuleOptions, rules_with
 from cluster.agents.policy.target import TARGET
 from cluster.agents.runner.pool import Options
 from cluster.agents.runner.start import run_agents
+from cluster.agents.runner.status import AgentStatus
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.sandbox import choose
 from cluster.runtime.clock import Clock
@@ -50,7 +54,10 @@ EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What the user has asked for. ``plans`` has the text of each file with tasks."""
+    """What the user has asked for. ``plans`` has the text of each file with tasks.
+
+    ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
+    """
 
     repository: Path
     plans: Mapping[Path, str]
@@ -59,6 +66,8 @@ class Request:
     agents: Agents | None = None
     sandbox: SandboxMode | None = None
     detached: bool = False
+    page_port: int | None = None
+    on_terminal: bool = False
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -89,8 +98,11 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
             log.say("Starting. This takes a few seconds.")
             running.append(asyncio.ensure_future(nodes.run()))
         try:
-            async with home.membership().client(home.key(), Policy(budget=START_SECONDS)) as client:
-                run = _Run(request, home, client, server, sandbox, display, log, clock)
+            async with (
+                home.membership().client(home.key(), Policy(budget=START_SECONDS)) as client,
+                serving(home, request.page_port, clock, log.say, log.write) as (page, port),
+            ):
+                run = _Run(request, home, client, server, sandbox, display, log, clock, page, port)
                 preparing = asyncio.ensure_future(run.prepare(nodes, base, entries, on_sandbox))
                 await end_in_order(preparing, *map(asyncio.shield, running))
                 if preparing.cancelled():
@@ -113,6 +125,8 @@ class _Run:
     display: Display
     log: Log
     clock: Clock
+    page: Page
+    page_port: int
     merger_has_spoken: bool = False
 
     @property
@@ -141,8 +155,10 @@ class _Run:
         await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
         await project.add_tasks(board, entries, say)
         seen = await board.read()
-        for line in await greeting(home, seen, agents, self.sandbox, detached=self.request.detached):
-            say(line)
+        url = page_url(self.page_port)
+        with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
+        for line in await greeting(home, seen, agents, self.sandbox, url, detached=self.request.detached):
+            say(line, shown=line.replace(url, with_token))
         return RunRecord(
             project=board.project,
             as_of_ms=self.clock.wall_us() // 1000,
@@ -181,7 +197,12 @@ class _Run:
             while not self.merger_has_spoken and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)
         teams, options = agents.teams(self.home, rules.approvals, self.clock), Options(until_done=agents.until_done)
-        await run_agents(self.home, teams, options, self.sandbox, self.log.say, monitor.observe)
+
+        def observe(status: AgentStatus) -> None:
+            monitor.observe(status)
+            self.page.observe(status)
+
+        await run_agents(self.home, teams, options, self.sandbox, self.log.say, observe)
         if not agents.until_done:
             raise OSError("all agents have stopped")
 

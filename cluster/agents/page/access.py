@@ -1,0 +1,71 @@
+"""Decides who may use the page server. Each check keeps out somebody whom the others would let in.
+
+- The token keeps out web pages and sandboxed agents. Only the page's own files are served without it.
+- The owner of the connection keeps out other users of the machine. One of them could listen on the port while
+  `swoosh up` is down, and would then get the token from an open tab.
+- ``Host`` and ``Origin`` keep out a web page whose name was made to point here, and one on another local port.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import re
+from http import HTTPStatus
+from weakref import WeakSet
+
+from aiohttp import web
+from aiohttp.typedefs import Handler, Middleware
+
+from cluster.agents.home import Home
+from cluster.agents.page import files
+from cluster.agents.page.address import token_of
+from cluster.agents.page.responses import PageError
+from cluster.runtime import system
+
+_THIS_MACHINE = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?", re.IGNORECASE)
+"""With any port, since SSH may forward the page to another one."""
+
+
+def guard(home: Home) -> Middleware:
+    """The middleware that refuses all requests but the user's."""
+    admitted: WeakSet[asyncio.Task[None]] = WeakSet()  # aiohttp has one task for each connection
+
+    @web.middleware
+    async def check(request: web.Request, handler: Handler) -> web.StreamResponse:
+        if request.task not in admitted:
+            _check_user(request)
+            admitted.add(request.task)
+        _check_names(request)
+        if request.match_info.handler is not files.get_file:
+            _check_token(request, token_of(home))
+        return await handler(request)
+
+    return check
+
+
+def _check_user(request: web.Request) -> None:
+    ends = request.get_extra_info("sockname"), request.get_extra_info("peername")
+    if None in ends or system.is_other_user(*ends):
+        raise PageError(HTTPStatus.FORBIDDEN, "Only the user who started `swoosh up` can use this page.")
+
+
+def _check_names(request: web.Request) -> None:
+    host, origin = request.headers.get("Host", ""), request.headers.get("Origin")
+    if not _THIS_MACHINE.fullmatch(host):
+        raise PageError(
+            HTTPStatus.FORBIDDEN,
+            "This page answers only at 127.0.0.1 and localhost. From another machine, forward its port with SSH.",
+        )
+    if origin is not None and origin != f"http://{host}":
+        raise PageError(HTTPStatus.FORBIDDEN, "This request comes from another web page, so it is refused.")
+
+
+def _check_token(request: web.Request, token: str) -> None:
+    shown = request.headers.get("Authorization", "").encode(errors="replace")
+    if not hmac.compare_digest(shown, f"Bearer {token}".encode()):
+        raise PageError(
+            HTTPStatus.UNAUTHORIZED,
+            "This page needs its token. Run `swoosh open` in the repository to open it with one.",
+            "PAGE_TOKEN_NEEDED",
+        )

@@ -1,0 +1,39 @@
+"""The responses of the page server. An error is ``{"error": SENTENCE, "code": CODE}``, as on a node."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+
+import msgspec
+from aiohttp import web
+
+
+class PageError(Exception):
+    """Raised by a handler to answer with an error. The sentence says what happened and what to do next.
+
+    The ``code`` is for programs. By default it is the name of the status, such as NOT_FOUND.
+    """
+
+    def __init__(self, status: HTTPStatus, sentence: str, code: str | None = None) -> None:
+        super().__init__(sentence)
+        self.status, self.code = status, code or status.name
+
+    def response(self) -> web.Response:
+        """The error as it is sent."""
+        return json_response({"error": str(self), "code": self.code}, self.status)
+
+
+def json_response(value: object, status: HTTPStatus = HTTPStatus.OK) -> web.Response:
+    """A response with anything that msgspec can encode."""
+    return web.Response(body=msgspec.json.encode(value), status=status, content_type="application/json")
+
+
+def parameter(request: web.Request, name: str) -> str:
+    """A query parameter that must be given.
+
+    Raises:
+        PageError: it is missing or empty.
+    """
+    if value := request.query.get(name):
+        return value
+    raise PageError(HTTPStatus.BAD_REQUEST, f"The request lacks the parameter {name}.")
