@@ -217,12 +217,27 @@ def _on_board(name: str, state: str, before: str, by: str = "", **more: Any) -> 
     return make
 
 
+def _claim_task(at: At) -> Move:
+    if at.r.tasks.rules.paused:
+        return MOVES["AGENTS_RESUMED"](at)
+    return _on_board("TASK_CLAIMED", "OPEN", "TASKS_ADDED", agent="ada", lease_ms=60_000)(at)
+
+
 def _answer(at: At) -> Move:
     """Answer a question. If no task waits for an answer, the move that leads there."""
-    asking = [name for name, task in at.r.tasks.entries.items() if task.state == "STUCK" and task.wait]
+    asking = [name for name, task in at.r.tasks.entries.items() if task.wait and task.wait.outcome == "question"]
     if not asking:
         return _on_board("TASK_RETURNED", "CLAIMED", "TASK_CLAIMED", outcome="question", reason="which one?")(at)
     return Move("TASK_ANSWERED", {"task": at.rng.choice(asking), "answer": "the first"}, signer="op")
+
+
+def _answer_request(at: At) -> Move:
+    """Answer a running agent. If none waits for that, the move that leads there."""
+    for name, task in at.r.tasks.entries.items():
+        if request := task.open_request:
+            inputs = {"task": name, "attempt": task.claims, "number": request.number, "answer": "yes"}
+            return Move("TASK_REQUEST_ANSWERED", inputs, signer="op")
+    return MOVES["TASK_REQUEST_MADE"](at)
 
 
 def _check(at: At) -> Move:
@@ -284,7 +299,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASKS_CONFIGURED": lambda at: Move("TASKS_CONFIGURED", {"approvals": at.rng.randrange(3)}, signer="op"),
     "TASK_RULES_CHANGED": lambda at: Move("TASK_RULES_CHANGED", {"setup": f"make {at.rng.randrange(3)}"}, signer="op"),
     "TASK_EDITED": _on_board("TASK_EDITED", "OPEN", "TASKS_ADDED", "op", title="other work"),
-    "TASK_CLAIMED": _on_board("TASK_CLAIMED", "OPEN", "TASKS_ADDED", agent="ada", lease_ms=60_000),
+    "TASK_CLAIMED": _claim_task,
     "TASK_RENEWED": _on_board("TASK_RENEWED", "CLAIMED", "TASK_CLAIMED", lease_ms=60_000),
     "TASK_DONE": _on_board("TASK_DONE", "CLAIMED", "TASK_CLAIMED", commit="1" * 40),
     "TASK_RETURNED": _on_board("TASK_RETURNED", "CLAIMED", "TASK_CLAIMED", reason="no idea", failed=True),
@@ -305,6 +320,13 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASK_MERGED": _on_board("TASK_MERGED", "ACCEPTED", "TASK_JUDGED", "pam", merged="2" * 40),
     "TASK_REOPENED": _on_board("TASK_REOPENED", "DONE", "TASK_DONE", "op", reason="again"),
     "TASK_DROPPED": _on_board("TASK_DROPPED", "OPEN", "TASKS_ADDED", "op", reason="not wanted"),
+    "TASK_STOPPED": _on_board("TASK_STOPPED", "CLAIMED", "TASK_CLAIMED", "op", reason="not this way"),
+    "TASK_MESSAGED": _on_board("TASK_MESSAGED", "OPEN", "TASKS_ADDED", "op", text="use TOML"),
+    "TASK_REQUEST_MADE": _on_board("TASK_REQUEST_MADE", "CLAIMED", "TASK_CLAIMED", kind="question", text="which one?"),
+    "TASK_REQUEST_ANSWERED": _answer_request,
+    "BUDGETS_SET": lambda at: Move("BUDGETS_SET", {"day": {"tokens": at.rng.randrange(1, 1_000)}}, signer="op"),
+    "AGENTS_PAUSED": lambda at: Move("AGENTS_PAUSED", signer="op"),
+    "AGENTS_RESUMED": lambda at: Move("AGENTS_RESUMED", signer="op"),
     "CHECK_STARTED": lambda at: Move("CHECK_STARTED", {"purpose": "target", "timeout_ms": 60_000}),
     "CHECK_FINISHED": _check,
     "TARGET_MOVED": _move_target,

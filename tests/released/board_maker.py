@@ -1,5 +1,5 @@
 """Makes the stored sample of the newest format: a cluster of `swoosh up` whose board has a task in each state, one for
-each way in which an attempt can end, and a merge queue with checks.
+each way in which an attempt can end, a merge queue with checks, and budgets.
 
     .venv/bin/python -m tests.released.board_maker tests/released
 
@@ -25,7 +25,7 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
-from swoosh.state import Usage
+from swoosh.state import Budget, Choice, LineComment, Usage
 
 FORMAT = 3
 WORK, MERGED, TREE, FOREIGN = (digit * 40 for digit in "1234")
@@ -103,6 +103,24 @@ async def fill_queue(board: Board) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def fill_steering(board: Board) -> None:
+    """Budgets, a pause, a stopped task, and every member that steering adds."""
+    names = ("costly", "steered", "stopped")
+    steps = [await board.set_budgets(task=Budget(tokens=10_000), day=Budget(cost_micros=5_000_000))]
+    steps.append(await board.add([{"id": name, "title": f"A task that is {name}"} for name in names]))
+    steps += [await board.claim(name, agent="ada", seconds=3600) for name in names]
+    steps.append(await board.stop("stopped", "not this way"))
+    steps.append(await board.done("costly", commit=WORK, report=Report(1, usage=Usage(12_000, 500))))
+    steps.append(await board.judge("costly", WORK, "reject", "no", comments=[LineComment("a.py", 3, "Why?", "x = 1")]))
+    steps.append(await board.reopen("costly", "with a new budget"))
+    steps.append(await board.message("steered", "Use TOML."))
+    steps.append(await board.renew("steered", seconds=3600, usage=Usage(700), messages=1))
+    choices = [Choice("yes", "Allow", allows=True), Choice("no", "Deny")]
+    steps.append(await board.request("steered", "permission", "Run a command", detail="npm ci", choices=choices))
+    steps.append(await board.pause())
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "cluster"
@@ -114,6 +132,7 @@ async def main(target: Path) -> None:
             await fill(client)
             await fill_attempts(Board(client, "atlas"))
             await fill_queue(Board(client, "atlas"))
+            await fill_steering(Board(client, "atlas"))
             state = await client.state("atlas")
         assert cluster.stop("node-1") == 0 and state is not None
         commit = subprocess.run(["git", "rev-parse", "HEAD"], capture_output=True, text=True, check=True).stdout.strip()

@@ -32,6 +32,10 @@ _VERBS = {
     "TASK_MERGED": "merged",
     "TASK_REOPENED": "reopened",
     "TASK_DROPPED": "dropped",
+    "TASK_STOPPED": "stopped",
+    "TASK_MESSAGED": "sent a message about",
+    "TASK_REQUEST_MADE": "asked for an answer about",
+    "TASK_REQUEST_ANSWERED": "answered the agent of",
 }
 _MERGER_STEPS = ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED")
 """The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
@@ -86,6 +90,12 @@ def _action(record: Record) -> str:
             reset = f"reset {logged['branch']} from {logged['discarded'][:SHORT]} to {logged['commit'][:SHORT]}"
             verb = "dropped" if logged.get("drop") else "reopened"
             return f"{reset} and {verb} {listed(tasks, _TASKS_NAMED)}" if tasks else reset
+        case "BUDGETS_SET":
+            return "changed the budgets"
+        case "AGENTS_PAUSED":
+            return "paused the agents" + (" and stopped their attempts" if logged.get("now") else "")
+        case "AGENTS_RESUMED":
+            return "resumed the agents"
         case _ if step in _VERBS:
             verb = "reviewed" if logged.get("role") == "review" else _VERDICTS.get(logged.get("verdict"), _VERBS[step])
             named = logged.get("task") or listed(tasks, _TASKS_NAMED)
