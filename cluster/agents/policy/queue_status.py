@@ -149,7 +149,8 @@ def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
         check=rules.check or None,
         running=Running(running.purpose, running.tasks, max(0, now_ms - running.since_ms)) if running else None,
         waiting=[
-            Waiting(name, max(0, now_ms - task.since_ms), _why(name, task, queue, now_ms)) for name, task in accepted
+            Waiting(name, max(0, now_ms - task.since_ms), why_waiting(name, task, queue, now_ms))
+            for name, task in accepted
         ],
         checks=[_finished(check, now_ms) for check in reversed(queue.checks)],
         flaky=queue.flaky,
@@ -172,7 +173,8 @@ def why_not_merged(name: str, task: BoardTask, running: RunningCheck | None) -> 
     return "has failed the check; being checked on an older target to find the cause"
 
 
-def _why(name: str, task: BoardTask, queue: MergeQueue, now_ms: int) -> str:
+def why_waiting(name: str, task: BoardTask, queue: MergeQueue, now_ms: int) -> str:
+    """Why an accepted task is not merged yet, also if it only waits for its turn."""
     running = running_check(queue, now_ms)
     if why := why_not_merged(name, task, running):
         return why

@@ -70,6 +70,16 @@ def retry_reason(name: str, tasks: Mapping[str, BoardTask], reason: str) -> str:
     return head(f"{reason}; its work was merged, and then reverted" + (f": {why}" if why else ""), TEXT_CHARS_MAX)
 
 
+def is_reverted(name: str, tasks: Mapping[str, BoardTask]) -> bool:
+    """Whether the work of a merged task was taken back by a merged revert, which was not reverted in turn."""
+    reverted = False
+    while (other := revert_id(name, tasks)) in tasks and tasks[other].state == TaskState.MERGED:
+        if tasks[other].number <= tasks[name].number:  # anybody can write a source, so they may form a circle
+            break
+        name, reverted = other, not reverted
+    return reverted
+
+
 def revert_note(name: str, tasks: Mapping[str, BoardTask]) -> str | None:
     """For a merged task, whether it was reverted or is about to be."""
     other = revert_id(name, tasks)

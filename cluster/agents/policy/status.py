@@ -1,7 +1,7 @@
 """Everything that SWOOSH says about the state of a task: why it waits, what a person can do, and what has changed.
 
 Titles, reasons, questions and agents' names come from others. Each becomes one line of plain text here, so that it
-cannot pass for a line of ours. The page of a node words the same causes in cluster/http/static/board.js.
+cannot pass for a line of ours. The terminal and the page's views share this wording.
 """
 
 from __future__ import annotations
@@ -11,13 +11,27 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from cluster.agents.policy import scheduling
-from cluster.agents.policy.queue_status import why_not_merged
+from cluster.agents.policy.queue_status import counted, why_not_merged
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import SHORT, one_line, short_line
-from swoosh import limits
+from swoosh import budgets, limits
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text, time_text
-from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, RunningCheck, TaskState, Usage
+from swoosh.state import (
+    AgentPause,
+    AgentRequest,
+    Attempt,
+    AttemptCause,
+    AttemptOutcome,
+    AttemptRole,
+    BoardTask,
+    ProjectUsage,
+    RequestKind,
+    RunningCheck,
+    TaskState,
+    Usage,
+    WaitCause,
+)
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -33,13 +47,15 @@ _CAUSES: Mapping[str, str] = {
     AttemptCause.STOPPED: "stopped",
     AttemptCause.SLEEP: "machine slept",
     AttemptCause.LEASE: "no heartbeat",
+    AttemptCause.BUDGET: "budget spent",
+    AttemptCause.PAUSE: "agents paused",
 }
 
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
 
 def cause(name: str, board: Seen, running: RunningCheck | None = None) -> str | None:
-    """Why a task waits, in one line. None if it is under way or finished, or simply has not had its turn yet.
+    """Why a task waits, in one line. None if it gets on, is finished, or simply has not had its turn yet.
 
     ``running`` is the check that runs now, if the caller knows it.
     """
@@ -47,10 +63,14 @@ def cause(name: str, board: Seen, running: RunningCheck | None = None) -> str | 
     match task.state:
         case TaskState.OPEN:
             return _why_open(name, board)
+        case TaskState.CLAIMED if request := task.open_request:
+            return f"{_asks(request)}: {short_line(request.text)}"
         case TaskState.STUCK:
             return _why_returned(task)
         case TaskState.DONE:
-            return _why_unapproved(task)
+            spent = budgets.task_spent(board.rules, task)
+            unreviewed = spent and f"no agent reviews it, because {spent}"
+            return "; ".join(filter(None, (_why_unapproved(task), unreviewed))) or None
         case TaskState.ACCEPTED:
             return why_not_merged(name, task, running)
         case _:
@@ -62,6 +82,37 @@ def question(task: BoardTask) -> str | None:
     if task.state == TaskState.STUCK and task.wait and task.wait.outcome == AttemptOutcome.QUESTION:
         return task.wait.reason
     return None
+
+
+def why_stuck(task: BoardTask) -> str:
+    """Why a stuck task without a question waits, in words that follow "it"."""
+    why = _why_returned(task) or "no reason was given"
+    if task.wait and task.wait.outcome in tuple(WaitCause):
+        return f"{'is' if task.wait.outcome == WaitCause.BUDGET else 'was'} {why}"
+    return f"failed {times(task.failures)}: {why}"
+
+
+def standstill(board: Seen, usage: ProjectUsage, now_ms: int) -> str | None:
+    """Why no agent may begin any task now: a person has paused them, or today's budget is spent."""
+    if board.rules.paused:
+        return pause_text(board.rules.paused)
+    spent = budgets.day_spent(board.rules, usage, now_ms)
+    return spent and f"{spent}, and go on at 00:00 UTC"
+
+
+def pause_text(pause: AgentPause) -> str:
+    """What a pause means."""
+    return "the agents are paused" + ("" if pause.now else ", and only finish what they have begun")
+
+
+def unread_messages(task: BoardTask) -> str | None:
+    """How many messages about an unfinished task no agent has had yet, such as ``1 unread message``."""
+    unread = 0 if task.is_finished else task.messages_sent - (task.messages_read or 0)
+    return counted(unread, "unread message") if unread > 0 else None
+
+
+def _asks(request: AgentRequest) -> str:
+    return "the agent asks for permission" if request.kind == RequestKind.PERMISSION else "the agent asks"
 
 
 def _why_open(name: str, board: Seen) -> str | None:
@@ -84,6 +135,10 @@ def _why_open(name: str, board: Seen) -> str | None:
 def _why_returned(task: BoardTask) -> str | None:
     """What last happened to an open or stuck task. None if it is new."""
     last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
+    if task.wait and task.wait.outcome in tuple(WaitCause):
+        return (
+            f"{'over budget' if task.wait.outcome == WaitCause.BUDGET else 'stopped'}: {short_line(task.wait.reason)}"
+        )
     if task.wait:
         label = _outcome(task.wait.outcome, last.cause if last else "", task.wait.until_ms)
         return f"{label}: {short_line(task.wait.reason)}"
@@ -140,6 +195,16 @@ def until_text(until_ms: int) -> str:
     return f"until {time_text(until_ms)[:16].replace('T', ' ')} UTC"
 
 
+def times(count: int) -> str:
+    """Such as ``once`` or ``3 times``."""
+    return "once" if count == 1 else f"{count} times"
+
+
+def capitalized(text: str) -> str:
+    """A phrase as the beginning of a sentence."""
+    return text[:1].upper() + text[1:]
+
+
 def _with_reason(text: str, reason: str) -> str:
     return f"{text}: {short_line(reason)}" if reason.strip() else text
 
@@ -157,6 +222,9 @@ def next_step(name: str, task: BoardTask) -> str | None:
         case TaskState.DONE:
             which = f"{name} --commit {task.commit[:SHORT]}" if task.commit else name
             return f"swoosh task approve {which}, or swoosh task reject {which} 'what is wrong'"
+        case TaskState.CLAIMED if request := task.open_request:
+            choices = "|".join(shlex.quote(one_line(choice.id)) for choice in request.choices)
+            return f"swoosh task answer {name} {choices or shlex.quote('your answer')}"
         case TaskState.CLAIMED:
             return f"swoosh task release {name} takes it from the agent"
         case _:
@@ -217,13 +285,21 @@ def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iter
 
 def attempt_line(attempt: Attempt) -> str:
     """Who made an attempt, how it ended, how long it took and what it used."""
-    is_review = attempt.role == AttemptRole.REVIEW
-    what = f"Review of attempt {attempt.number}" if is_review else f"Attempt {attempt.number}"
-    has_verdict = is_review and attempt.outcome == AttemptOutcome.SUBMITTED
-    outcome = "verdict given" if has_verdict else _outcome(attempt.outcome, attempt.cause)
+    what, outcome = attempt_title(attempt.role, attempt.number), attempt_outcome(attempt)
     took = duration_text(max(1_000, attempt.ended_ms - attempt.started_ms))
     line = f"{what} by {one_line(attempt.agent)}: {outcome} after {took}; {usage_text(attempt.usage)}"
     return f"{line}; {short_line(attempt.reason)}" if attempt.reason else line
+
+
+def attempt_title(role: str, number: int) -> str:
+    """Such as ``Attempt 2`` or ``Review of attempt 2``."""
+    return f"Review of attempt {number}" if role == AttemptRole.REVIEW else f"Attempt {number}"
+
+
+def attempt_outcome(attempt: Attempt) -> str:
+    """How an attempt ended, with the cause."""
+    has_verdict = (attempt.role, attempt.outcome) == (AttemptRole.REVIEW, AttemptOutcome.SUBMITTED)
+    return "verdict given" if has_verdict else _outcome(attempt.outcome, attempt.cause)
 
 
 def usage_text(usage: Usage) -> str:
@@ -237,9 +313,7 @@ def usage_text(usage: Usage) -> str:
 
 
 def _cost(micros: int | None) -> str:
-    if micros is None:
-        return "cost unknown"
-    return "under $0.01" if 0 < micros < 10_000 else f"${micros / 1_000_000:,.2f}"
+    return "cost unknown" if micros is None else budgets.money_text(micros)
 
 
 # --- news -------------------------------------------------------------------------------------------------------------
@@ -285,8 +359,6 @@ def sentence(name: str, task: BoardTask) -> str:
         case TaskState.STUCK if (asked := question(task)) is not None:
             return f"{name} needs you, the agent asks: {short_line(asked)} (`{next_step(name, task)}`)"
         case TaskState.STUCK:
-            why = _why_returned(task) or "no reason was given"
-            times = "once" if task.failures == 1 else f"{task.failures} times"
-            return f"{name} needs you, it failed {times}: {why} (`swoosh task show {name}`)"
+            return f"{name} needs you, it {why_stuck(task)} (`swoosh task show {name}`)"
         case _:
             return f"{name} is open again: {_why_returned(task) or 'no reason was given'}"

@@ -1,0 +1,88 @@
+"""The agents of a project, and what each does now.
+
+The board shows every agent that has claimed a task, on any machine. Idle, paused and reviewing agents leave no trace
+there, so only the process that runs them can list them.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from cluster.agents.policy import status
+from cluster.agents.policy.text import short_line
+from cluster.agents.policy.usage import Used, used
+from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
+from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from swoosh.state import BoardTask, TaskState, UsageTotal
+
+_STATUSES = {
+    Activity.WORKING: Badge("Working", Tone.ACTIVE),
+    Activity.REVIEWING: Badge("Reviewing", Tone.ACTIVE),
+    Activity.WAITING: Badge("Waits for you", Tone.WARNING),
+    Activity.PAUSED: Badge("Paused", Tone.WARNING),
+    Activity.STOPPED: Badge("Stopped", Tone.DANGER),
+    Activity.IDLE: Badge("Idle"),
+}
+
+
+class Agent(msgspec.Struct, frozen=True, kw_only=True):
+    """One agent.
+
+    Attributes:
+        status: its ``activity`` in words. It also says when a claim has outlasted its lease.
+        detail: what it does, or why it does nothing.
+        used: what its running attempt has reported so far.
+        local: whether it runs in the process that serves this view.
+    """
+
+    name: str
+    activity: Activity
+    status: Badge
+    since_ms: int
+    task: TaskLink | None
+    detail: str | None
+    used: Used | None
+    local: bool
+
+
+def agents_of(source: Source) -> list[Agent]:
+    """The agents by name, with numbers in their natural order. One with several claims is listed once for each."""
+    claims, local = source.in_state(TaskState.CLAIMED), {agent.name: agent for agent in source.agents}
+    rows = [_claimant(name, task, local.get(task.agent), source) for name, task in claims.items()]
+    claimants = {task.agent for task in claims.values()}
+    rows += [_without_claim(agent, source) for agent in source.agents if agent.name not in claimants]
+    return sorted(rows, key=lambda row: (row.name.rstrip("0123456789"), len(row.name), row.name))
+
+
+def _claimant(name: str, task: BoardTask, local: LocalAgent | None, source: Source) -> Agent:
+    activity, detail = Activity.WORKING, task.note
+    if request := task.open_request:
+        activity, detail = Activity.WAITING, request.text
+    elif local and (local.activity, local.task) == (Activity.WORKING, name):
+        detail = local.detail or detail
+    return Agent(
+        name=short_line(task.agent),
+        activity=activity,
+        status=_STATUSES[activity] if task.expires_ms > source.now_ms else Badge("No heartbeat", Tone.DANGER),
+        since_ms=task.since_ms,
+        task=link(name, source),
+        detail=short_line(detail) or None,
+        used=used(UsageTotal(task.so_far)) if task.so_far else None,
+        local=local is not None,
+    )
+
+
+def _without_claim(agent: LocalAgent, source: Source) -> Agent:
+    activity, detail = agent.activity, agent.detail
+    if activity is Activity.IDLE and (why := status.standstill(source.board, source.snapshot.usage, source.now_ms)):
+        activity, detail = Activity.PAUSED, why
+    return Agent(
+        name=short_line(agent.name),
+        activity=activity,
+        status=_STATUSES[activity],
+        since_ms=agent.since_ms,
+        task=link(agent.task, source) if agent.task and agent.task in source.board.tasks else None,
+        detail=short_line(detail) or None,
+        used=None,
+        local=True,
+    )

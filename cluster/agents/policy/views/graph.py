@@ -1,0 +1,183 @@
+"""The dependencies of tasks as a layered graph. Each task lies in a later layer than the tasks that it comes after.
+
+A picture of thousands of tasks shows nothing, so a large graph is cut. It begins with the tasks that are under way or
+can begin, follows what waits for them, and adds finished tasks while there is room.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Iterable, Mapping, Sequence
+from graphlib import TopologicalSorter
+from itertools import chain
+
+import msgspec
+
+from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.views.cards import TaskLink, link
+from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
+from cluster.agents.policy.views.source import Source
+from swoosh.state import BoardTask
+
+NODES_MAX = 150
+LAYERS_MAX = 30
+"""How many tasks of one chain are shown in each direction from where the work is."""
+
+
+class GraphNode(TaskLink, frozen=True, kw_only=True):
+    """A task at its place: ``layer`` counts from the left and ``row`` from the top. No two tasks share a place.
+
+    ``hidden`` counts its dependencies and dependents that are left out.
+    """
+
+    layer: int
+    row: int
+    hidden: int
+
+
+class Edge(msgspec.Struct, frozen=True):
+    """The task ``to`` comes after the task ``source``. ``met`` says that ``source`` is finished."""
+
+    source: str = msgspec.field(name="from")
+    to: str
+    met: bool
+
+
+class GraphView(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to ``GET view/graph``.
+
+    Attributes:
+        layers: the width of the grid. ``rows`` is its height.
+        left_out: how many tasks with dependencies or dependents are not shown.
+        independent: how many tasks have neither. They are never shown.
+        note: says in words what is not shown.
+    """
+
+    project: str
+    nodes: list[GraphNode]
+    edges: list[Edge]
+    layers: int
+    rows: int
+    left_out: int
+    independent: int
+    note: str | None
+
+
+def graph_view(source: Source, focus: str | None = None) -> Sliced[GraphView]:
+    """The graph of a project. If it is cut, the task ``focus`` and its neighbours are shown first."""
+    tasks = source.board.tasks
+    dependents: dict[str, list[str]] = {}
+    for number, (name, task) in enumerate(tasks.items(), 1):
+        for first in task.after:
+            dependents.setdefault(first, []).append(name)
+        if number % TASKS_PER_SLICE == 0:
+            yield
+    connected = [name for name, task in tasks.items() if task.after or name in dependents]
+    shown = connected if len(connected) <= NODES_MAX else _chosen(source, connected, dependents, focus)
+    yield
+    after = {name: [each for each in tasks[name].after if each in shown] for name in shown}
+    places = _places(after, tasks)
+    yield
+    nodes = []
+    for name, (layer, row) in places.items():
+        hidden = sum(each not in after for each in chain(tasks[name].after, dependents.get(name, ())))
+        nodes.append(GraphNode(*msgspec.structs.astuple(link(name, source)), layer=layer, row=row, hidden=hidden))
+    left_out, independent = len(connected) - len(shown), len(tasks) - len(connected)
+    return GraphView(
+        project=source.project,
+        nodes=nodes,
+        edges=[Edge(first, name, tasks[first].is_finished) for name in places for first in after[name]],
+        layers=max((node.layer + 1 for node in nodes), default=0),
+        rows=max((node.row + 1 for node in nodes), default=0),
+        left_out=left_out,
+        independent=independent,
+        note=_note(left_out, independent),
+    )
+
+
+def _note(left_out: int, independent: int) -> str | None:
+    parts = [f"{counted(left_out, 'task')} further from the present work"] if left_out else []
+    parts += [f"{counted(independent, 'task')} without dependencies"] if independent else []
+    return f"Not shown: {', and '.join(parts)}." if parts else None
+
+
+# --- which tasks are shown --------------------------------------------------------------------------------------------
+
+
+def _chosen(
+    source: Source, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
+) -> list[str]:
+    """The neighbourhood of one starting point after the other, until there is no more room."""
+    board, tasks, is_connected = source.board, source.board.tasks, set(connected)
+    newest = sorted(connected, key=lambda name: -tasks[name].since_ms)[:NODES_MAX] if not board.unfinished else []
+    starts = [
+        name for name in chain([focus] if focus else [], board.active, board.ready, newest) if name in is_connected
+    ]
+    chosen: dict[str, None] = {}
+    waiting = deque((name, 0) for name in starts[: NODES_MAX // 3])
+    later = iter(starts[NODES_MAX // 3 :])
+    finished: deque[tuple[str, int]] = deque()
+    while len(chosen) < NODES_MAX:
+        name, distance = (waiting or finished).popleft() if waiting or finished else (next(later, ""), 0)
+        if not name:
+            break
+        if name in chosen or distance >= LAYERS_MAX:
+            continue
+        chosen[name] = None
+        for other in chain(tasks[name].after, dependents.get(name, ())[:NODES_MAX]):
+            is_near = not tasks[other].is_finished or distance == 0
+            (waiting if is_near else finished).append((other, distance + 1))
+    return list(chosen)
+
+
+# --- where they are drawn ---------------------------------------------------------------------------------------------
+
+
+def _places(after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]) -> dict[str, tuple[int, int]]:
+    """The layer and row of each task. Groups that no edge connects lie below each other, unfinished ones first."""
+    layers: dict[str, int] = {}
+    for name in TopologicalSorter(after).static_order():
+        layers[name] = max((layers[first] + 1 for first in after[name]), default=0)
+    following: defaultdict[str, list[str]] = defaultdict(list)
+    for name, firsts in after.items():
+        for first in firsts:
+            following[first].append(name)
+    for name in sorted(layers, key=layers.__getitem__, reverse=True):  # short edges cross fewer others
+        layers[name] = min((layers[each] - 1 for each in following[name]), default=layers[name])
+    groups = _groups(sorted(after, key=lambda name: tasks[name].number), after, following)
+    places: dict[str, tuple[int, int]] = {}
+    top = 0
+    for group in sorted(groups, key=lambda group: all(tasks[name].is_finished for name in group)):
+        rows = _rows(group, layers, after)
+        places |= {name: (layers[name], top + row) for name, row in rows.items()}
+        top += max(rows.values()) + 1
+    return places
+
+
+def _groups(names: Iterable[str], *neighbours: Mapping[str, list[str]]) -> list[list[str]]:
+    """The connected parts of the graph. Within each, tasks with a common neighbour are close to each other."""
+    groups, seen = [], set()
+    for start in names:
+        group, waiting = [], [start]
+        while waiting:
+            if (name := waiting.pop()) not in seen:
+                seen.add(name)
+                group.append(name)
+                waiting += (each for kind in reversed(neighbours) for each in reversed(kind[name]))
+        groups += [group] if group else []
+    return groups
+
+
+def _rows(group: Sequence[str], layers: Mapping[str, int], after: Mapping[str, list[str]]) -> dict[str, int]:
+    """Layer by layer, each task gets the free row that is next to the mean row of the tasks that it comes after."""
+    by_layer: defaultdict[int, list[str]] = defaultdict(list)
+    for name in group:
+        by_layer[layers[name]].append(name)
+    rows: dict[str, int] = {}
+    for _, names in sorted(by_layer.items()):
+        wanted = {name: sum(rows[each] for each in after[name]) / len(after[name]) for name in names if after[name]}
+        free = 0
+        for name in sorted(names, key=lambda name: wanted.get(name, len(group))):
+            rows[name] = max(free, int(wanted.get(name, 0)))
+            free = rows[name] + 1
+    return rows

@@ -1,0 +1,339 @@
+"""What needs a person, most urgent first: for the top of the page, and for notifications.
+
+Each need has a ``key`` that identifies this one event. It is made from the board, so it is the same at each read and
+after a restart. The next question or submission of the same task has another key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+from itertools import chain, islice
+
+import msgspec
+
+from cluster.agents.policy import status
+from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.scheduling import needs_a_person
+from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.text import listed, one_line, short_line
+from cluster.agents.policy.views.cards import TITLE_CHARS, Action
+from cluster.agents.policy.views.highlight import visible
+from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from swoosh import budgets
+from swoosh.client.task_index import Group, index_of
+from swoosh.hashing import digest_hex
+from swoosh.state import (
+    AttemptCause,
+    AttemptOutcome,
+    BoardTask,
+    CheckPurpose,
+    RequestKind,
+    TaskState,
+    WaitCause,
+)
+
+SENTENCE_CHARS = 400
+_NAMED_MAX = 5
+
+
+class Kind(StrEnum):
+    """The kinds of needs, in their order of urgency."""
+
+    PERMISSION = "permission"
+    """A running agent waits for a permission."""
+    REQUEST = "request"
+    """A running agent waits for an answer."""
+    QUESTION = "question"
+    """An attempt has ended with a question."""
+    REVIEW = "review"
+    STUCK = "stuck"
+    STOPPED = "stopped"
+    TASK_BUDGET = "task_budget"
+    DAY_BUDGET = "day_budget"
+    TARGET = "target"
+    MERGE = "merge"
+    LOGIN = "login"
+    AGENT = "agent"
+    """An agent of this process has stopped by itself."""
+    ALL_DONE = "all_done"
+    """No need, but news; only ``all_done`` gives it."""
+
+
+_LABELS = {
+    Kind.PERMISSION: "Needs permission",
+    Kind.REQUEST: "Question",
+    Kind.QUESTION: "Question",
+    Kind.REVIEW: "To review",
+    Kind.STUCK: "Stuck",
+    Kind.STOPPED: "Stopped",
+    Kind.TASK_BUDGET: "Over budget",
+    Kind.DAY_BUDGET: "Budget",
+    Kind.TARGET: "Broken target",
+    Kind.MERGE: "Merge waits",
+    Kind.LOGIN: "Not logged in",
+    Kind.AGENT: "Agent stopped",
+    Kind.ALL_DONE: "All done",
+}
+
+
+class Offer(msgspec.Struct, frozen=True):
+    """An answer that a running agent offers. ``allows`` says that it grants a permission."""
+
+    id: str
+    label: str
+    allows: bool
+
+
+class Request(msgspec.Struct, frozen=True):
+    """What a running agent waits for. An answer names ``attempt`` and ``number``; without ``choices``, it is text."""
+
+    attempt: int
+    number: int
+    kind: str
+    text: str
+    detail: str
+    choices: list[Offer]
+    asked_ms: int
+
+
+class Need(msgspec.Struct, frozen=True, kw_only=True):
+    """One thing that waits for a person.
+
+    Attributes:
+        label: the ``kind`` in words.
+        title: that of the task, or else what is wrong.
+        sentence: what has happened, in one line.
+        detail: the whole question, or the end of a check's output. It may have several lines.
+        actions: the most likely one first.
+        command: what does the same in a terminal.
+    """
+
+    key: str
+    kind: Kind
+    label: str
+    title: str
+    sentence: str
+    task: str | None = None
+    since_ms: int | None = None
+    detail: str | None = None
+    request: Request | None = None
+    actions: tuple[Action, ...] = ()
+    command: str | None = None
+
+
+class Needs:
+    """The needs of a board. Counting them is cheap; each is put into words only when it is asked for."""
+
+    def __init__(self, source: Source) -> None:
+        self._source = source
+        self._tasks: dict[Kind, list[str]] = {kind: [] for kind in Kind}
+        tasks, reviewers = source.board.tasks, [agent for agent in source.agents if _can_review(agent)]
+        for name in source.board.active:
+            if kind := _kind(name, source, reviewers):
+                self._tasks[kind].append(name)
+        for names in self._tasks.values():
+            names.sort(key=lambda name: tasks[name].since_ms)
+        self._others = [*_day_budget(source), *_target(source), *_merges(source), *_logins(source), *_halted(source)]
+
+    def __len__(self) -> int:
+        return sum(map(len, self._tasks.values())) + len(self._others)
+
+    def __iter__(self) -> Iterator[Need]:
+        return chain(self._of_tasks(), self._others)
+
+    def first(self, count: int) -> list[Need]:
+        """The most urgent needs. Those of the whole project are always among them, however many tasks wait."""
+        others = self._others[:count]
+        return [*islice(self._of_tasks(), count - len(others)), *others]
+
+    def tasks(self, *kinds: Kind) -> list[str]:
+        """The tasks with a need of one of these kinds, or of any kind, in order."""
+        return [name for kind in kinds or Kind for name in self._tasks[kind]]
+
+    def of(self, name: str) -> Need | None:
+        """The need of one task."""
+        kind = next((kind for kind, names in self._tasks.items() if name in names), None)
+        return _of_task(kind, name, self._source) if kind else None
+
+    def _of_tasks(self) -> Iterator[Need]:
+        return (_of_task(kind, name, self._source) for kind, names in self._tasks.items() for name in names)
+
+
+def all_done(source: Source) -> Need | None:
+    """The news that every task is finished. None if one is not, or if there are none."""
+    board = source.board
+    if not board.tasks or board.totals.finished < len(board.tasks):
+        return None
+    last_ms = max(task.since_ms for task in board.tasks.values())
+    counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
+    told = ", ".join(f"{count:,} {state.lower()}" for state, count in counts.items() if count)
+    return _need(Kind.ALL_DONE, last_ms, "All tasks are finished", f"{told}.", since_ms=last_ms)
+
+
+def request_of(task: BoardTask) -> Request | None:
+    """What the running agent of a task waits for."""
+    asked = task.open_request
+    if asked is None:
+        return None
+    choices = [Offer(each.id, one_line(each.label), each.allows) for each in asked.choices]
+    text, detail = visible(asked.text), visible(asked.detail)
+    return Request(task.claims, asked.number, asked.kind, text, detail, choices, asked.asked_ms)
+
+
+def _need(kind: Kind, event: object, title: str, sentence: str, **more: object) -> Need:
+    """``event`` tells this need from others of its kind."""
+    title, sentence = short_line(title, TITLE_CHARS), short_line(sentence, SENTENCE_CHARS)
+    need = Need(key=f"{kind}:{event}", kind=kind, label=_LABELS[kind], title=title, sentence=sentence)
+    return msgspec.structs.replace(need, **more)
+
+
+def _short_hash(text: str) -> str:
+    return digest_hex("need", text.encode(errors="replace"))[:12]
+
+
+# --- tasks ------------------------------------------------------------------------------------------------------------
+
+_STUCK_KINDS: dict[str, Kind] = {
+    AttemptOutcome.QUESTION: Kind.QUESTION,
+    WaitCause.STOPPED: Kind.STOPPED,
+    WaitCause.BUDGET: Kind.TASK_BUDGET,
+}
+
+
+def _kind(name: str, source: Source, reviewers: list[LocalAgent]) -> Kind | None:
+    task = source.board.tasks[name]
+    match task.state:
+        case TaskState.STUCK:
+            return _STUCK_KINDS.get(task.wait.outcome, Kind.STUCK) if task.wait else Kind.STUCK
+        case TaskState.CLAIMED if request := task.open_request:
+            return Kind.PERMISSION if request.kind == RequestKind.PERMISSION else Kind.REQUEST
+        case TaskState.DONE if not _is_left_to_agents(name, source, reviewers):
+            return Kind.REVIEW
+        case _:
+            return None
+
+
+def _can_review(agent: LocalAgent) -> bool:
+    """A pause ends by itself, unless the agent is not logged in."""
+    return agent.reviews and agent.activity is not Activity.STOPPED and agent.cause is not AttemptCause.LOGIN
+
+
+def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent]) -> bool:
+    """Whether a reviewing agent is at this submission, or one that may judge it will come to it."""
+    task, rules = source.board.tasks[name], source.board.rules
+    if not reviewers or needs_a_person(task, rules):
+        return False
+    authors_and_judges = {each.agent for each in task.attempts or () if each.owner in task.verdicts} | {task.agent}
+    authors_and_judges |= {each.agent for each in task.attempts or () if task.is_written_by(each.owner)}
+    return any(agent.task == name or agent.name not in authors_and_judges for agent in reviewers)
+
+
+def _of_task(kind: Kind, name: str, source: Source) -> Need:
+    task = source.board.tasks[name]
+    event, about = f"{name}:{task.claims}:{task.since_ms}", {"task": name, "command": status.next_step(name, task)}
+
+    def need(sentence: str, *actions: Action, **more: object) -> Need:
+        return _need(kind, event, task.title, sentence, actions=actions, **about, **{"since_ms": task.since_ms} | more)
+
+    if request := request_of(task):
+        event = f"{name}:{task.claims}:{request.number}"
+        sentence = f"{task.agent} {'asks for permission' if kind is Kind.PERMISSION else 'asks'}: {request.text}"
+        return need(sentence, Action.ANSWER_REQUEST, Action.STOP, request=request, since_ms=request.asked_ms)
+    reason = task.wait.reason if task.wait else ""
+    match kind:
+        case Kind.QUESTION:
+            return need(f"The agent asks: {reason}", Action.ANSWER, Action.DROP, detail=visible(reason))
+        case Kind.REVIEW:
+            why = status.cause(name, source.board)
+            sentence = f"{task.agent} has submitted it" + (f"; {why}" if why else ", and it waits for a review.")
+            return need(sentence, Action.APPROVE, Action.REJECT)
+        case Kind.TASK_BUDGET:
+            sentence = f"{status.capitalized(reason)}. A retry gives it a new budget."
+            return need(sentence, Action.RETRY, Action.BUDGETS, Action.DROP)
+        case _:
+            return need(f"It {status.why_stuck(task)}", Action.RETRY, Action.EDIT, Action.DROP)
+
+
+# --- the project ------------------------------------------------------------------------------------------------------
+
+
+def _day_budget(source: Source) -> Iterator[Need]:
+    board = source.board
+    spent = budgets.day_spent(board.rules, source.snapshot.usage, source.now_ms)
+    if spent and (budget := board.rules.day_budget) and board.totals.finished < len(board.tasks):
+        yield _need(
+            Kind.DAY_BUDGET,
+            f"{budgets.day_of(source.now_ms)}:{budget.tokens or 0}:{budget.cost_micros or 0}",
+            "Today's budget is spent",
+            f"{status.capitalized(spent)}. They go on at 00:00 UTC, or when you raise it.",
+            actions=(Action.BUDGETS,),
+            command="swoosh budget --day AMOUNT",
+        )
+
+
+def _target(source: Source) -> Iterator[Need]:
+    queue = source.snapshot.queue
+    if not queue.target_failure:
+        return
+    failed = [each for each in queue.checks if each.purpose == CheckPurpose.TARGET and not each.passed]
+    yield _need(
+        Kind.TARGET,
+        f"{queue.commit}:{source.board.rules.check_hash}",
+        f"{source.board.rules.target or TARGET} fails the check by itself",
+        "Only work that mends it is merged. Add a task for that, or commit a fix.",
+        since_ms=failed[-1].ended_ms if failed else None,
+        detail=visible(queue.target_failure),
+        actions=(Action.ADD,),
+        command="swoosh queue",
+    )
+
+
+def _merges(source: Source) -> Iterator[Need]:
+    """One need for all accepted tasks that wait for the same reason."""
+    if source.snapshot.queue.target_failure:  # that is their reason, and a need already
+        return
+    delayed: dict[str, list[str]] = {}
+    for name, task in source.in_state(TaskState.ACCEPTED).items():
+        if task.delay:
+            delayed.setdefault(task.delay, []).append(name)
+    for why, names in delayed.items():
+        name = min(names, key=lambda each: source.board.tasks[each].since_ms)
+        task = source.board.tasks[name]
+        yield _need(
+            Kind.MERGE,
+            f"{name}:{task.since_ms}:{_short_hash(why)}",
+            task.title if len(names) == 1 else f"{counted(len(names), 'task')} cannot be merged",
+            why,
+            task=name,
+            since_ms=task.since_ms,
+            command="swoosh queue",
+        )
+
+
+def _logins(source: Source) -> Iterator[Need]:
+    """One need for all agents that are not logged in. They try again and again, so its key changes only daily."""
+    local = {agent.name for agent in source.agents}
+    reasons = {agent.name: agent.detail for agent in source.agents if agent.cause is AttemptCause.LOGIN}
+    board = source.board
+    for name in chain(index_of(board.tasks).names(Group.WAITING), board.in_state(TaskState.DONE)):
+        task = board.tasks[name]
+        if task.attempts and (last := task.attempts[-1]).cause == AttemptCause.LOGIN and last.agent not in local:
+            reasons[last.agent] = last.reason
+    if reasons:
+        who = f"{listed(sorted(reasons), _NAMED_MAX)} {'is' if len(reasons) == 1 else 'are'} not logged in"
+        sentence = f"Log in with the agent's own program; it then goes on by itself. It said: {reasons[min(reasons)]}"
+        yield _need(Kind.LOGIN, budgets.day_of(source.now_ms), who, sentence)
+
+
+def _halted(source: Source) -> Iterator[Need]:
+    """One need for all agents that have stopped for the same reason."""
+    stopped: dict[str, list[LocalAgent]] = {}
+    for agent in source.agents:
+        if agent.activity is Activity.STOPPED and agent.detail and agent.cause is not AttemptCause.LOGIN:
+            stopped.setdefault(agent.detail, []).append(agent)
+    for why, agents in stopped.items():
+        who = f"{listed([each.name for each in agents], _NAMED_MAX)} {'has' if len(agents) == 1 else 'have'} stopped"
+        since_ms = min(each.since_ms for each in agents)
+        event = f"{budgets.day_of(since_ms)}:{_short_hash(why)}"
+        yield _need(Kind.AGENT, event, who, status.capitalized(why), since_ms=since_ms)

@@ -1,0 +1,82 @@
+"""What a view is made from: the log's snapshot of a board, and what only the server knows."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from cluster.agents.policy.queue_status import running_check
+from cluster.agents.policy.text import one_line
+from swoosh.client.tasks import Seen, Snapshot
+from swoosh.state import AttemptCause, BoardTask, RunningCheck
+
+_PRINCIPAL_CHARS = 20
+
+
+class Activity(StrEnum):
+    """What an agent is busy with."""
+
+    IDLE = "idle"
+    WORKING = "working"
+    REVIEWING = "reviewing"
+    WAITING = "waiting"
+    """It has asked a person something, and keeps its task."""
+    PAUSED = "paused"
+    """It may not begin an attempt now: because of its command, the machine, a budget or a person."""
+    STOPPED = "stopped"
+
+
+@dataclass(frozen=True, slots=True)
+class LocalAgent:
+    """An agent of the process that serves the view. The board knows only those that have claimed a task.
+
+    Attributes:
+        since_ms: when its activity began, by the wall clock.
+        detail: what it does, or why it has paused or stopped.
+        reviews: whether it reviews submissions.
+        cause: why it has paused or stopped, if that is known.
+    """
+
+    name: str
+    activity: Activity
+    since_ms: int
+    task: str | None = None
+    detail: str = ""
+    reviews: bool = False
+    cause: AttemptCause | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A project's board at the time ``now_ms``.
+
+    Attributes:
+        agents: the agents of this process. A node has none.
+        names: the registered name of each principal, as ``Board.names`` gives them.
+    """
+
+    project: str
+    snapshot: Snapshot
+    now_ms: int
+    agents: Sequence[LocalAgent] = ()
+    names: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def board(self) -> Seen:
+        """The rules and tasks."""
+        return self.snapshot.board
+
+    @property
+    def running_check(self) -> RunningCheck | None:
+        """The check that runs now."""
+        return running_check(self.snapshot.queue, self.now_ms)
+
+    def in_state(self, *states: str) -> dict[str, BoardTask]:
+        """The tasks in these states, in the order in which they were added."""
+        tasks = self.board.tasks
+        return {name: tasks[name] for name in self.board.in_state(*states)}
+
+    def name_of(self, principal: str) -> str:
+        """The name of whoever has signed a step; the beginning of the principal if it has none."""
+        return one_line(self.names.get(principal) or principal[:_PRINCIPAL_CHARS])

@@ -1,0 +1,150 @@
+"""What the agents of a project have used: in all, by day, by agent and by task. `swoosh usage` shows the same.
+
+The log keeps totals for the project, for each of the latest days and for each task. The figures of an agent are added
+up from the attempts that the tasks keep; what older attempts have used is shown as a row of its own.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+
+import msgspec
+
+from cluster.agents.policy.text import short_line
+from cluster.agents.policy.usage import BudgetUse, Used, budget_setting, budget_text, budget_use, task_budget_use, used
+from cluster.agents.policy.usage import used_by as used_by_task
+from cluster.agents.policy.views.cards import TaskLink, link
+from cluster.agents.policy.views.slices import Sliced
+from cluster.agents.policy.views.source import Source
+from swoosh import budgets
+from swoosh.state import BoardTask, TaskState, Usage, UsageTotal
+
+SHOWN, SHOWN_MAX = 20, 1_000
+AGENTS_SHOWN = 200
+_TASKS_PER_SLICE = 100
+
+
+class DayUsage(msgspec.Struct, frozen=True):
+    """A day in UTC, such as ``2026-01-31``."""
+
+    day: str
+    used: Used
+
+
+class AgentUsage(msgspec.Struct, frozen=True):
+    """What the agents of one name have used."""
+
+    agent: str
+    used: Used
+
+
+class TaskUsage(msgspec.Struct, frozen=True):
+    """What a task has used, and how much of its budget that is."""
+
+    task: TaskLink
+    used: Used
+    budget: BudgetUse | None
+
+
+class TaskBudget(msgspec.Struct, frozen=True):
+    """The budget of each task; ``BudgetUse`` explains the members."""
+
+    tokens: int | None
+    cost_micros: int | None
+    limit_text: str
+    setting: str
+
+
+class UsageView(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to ``GET view/usage``.
+
+    Attributes:
+        resets_ms: when the next day begins.
+        days: the latest ones on which agents have worked, newest first.
+        agents: the first of ``agents_total``, the costliest first. The same holds for ``tasks``.
+        earlier: what attempts have used that their tasks no longer keep. It is counted for no agent.
+    """
+
+    project: str
+    now_ms: int
+    total: Used
+    today: Used
+    day_budget: BudgetUse | None
+    task_budget: TaskBudget | None
+    resets_ms: int
+    days: list[DayUsage]
+    agents: list[AgentUsage]
+    agents_total: int
+    earlier: Used | None
+    tasks: list[TaskUsage]
+    tasks_total: int
+
+
+def today(source: Source) -> tuple[Used, BudgetUse | None]:
+    """What was used today, and how much of the day's budget that is."""
+    so_far = used(budgets.used_on(source.snapshot.usage, source.now_ms), source.in_state(TaskState.CLAIMED).values())
+    return so_far, budget_use(source.board.rules.day_budget, so_far)
+
+
+def usage_view(source: Source, limit: int = SHOWN) -> Sliced[UsageView]:
+    """The usage of a project, with its ``limit`` costliest tasks."""
+    usage, tasks, budget = source.snapshot.usage, source.board.tasks, source.board.rules.task_budget
+    by_agent: defaultdict[str, UsageTotal] = defaultdict(UsageTotal)
+    running: defaultdict[str, list[BoardTask]] = defaultdict(list)
+    earlier, costs = UsageTotal(), {}
+    for name, task in tasks.items():
+        if not task.used and task.state != TaskState.CLAIMED:
+            continue
+        parts = [(each.agent, budgets.total_of(each)) for each in task.attempts or ()]
+        if task.state == TaskState.CLAIMED:
+            parts.append((task.agent, UsageTotal(task.so_far or Usage())))
+            running[task.agent].append(task)
+        for agent, part in parts:
+            by_agent[agent] = budgets.summed([by_agent[agent], part])
+        if task.used and task.used.attempts > len(task.attempts or ()):
+            earlier = budgets.summed([earlier, _rest(task.used, budgets.summed(part for _, part in parts))])
+        costs[name] = _cost(task.used or UsageTotal())
+        if len(costs) % _TASKS_PER_SLICE == 0:
+            yield
+    used_today, day_budget = today(source)
+    agents = heapq.nlargest(AGENTS_SHOWN, sorted(by_agent), key=lambda agent: _cost(by_agent[agent]))
+    return UsageView(
+        project=source.project,
+        now_ms=source.now_ms,
+        total=used(usage.total, source.in_state(TaskState.CLAIMED).values()),
+        today=used_today,
+        day_budget=day_budget,
+        task_budget=TaskBudget(budget.tokens, budget.cost_micros, budget_text(budget), budget_setting(budget))
+        if budget
+        else None,
+        resets_ms=budgets.next_day_ms(source.now_ms),
+        days=[
+            DayUsage(day, used_today if day == budgets.day_of(source.now_ms) else used(usage.days[day]))
+            for day in sorted(usage.days, reverse=True)
+        ],
+        agents=[AgentUsage(short_line(agent), used(by_agent[agent], running[agent])) for agent in agents],
+        agents_total=len(by_agent),
+        earlier=used(earlier) if earlier.attempts else None,
+        tasks=[
+            TaskUsage(link(name, source), used_by_task(tasks[name]), task_budget_use(budget, tasks[name]))
+            for name in heapq.nlargest(limit, costs, key=costs.__getitem__)
+        ],
+        tasks_total=len(costs),
+    )
+
+
+def _cost(total: UsageTotal) -> tuple[int, int, int]:
+    """Sorts by money, then by tokens, then by time."""
+    return total.usage.cost_micros or 0, total.usage.tokens or 0, total.duration_ms
+
+
+def _rest(whole: UsageTotal, kept: UsageTotal) -> UsageTotal:
+    """What is left of a total without a part of it. A figure that only the part has reported is unknown."""
+    attempts, left = whole.attempts - kept.attempts, budgets.growth(kept.usage, whole.usage)
+    without_tokens, without_cost = whole.without_tokens - kept.without_tokens, whole.without_cost - kept.without_cost
+    if without_tokens >= attempts:
+        left = Usage(cost_micros=left.cost_micros)
+    if without_cost >= attempts:
+        left = msgspec.structs.replace(left, cost_micros=None)
+    return UsageTotal(left, attempts, max(0, whole.duration_ms - kept.duration_ms), without_tokens, without_cost)
