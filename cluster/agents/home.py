@@ -274,6 +274,13 @@ async def home_of(path: Path) -> Home:
     return Home(Path(top), Path(folder) / "swoosh", remote)
 
 
+async def keys_to_trust(home: Home) -> list[str]:
+    """The keys that an audit trusts by default. A clone gets neither git settings nor ``.git/swoosh``."""
+    settings = await git(home.top, "config", "--null", "--list")
+    configured = [each.partition("\n")[2] for each in settings.split("\0") if each.startswith("swoosh.trust\n")]
+    return [*home.trusted_keys(), *" ".join(configured).split()]
+
+
 async def clone_of(address: str) -> Home:
     """The home of a repository that lies elsewhere: a bare repository in the user's cache folder, which shares the
     branches of the other one and fetches them when they are needed.

@@ -9,8 +9,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.agents.git.command import git
-from cluster.agents.home import Home, home_of
+from cluster.agents.home import home_of, keys_to_trust
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts import audit as audits
@@ -53,7 +52,7 @@ def audit(
 
     async def read() -> tuple[Trust, list[str], audits.History]:
         home = await home_of(Path.cwd())
-        trust = parse_trust(keys or await _default_keys(home))
+        trust = parse_trust(keys or await keys_to_trust(home))
         revisions = [revision] if revision else await default_revisions(home.top)
         return trust, revisions, await read_history(home.top, revisions)
 
@@ -79,10 +78,3 @@ def _print_json(document: object) -> None:
     """Print JSON in ASCII. Commits may have characters that JSON allows and a terminal would obey."""
     text = msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
     click.echo(re.sub(r"[^\n -~]+", lambda found: json.dumps(found[0])[1:-1], text))
-
-
-async def _default_keys(home: Home) -> list[str]:
-    """The keys to trust if none is named. A clone gets neither git settings nor ``.git/swoosh`` from its origin."""
-    settings = await git(home.top, "config", "--null", "--list")
-    configured = [each.partition("\n")[2] for each in settings.split("\0") if each.startswith("swoosh.trust\n")]
-    return [*home.trusted_keys(), *" ".join(configured).split()]

@@ -12,8 +12,12 @@ from aiohttp.typedefs import Handler
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.page import (
     access,
+    actions,
+    checks,
     files,
     node_reads,
+    receipts,
+    views,
 )
 from cluster.agents.page.context import PAGE, Page
 from cluster.agents.page.responses import PageError
@@ -23,6 +27,10 @@ from swoosh.client.transport import Lost, NotSent
 ROUTES = (
     files.routes,
     node_reads.routes,
+    actions.routes,
+    checks.routes,
+    receipts.routes,
+    views.routes,
 )
 _HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer"}
 

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from aiohttp import web
 
 from cluster.agents.home import Home
+from cluster.agents.policy.views.source import Activity, LocalAgent, Source
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
 from swoosh.client.tasks import Snapshot
+
+NAMES_SECONDS = 2.0
+"""How long the names of the keys are remembered."""
 
 
 @dataclass(slots=True)
@@ -31,8 +36,10 @@ class Page:
     board: Board
     clock: Clock
     log: Callable[[str], None]
-    agents: dict[str, AgentStatus] = field(default_factory=dict)
+    agents: dict[str, LocalAgent] = field(default_factory=dict)
     agents_changed: asyncio.Event = field(default_factory=asyncio.Event)
+    _names: Mapping[str, str] = field(default_factory=dict)
+    _names_until: float = -math.inf
 
     @property
     def logs(self) -> Path:
@@ -52,12 +59,26 @@ class Page:
         """
         return await self.board.snapshot()
 
+    async def names(self) -> Mapping[str, str]:
+        """The registered name of each key. It raises what ``snapshot`` raises."""
+        if self.clock.monotonic() >= self._names_until:
+            self._names, self._names_until = await self.board.names(), self.clock.monotonic() + NAMES_SECONDS
+        return self._names
+
+    async def source(self, other: Board | None = None) -> Source:
+        """What the views of this board, or of that of an ``other`` project, are made from."""
+        board, names = other or self.board, await self.names()
+        snapshot = await board.snapshot()
+        return Source(board.project, snapshot, self.now_ms, () if other else tuple(self.agents.values()), names)
+
     def observe(self, status: AgentStatus) -> None:
         """Note what an agent is doing, and tell the open tabs."""
-        if self.agents.get(status.agent) != status:
-            self.agents[status.agent] = status
-            self.agents_changed.set()
-            self.agents_changed = asyncio.Event()
+        since_ms = self.now_ms - round((self.clock.monotonic() - status.since) * 1000)
+        self.agents[status.agent] = LocalAgent(
+            status.agent, Activity(status.activity), since_ms, status.task, status.detail
+        )
+        self.agents_changed.set()
+        self.agents_changed = asyncio.Event()
 
 
 PAGE = web.AppKey("page", Page)

@@ -37,3 +37,9 @@ def parameter(request: web.Request, name: str) -> str:
     if value := request.query.get(name):
         return value
     raise PageError(HTTPStatus.BAD_REQUEST, f"The request lacks the parameter {name}.")
+
+
+def as_sentence(message: str) -> str:
+    """A message that was written for a terminal, with a capital letter and a full stop. A leading name stays."""
+    start = message[:1].upper() if message.partition(" ")[0].isalpha() else message[:1]
+    return start + message[1:] + ("" if message.endswith(".") else ".")

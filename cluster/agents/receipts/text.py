@@ -56,14 +56,21 @@ def audit_lines(found: Audit, *, all_others: bool) -> Iterator[str]:
 
 def _merge_lines(merge: Merge) -> Iterator[str]:
     yield f"{merge.commit[:SHORT]}  {short_line(merge.task)}{'' if merge.verified else '  FAILED'}"
+    yield from (f"  {label:13}{text}" for label, text in merge_facts(merge).items())
+    yield ""
+
+
+def merge_facts(merge: Merge) -> dict[str, str]:
+    """Who wrote, approved and merged the work, and how it was checked, each under its label."""
     submitter = _named(merge.submitter, "" if merge.submission_signed else _UNSIGNED)
     earlier = [_named(each) for each in merge.authors if each != merge.submitter]
     before = f"; earlier attempts by {', '.join(earlier)}" if earlier else ""
-    yield f"  written by   {submitter}, as {merge.submission[:SHORT]}{before}"
-    yield f"  approved by  {_approvals(merge)}"
-    yield f"  check        {_check(merge)}"
-    yield f"  merged by    {_named(merge.merger)}"
-    yield ""
+    return {
+        "written by": f"{submitter}, as {merge.submission[:SHORT]}{before}",
+        "approved by": _approvals(merge),
+        "check": _check(merge),
+        "merged by": _named(merge.merger),
+    }
 
 
 def _named(party: Party, *remarks: str) -> str:

@@ -1,0 +1,54 @@
+"""Opens the page in the user's browser, without putting its token into a command line, which every user can read.
+
+The browser is given a file that only the user can read, and that file redirects to the page. Jupyter does the same.
+"""
+
+from __future__ import annotations
+
+import html
+import os
+import webbrowser
+from pathlib import Path
+
+from cluster.agents.home import Home
+from cluster.runtime.durable import new_file
+from cluster.security.secret_files import write_private
+
+_REDIRECT = """\
+<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="refresh" content="0; url={url}">
+<title>Opening SWOOSH</title>
+<p><a href="{url}">Go on to the page</a></p>
+</html>
+"""
+
+
+def is_remote_shell() -> bool:
+    """Whether the user has logged in with SSH, so that their browser runs on another machine."""
+    return bool(os.environ.get("SSH_CONNECTION"))
+
+
+def open_in_browser(home: Home, url: str) -> bool:
+    """Show the address in a browser. Returns False if there is none that can run the page.
+
+    The file is in ``.git/swoosh``, the one place that sandboxes hide. A confined browser, such as a Flatpak, may be
+    unable to read it there; that cannot be noticed here.
+
+    Raises:
+        OSError: the file cannot be written.
+    """
+    if is_remote_shell():
+        return False
+    path = redirect_file(home)
+    with new_file(path) as draft:
+        draft.unlink(missing_ok=True)
+        write_private(draft, _REDIRECT.format(url=html.escape(url)).encode())
+    os.environ.pop("TERM", None)  # with it, Python falls back to browsers for the terminal, which run no scripts
+    return webbrowser.open(path.as_uri(), new=2)
+
+
+def redirect_file(home: Home) -> Path:
+    """The file that leads to the page. It contains the token."""
+    return home.folder / "open-page.html"

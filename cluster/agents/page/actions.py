@@ -1,0 +1,327 @@
+"""``POST /local/actions/NAME``: what the user does on the page. Each action is one step, signed with the user's key.
+
+The statechart decides whether a step is allowed. Every request has an ``idem_key``, and the cluster applies a key only
+once. So the page can repeat a request whose outcome it has not learned, also after `swoosh up` was restarted.
+"""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from typing import Annotated
+
+import msgspec
+from aiohttp import web
+
+from cluster.agents import steering
+from cluster.agents.changes.comments import for_board
+from cluster.agents.page.context import PAGE
+from cluster.agents.page.responses import PageError, as_sentence, json_response
+from cluster.agents.plans.checklist import Entry, new_tasks
+from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.text import scanner
+from cluster.agents.policy.usage import parse_budget
+from swoosh.client import Board, Invalid, Outcome, Refused, Unknown
+from swoosh.errors import UNREADABLE
+from swoosh.outcome import Code
+from swoosh.state import LineComment
+from swoosh.task_ids import task_id
+
+routes = web.RouteTableDef()
+
+COMMENTS_REASON = "see the comments on the lines"
+"""The reason of a rejection for which the user has written only comments."""
+
+NotEmpty = Annotated[str, msgspec.Meta(min_length=1)]
+
+
+class Done(msgspec.Struct, frozen=True):
+    """The answer to an action that was carried out: a sentence for the user, and the task that it was about."""
+
+    message: str
+    task: str | None = None
+
+
+class Action(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The body of a request. An unknown member is refused, since it could be something that the user has written."""
+
+    idem_key: Annotated[str, msgspec.Meta(min_length=1, max_length=200)]
+
+    async def take(self, board: Board) -> Outcome:
+        """Propose the step."""
+        raise NotImplementedError
+
+    def done(self) -> Done:
+        """What to answer once the step is accepted."""
+        raise NotImplementedError
+
+
+class Add(Action, frozen=True):
+    """A new task. Its id is made from ``id``, or else from the title."""
+
+    title: str
+    text: str = ""
+    after: tuple[str, ...] = ()
+    id: str = ""
+
+    async def take(self, board: Board) -> Outcome:
+        entry = Entry(self._name(), _required(self.title, "title"), self.text, self.after)
+        return await board.add(new_tasks([entry], ()), idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"Added {self._name()}.", self._name())
+
+    def _name(self) -> str:
+        return task_id(self.id.strip() or self.title.strip())
+
+
+class Edit(Action, frozen=True):
+    """Another title or text. One that is not given stays."""
+
+    task: str
+    title: str | None = None
+    text: str | None = None
+
+    async def take(self, board: Board) -> Outcome:
+        title = None if self.title is None else _required(self.title, "title")
+        return await steering.edit(board, self.task, title, self.text, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"{self.task} is changed.", self.task)
+
+
+class Comment(msgspec.Struct, frozen=True):
+    """A ``LineComment`` as the page spells it."""
+
+    file: str
+    line: int
+    text: str
+    quote: str = ""
+    removed: bool = False
+
+
+class Verdict(Action, frozen=True):
+    """``commit`` is the one that was on the screen. If the task has another by now, the step is refused."""
+
+    task: str
+    commit: NotEmpty
+    reason: str = ""
+    comments: tuple[Comment, ...] = ()
+
+
+class Approve(Verdict, frozen=True):
+    """Accepts a submission, so that it is merged."""
+
+    async def take(self, board: Board) -> Outcome:
+        if self.comments:
+            raise PageError(
+                HTTPStatus.CONFLICT,
+                "An approval cannot carry comments on lines, so yours would be lost. Request changes, or delete them.",
+            )
+        return await board.judge(self.task, self.commit, "approve", self.reason.strip(), idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"{self.task} is approved.", self.task)
+
+
+class Reject(Verdict, frozen=True):
+    """Sends a submission back. It needs a reason or comments."""
+
+    async def take(self, board: Board) -> Outcome:
+        reason = _required(self.reason.strip() or (COMMENTS_REASON if self.comments else ""), "reason")
+        comments = for_board(LineComment(**msgspec.structs.asdict(each)) for each in self.comments)
+        return await board.judge(self.task, self.commit, "reject", reason, comments=comments, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"Changes to {self.task} are requested.", self.task)
+
+
+class Answer(Action, frozen=True):
+    """The answer to the question with which an attempt has ended."""
+
+    task: str
+    text: str
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.answer(self.task, _required(self.text, "answer"), idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"{self.task} is open again; the next attempt gets your answer.", self.task)
+
+
+class AnswerRequest(Action, frozen=True):
+    """The answer to request ``number`` of a running attempt: the id of a choice, or text if there are none."""
+
+    task: str
+    attempt: int
+    number: int
+    answer: str
+
+    async def take(self, board: Board) -> Outcome:
+        answer = _required(self.answer, "answer")
+        return await board.answer_request(self.task, self.attempt, self.number, answer, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done("The agent goes on with your answer.", self.task)
+
+
+class Message(Action, frozen=True):
+    """A message for the agent that works on a task, and for later ones."""
+
+    task: str
+    text: str
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.message(self.task, _required(self.text, "message"), idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done("Your message is sent.", self.task)
+
+
+class Stop(Action, frozen=True):
+    """Keeps agents off a task until it is retried."""
+
+    task: str
+    reason: str = ""
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.stop(self.task, self.reason.strip() or steering.STOP_REASON, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"{self.task} is stopped until you retry it.", self.task)
+
+
+class Retry(Action, frozen=True):
+    """Opens a task again. The next attempt gets ``reason`` as a hint."""
+
+    task: str
+    reason: str = ""
+
+    async def take(self, board: Board) -> Outcome:
+        return await steering.retry(board, self.task, self.reason, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"{self.task} is open again.", self.task)
+
+
+class Drop(Action, frozen=True):
+    """Takes a task off the board."""
+
+    task: str
+    reason: str = ""
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.drop(self.task, self.reason.strip() or steering.DROP_REASON, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"{self.task} is dropped.", self.task)
+
+
+class Pause(Action, frozen=True):
+    """Lets no attempt begin. With ``now``, the running ones stop too."""
+
+    now: bool = False
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.pause(now=self.now, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done(f"The agents are paused. Running attempts {'save their work and stop' if self.now else 'finish'}.")
+
+
+class Resume(Action, frozen=True):
+    """Ends a pause."""
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.resume(idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done("The agents go on.")
+
+
+class Budgets(Action, frozen=True):
+    """Budgets as a person writes them, such as ``5usd, 2M`` or ``none``. One that is not given stays."""
+
+    task: str | None = None
+    day: str | None = None
+
+    async def take(self, board: Board) -> Outcome:
+        try:
+            task, day = (
+                None if text is None else parse_budget(text.strip() or "none") for text in (self.task, self.day)
+            )
+        except ValueError as error:
+            raise PageError(HTTPStatus.BAD_REQUEST, as_sentence(str(error))) from None
+        return await board.set_budgets(task=task, day=day, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done("The budgets are set.")
+
+
+ACTIONS: dict[str, type[Action]] = {
+    "add": Add,
+    "edit": Edit,
+    "approve": Approve,
+    "reject": Reject,
+    "answer": Answer,
+    "answer-request": AnswerRequest,
+    "message": Message,
+    "stop": Stop,
+    "retry": Retry,
+    "drop": Drop,
+    "pause": Pause,
+    "resume": Resume,
+    "budgets": Budgets,
+}
+
+
+@routes.post("/local/actions/{name}")
+async def post_action(request: web.Request) -> web.Response:
+    """Carry out an action. 504 means that the outcome is unknown; after any other error, no step was taken."""
+    name = request.match_info["name"]
+    if name not in ACTIONS:
+        raise PageError(HTTPStatus.NOT_FOUND, f"There is no such action. There are: {', '.join(ACTIONS)}.")
+    try:
+        action = msgspec.json.decode(await request.read(), type=ACTIONS[name])
+    except UNREADABLE as error:
+        raise PageError(HTTPStatus.BAD_REQUEST, f"The request is not valid: {error}.") from None
+    _refuse_secrets(action)
+    try:
+        outcome = await action.take(request.app[PAGE].board)
+    except Invalid as error:
+        raise PageError(HTTPStatus.BAD_REQUEST, as_sentence(f"the request is not valid: {error}")) from None
+    if isinstance(outcome, Refused | Unknown):
+        raise _error_for(outcome)
+    return json_response(action.done())
+
+
+def _required(text: str, what: str) -> str:
+    if not text.strip():
+        raise PageError(HTTPStatus.BAD_REQUEST, f"The {what} is empty.")
+    return text.strip()
+
+
+def _refuse_secrets(action: Action) -> None:
+    """A step with a secret would quarantine the project. Comments are redacted instead, since they quote code."""
+    for name in ("title", "text", "reason", "answer"):
+        if (text := getattr(action, name, None)) and scanner().redact_text(text) != text:
+            raise PageError(
+                HTTPStatus.BAD_REQUEST,
+                f"The {name} seems to contain a secret, and the log would keep it for good. Leave it out, and say "
+                "where the agent finds it.",
+            )
+
+
+def _error_for(outcome: Refused | Unknown) -> PageError:
+    if isinstance(outcome, Unknown):
+        return PageError(
+            HTTPStatus.GATEWAY_TIMEOUT,
+            "The cluster has not answered in time, so this may or may not have been done. It is safe to try again.",
+            "OUTCOME_UNKNOWN",
+        )
+    if outcome.code == Code.IDEM_KEY_REUSED:
+        sentence = "An earlier version of this request was carried out. See what it did before you send another."
+        return PageError(HTTPStatus.CONFLICT, sentence, outcome.code)
+    if outcome.code == Code.NO_LEADER:
+        sentence = "The cluster does not answer, so nothing was done. Try again in a moment."
+        return PageError(HTTPStatus.SERVICE_UNAVAILABLE, sentence, outcome.code)
+    return PageError(HTTPStatus.CONFLICT, as_sentence(why_not(outcome)), outcome.code)

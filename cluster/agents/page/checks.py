@@ -1,0 +1,60 @@
+"""``GET /local/check-output``: what a check has printed, if it ran on this machine."""
+
+from __future__ import annotations
+
+import os
+import re
+from http import HTTPStatus
+from typing import BinaryIO
+
+import msgspec
+from aiohttp import web
+
+from cluster.agents.merging.check_output import output_file
+from cluster.agents.page.context import PAGE
+from cluster.agents.page.responses import PageError, json_response, parameter
+from cluster.agents.transcripts.scrubbing import scrubber_for
+
+routes = web.RouteTableDef()
+
+START_BYTES, END_BYTES = 64 << 10, 448 << 10
+"""How much is sent of a longer output. Programs say at the end what went wrong."""
+_HASH = re.compile(r"sha256-[0-9a-f]{64}")
+
+
+class CheckOutput(msgspec.Struct, frozen=True):
+    """The output without secrets and colours. If ``left_out`` bytes are missing, a line in the text says where."""
+
+    text: str
+    left_out: int
+    file: str
+
+
+@routes.get("/local/check-output")
+async def get_check_output(request: web.Request) -> web.Response:
+    """The output whose hash is the parameter ``output``."""
+    page, output = request.app[PAGE], parameter(request, "output")
+    if not _HASH.fullmatch(output):
+        raise PageError(HTTPStatus.BAD_REQUEST, "The parameter output must be a hash, sha256-….")
+    path = output_file(page.home, output)
+    try:
+        with path.open("rb") as file:
+            start, left_out, end = _start_and_end(file)
+    except FileNotFoundError:
+        sentence = "This machine does not have the output. The check ran elsewhere, or its output has been deleted."
+        raise PageError(HTTPStatus.NOT_FOUND, sentence) from None
+    gap = f"[{left_out:,} bytes are left out here. The whole output is in {path}]\n" if left_out else ""
+    scrub = scrubber_for(page.logs).scrub
+    text = scrub(start.decode(errors="replace")) + gap + scrub(end.decode(errors="replace"))
+    return json_response(CheckOutput(text, left_out, str(path)))
+
+
+def _start_and_end(file: BinaryIO) -> tuple[bytes, int, bytes]:
+    """The first lines, the number of bytes between, and the last lines. Half a line could hide half a secret."""
+    size = os.fstat(file.fileno()).st_size
+    if size <= START_BYTES + END_BYTES:
+        return file.read(), 0, b""
+    start = file.read(START_BYTES)
+    file.seek(size - END_BYTES)
+    start, end = start[: start.rfind(b"\n") + 1], file.read(END_BYTES).partition(b"\n")[2]
+    return start, size - len(start) - len(end), end

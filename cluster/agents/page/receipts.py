@@ -1,0 +1,94 @@
+"""``GET /local/receipt``: the receipt of a merged task, verified as `swoosh audit` verifies it."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from http import HTTPStatus
+
+import msgspec
+from aiohttp import web
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.home import Home, keys_to_trust
+from cluster.agents.page.context import PAGE
+from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
+from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.receipts.audit import Audit, Demands, audit
+from cluster.agents.receipts.history import read_history
+from cluster.agents.receipts.text import merge_facts
+from cluster.agents.receipts.trust import parse_trust
+from cluster.agents.receipts.verify import Merge
+
+routes = web.RouteTableDef()
+
+
+class ReceiptStatus(StrEnum):
+    """What the audit of a merge has found."""
+
+    VERIFIED = "verified"
+    FAILED = "failed"
+    MISSING = "missing"
+
+
+class Fact(msgspec.Struct, frozen=True):
+    """One row of a receipt, such as who approved the work."""
+
+    label: str
+    text: str
+
+
+class ReceiptView(msgspec.Struct, frozen=True):
+    """The result for the merge ``commit``. ``command`` verifies the same in a terminal."""
+
+    status: ReceiptStatus
+    summary: str
+    commit: str
+    facts: tuple[Fact, ...] = ()
+    faults: tuple[str, ...] = ()
+    command: str | None = None
+
+
+@routes.get("/local/receipt")
+async def get_receipt(request: web.Request) -> web.Response:
+    """The receipt of the task that the parameter ``task`` names."""
+    page, name = request.app[PAGE], parameter(request, "task")
+    rules, tasks = (await page.snapshot()).board
+    if name not in tasks or not tasks[name].merged:
+        raise PageError(HTTPStatus.NOT_FOUND, f"There is no merged task {one_line(name)}, and so no receipt.")
+    commit, branches = tasks[name].merged, Branches(page.home.git_folder, page.home.remote)
+    if not await branches.obtain(commit):
+        return json_response(ReceiptView(ReceiptStatus.MISSING, "This repository lacks the merge commit.", commit))
+    found, revision = await _audit_batch(page.home, branches, commit, rules.target)
+    merge = _merge_at(found, commit)
+    faults = tuple(as_sentence(one_line(each.reason)) for each in found.faults if each.commit == commit)
+    is_ours = merge and (merge.project, merge.task, merge.submission) == (page.board.project, name, tasks[name].commit)
+    if not faults and not is_ours:
+        summary = "The merge commit has no receipt for this work. A forge, a person or an older version merged it."
+        return json_response(ReceiptView(ReceiptStatus.MISSING, summary, commit))
+    status, summary = ReceiptStatus.VERIFIED, "The receipt is signed by trusted keys, and fits the merge commit."
+    if faults:
+        status, summary = ReceiptStatus.FAILED, "The receipt fails the audit."
+    facts = tuple(Fact(label.capitalize(), text) for label, text in merge_facts(merge).items()) if merge else ()
+    return json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
+
+
+async def _audit_batch(home: Home, branches: Branches, commit: str, target: str) -> tuple[Audit, str]:
+    """Audit a merge and the rest of its batch, whose last commit has the checked tree. Also returns that range."""
+    trust = parse_trust(await keys_to_trust(home))
+    has_parent = await branches.has(f"{commit}~1")
+
+    async def until(end: str) -> tuple[Audit, str]:
+        history = await read_history(home.top, [f"{commit}~1..{end}" if has_parent else end])
+        return audit(history, trust, Demands()), f"{commit[:SHORT]}~1..{end[:SHORT]}" if has_parent else end[:SHORT]
+
+    alone = await until(commit)
+    merge = _merge_at(alone[0], commit)
+    if merge is None or merge.checked_at or not (tip := await branches.tip(target)):
+        return alone
+    later = await branches.git("rev-list", "--first-parent", "--ancestry-path", "--reverse", f"{commit}..{tip}", "--")
+    rest = later.split()[: merge.check.batch_size - merge.batch_position]
+    return await until(rest[-1]) if rest else alone
+
+
+def _merge_at(found: Audit, commit: str) -> Merge | None:
+    return next((each for each in found.merges if each.commit == commit), None)
