@@ -83,6 +83,14 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
 @click.option("--port", type=click.IntRange(1, 65_000), help="Of the first node. Default: a free one from 8101.")
 @click.option("--page-port", type=click.IntRange(1, 65_535), help="Of the page. Default: the last one, or a free one.")
+@click.option(
+    "--allow-host",
+    "hosts",
+    multiple=True,
+    metavar="NAME",
+    help="Let the nodes answer to this name too, such as that of a tunnel. May be repeated. Default: only localhost "
+    "and IP addresses.",
+)
 @click.option("--join", metavar="URL", help="Use the cluster there instead of running one; several URLs with commas.")
 @key_option(
     "With --join: a key with the roles operator and admin, for councils also proposer:*", required=False, known=False
@@ -109,6 +117,7 @@ def up(
     nodes: str | None,
     port: int | None,
     page_port: int | None,
+    hosts: tuple[str, ...],
     join: str | None,
     key: Key | None,
     token_file: Path | None,
@@ -122,6 +131,7 @@ def up(
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
+    from cluster.config.values import is_host_name
 
     context = click.get_current_context()
     for name in _NEED_AGENT if agent is None else ():
@@ -135,9 +145,13 @@ def up(
         raise click.UsageError(f"--cache takes a folder inside the repository, such as .cache, and not {outside[0]}")
     if join and (nodes or port):
         raise click.UsageError("--join uses nodes that run elsewhere: leave out --nodes and --port")
+    if join and hosts:
+        raise click.UsageError("--allow-host belongs to the `swoosh up` that runs the nodes: leave it out with --join")
+    if wrong := [name for name in hosts if not is_host_name(name)]:
+        raise click.UsageError(f"--allow-host takes a name without a port, such as pat.example.org, and not {wrong[0]}")
     if join and key is None:
         raise click.UsageError("--join needs --key: a key that the cluster knows as operator and admin")
-    cluster: OwnCluster | Join = OwnCluster(int(nodes) if nodes else None, port)
+    cluster: OwnCluster | Join = OwnCluster(int(nodes) if nodes else None, port, hosts)
     try:
         if join and key:
             cluster = Join(tuple(map(address, join.replace(",", " ").split())), key, token_file, project)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from ipaddress import ip_network
 
 from cluster.config import providers
-from cluster.config.values import is_address, is_listen_address
+from cluster.config.values import is_address, is_host_name, is_listen_address
 from cluster.providers.backbeat import Settings as Backbeat
 from cluster.providers.bubble import Bubble
 from cluster.providers.environment import Hook
@@ -37,12 +37,22 @@ class Http(Section, frozen=True):
     """Proposals per second that one address may send to this node; 0 means unlimited."""
     read_tokens: Live[str] = ""
     """Sealed file of bearer tokens, one of which every read needs; without it, reads are open."""
+    hosts: str = ""
+    """Host names, separated by commas. If there are any, a request for another name needs a token, unless it is a
+    proposal or a webhook. IP addresses are always admitted."""
     trusted_proxies: tuple[str, ...] = ()
     """Addresses or networks of proxies whose `X-Forwarded-For` header names the real caller."""
+
+    def host_names(self) -> list[str]:
+        """The names in ``hosts``, in lower case and without a dot at the end."""
+        return [name.lower().removesuffix(".") for name in self.hosts.replace(",", " ").split()]
 
     def faults(self) -> Iterator[str]:
         if not is_listen_address(self.listen):
             yield f"http.listen: expected host:port, or :port for every interface, got {self.listen[:80]!r}"
+        for name in self.host_names():
+            if not is_host_name(name):
+                yield f"http.hosts: expected names without a port, such as swoosh.example.org, got {name[:80]!r}"
         for text in self.trusted_proxies:
             if not _is_network(text):
                 yield f"http.trusted_proxies: expected an address or a network such as 10.0.0.0/8, got {text[:80]!r}"

@@ -87,6 +87,7 @@ class Config:
     history: Limits
     install_rate: int
     read_tokens: tuple[Secret, ...]
+    hosts: frozenset[str]
     disk_free_min: int
     policy: Policy
     outbound: Outbound
@@ -223,6 +224,7 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
             history=Limits(size=file.history.keep_mib << 20, age_us=file.history.keep_days * DAY_US),
             install_rate=file.install.mib_per_second << 20,
             read_tokens=read_tokens,
+            hosts=frozenset(file.http.host_names()),
             disk_free_min=file.disk.free_min_mib << 20,
             policy=policy(files.used_path(file.policy.file)) if file.policy.file else BUILT_IN,
             outbound=replace(file.outbound, authorities=str(files.path(file.outbound.authorities) or "")),

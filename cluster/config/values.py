@@ -34,6 +34,11 @@ def _is_host(text: str) -> bool:
         return False
 
 
+def is_host_name(text: str) -> bool:
+    """Whether this is a name as a `Host` header has it, without the port."""
+    return re.fullmatch(r"[\w-]+(?:\.[\w-]+)*\.?", text, re.ASCII) is not None
+
+
 def is_listen_address(text: str) -> bool:
     """Whether a server can listen here: ``host:port``, or ``:port`` for every interface."""
     return is_address(text) or (text.startswith(":") and is_address(f"*{text}"))

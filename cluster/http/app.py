@@ -22,6 +22,7 @@ from cluster.http import (
     earlier,
     health,
     hmmm,
+    hosts,
     members,
     next_steps,
     outboxes,
@@ -80,6 +81,8 @@ SERVED_COLD = frozenset({"/health", "/members", "/health/live", "/metrics", *_WE
 OPEN_TO_ALL = frozenset({"/health", "/metrics", *health.PROBES, *page.PATHS})
 """These routes need no token, so monitors and load balancers can read them, and the page can ask for one. WHOOSH's
 routes check tokens themselves."""
+SIGNED = frozenset({"/transition", "/transitions", *_WEBHOOKS})
+"""What is posted to these routes proves its sender, so it may come for any host name, such as that of a tunnel."""
 UNCHECKED: web.AppKey[list[str]] = web.AppKey("unchecked")
 """How the paths begin that `_check_access` leaves to the guest that serves them."""
 READ_ADVICE = "Send Authorization: Bearer and a read token of this node, or a valid service token or JWT with a role."
@@ -96,7 +99,7 @@ def public_app(
 ) -> web.Application:
     """Build the public application. Every node serves all of it."""
     limits = limits or Limits()
-    outermost_first = (_limit_time, _log_refusals, _answer_errors, access.cross_origin, _check_access)
+    outermost_first = (_limit_time, _log_refusals, _answer_errors, _check_host, access.cross_origin, _check_access)
     app = web.Application(middlewares=[*outermost_first, shared_answers.share])
     app[NODE], app[LIMITS], app[METRICS], app[TRACES] = node, limits, metrics, traces
     config, clock = node.config, node.clock
@@ -169,16 +172,15 @@ async def _log_refusals(request: web.Request, handler: Handler) -> web.StreamRes
 @web.middleware
 async def _answer_errors(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Turn every error into a response in SWOOSH's format."""
-    node = request.app[NODE]
     try:
         return await handler(request)
     except responses.Ended as ended:
         if isinstance(ended.answer, web.Response):
             return ended.answer
         await hold_back(request, [ended.answer])
-        return transition.respond(node, ended.answer)
+        return transition.respond(request, ended.answer)
     except Malformed as error:
-        return transition.respond(node, Refused(error.code, (error.reason,), asked(request).project))
+        return transition.respond(request, Refused(error.code, (error.reason,), asked(request).project))
     except responses.RoutingError as error:
         return responses.routing(error, _path(request))
     except Exception as error:
@@ -190,6 +192,17 @@ async def _answer_errors(request: web.Request, handler: Handler) -> web.StreamRe
 def _path(request: web.Request) -> str:
     """The path of a request, with secrets redacted."""
     return request.app[NODE].secret_check.scanner.redact_text(request.path)
+
+
+@web.middleware
+async def _check_host(request: web.Request, handler: Handler) -> web.StreamResponse:
+    """Refuse a request for a foreign host name, unless it has a token or is signed."""
+    host = request.headers.get("Host")
+    if hosts.is_foreign(host, request.app[NODE].config.hosts) and not _has_token(request):
+        asked(request).is_foreign = True
+        if request.method != "POST" or request.path not in SIGNED:
+            raise access.Denied(Code.NOT_AUTHORISED, hosts.why_refused(host or ""), do=hosts.ADVICE)
+    return await handler(request)
 
 
 @web.middleware
@@ -214,9 +227,13 @@ async def _check_access(request: web.Request, handler: Handler) -> web.StreamRes
 
 def _may_read(request: web.Request) -> bool:
     """Whether a read is allowed: the route is open to all or checks tokens itself, or the request has a read token."""
+    is_open = not request.app[NODE].config.read_tokens or request.path in OPEN_TO_ALL
+    return is_open or access.is_of_whoosh(request.path) or _has_token(request)
+
+
+def _has_token(request: web.Request) -> bool:
+    """Whether a request has a read token, or the token of a caller with a role."""
     tokens = request.app[NODE].config.read_tokens
-    if not tokens or request.path in OPEN_TO_ALL or access.is_of_whoosh(request.path):
-        return True
     offered = token_in(request.headers.get("Authorization", "")).encode(errors="replace")
     return any(hmac.compare_digest(offered, known.encode()) for known in tokens) or access.holds_token(request)
 
@@ -247,7 +264,8 @@ async def _add_node_headers(request: web.Request, response: web.StreamResponse) 
     if node.stopping:
         response.force_close()  # so that the next request goes to another node
         response.headers["Connection"] = "close"
-    response.headers.setdefault(responses.STATE_HASH, "" if project is None else project.state_hash)
+    shown = "" if project is None or asked(request).is_foreign else project.state_hash
+    response.headers.setdefault(responses.STATE_HASH, shown)
     response.headers.pop("Server", None)  # aiohttp names itself
     for name, value in node_headers(node).items():
         response.headers.setdefault(name, value)

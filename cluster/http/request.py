@@ -77,6 +77,7 @@ class Asked:
         consistency: how recent the state must be that a read shows.
         dry_run: nothing may change, and nothing is recorded.
         is_current: everything committed when the request came is applied here.
+        is_foreign: it names a foreign host and has no token, so a refusal tells nothing about a project.
     """
 
     due: float
@@ -85,6 +86,7 @@ class Asked:
     consistency: str = LINEARIZABLE
     dry_run: bool = False
     is_current: bool = False
+    is_foreign: bool = False
 
 
 ASKED = web.RequestKey("asked", Asked)

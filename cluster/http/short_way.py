@@ -21,7 +21,7 @@ import msgspec
 import structlog
 from aiohttp import web
 
-from cluster.http import access, checks, responses, state, transition
+from cluster.http import access, checks, hosts, responses, state, transition
 from cluster.http.door import claimed
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.rate import METERS, network
@@ -101,6 +101,8 @@ class ShortWay:
         line, _, rest = head.partition(b"\r\n")
         headers = ordinary(rest) if end and len(rest) <= HEADERS_BYTES_MAX else None
         if headers is None or int(headers.get(b"content-length", 0)) != len(body) or len(body) > limits.BODY_BYTES_MAX:
+            return None
+        if (admitted := self._node.config.hosts) and hosts.is_foreign(headers[b"host"].decode(), admitted):
             return None
         if line == PROPOSAL and body:
             return self._read_proposal(address, headers, body)
@@ -233,13 +235,13 @@ class ShortWay:
 
 @lru_cache(maxsize=1_024)
 def ordinary(headers: bytes) -> dict[bytes, bytes] | None:
-    """{lower-case name: the length, for Content-Length} if every header is ordinary and appears once; else None."""
+    """{lower-case name: value} if every header is ordinary and appears once; else None."""
     seen: dict[bytes, bytes] = {}
     for line in headers.split(b"\r\n"):
-        found = _ORDINARY.fullmatch(line)
-        if found is None or (name := line.partition(b":")[0].lower()) in seen:
+        name, _, value = line.partition(b":")
+        if not _ORDINARY.fullmatch(line) or name.lower() in seen:
             return None
-        seen[name] = found[5] or b""
+        seen[name.lower()] = value.strip()
     return seen if b"host" in seen else None
 
 

@@ -91,7 +91,7 @@ async def submit(
     answers: list[Answer] = []
     for item in admitted:
         if isinstance(item, Refused | Unavailable):
-            answers.append(with_head(node, item))
+            answers.append(_completed(request, item))
         else:
             answers.extend(islice(judged, answer_count(item)))
     for answer in answers if not dry_run else ():
@@ -110,9 +110,17 @@ def count(app: web.Application, answer: Answer, received: float) -> None:
         traces.on_answer(answer)
 
 
-def respond(node: Node, answer: Answer) -> web.Response:
+def respond(request: web.Request, answer: Answer) -> web.Response:
     """The response for an answer that was given before the node was asked."""
-    return responses.respond(with_head(node, answer))
+    return responses.respond(_completed(request, answer))
+
+
+def _completed(request: web.Request, answer: Answer) -> Answer:
+    """As ``with_head``. A request for a foreign host may come from anybody, so it does not get the project's state."""
+    node = request.app[NODE]
+    if asked(request).is_foreign and isinstance(answer, Refused):
+        return node.secret_check.unquoted(answer)
+    return with_head(node, answer)
 
 
 def with_head(node: Node, refused: Answer) -> Answer:

@@ -77,6 +77,7 @@ class Desk:
     insecure: bool = False
     clock: Clock = field(default_factory=SystemClock)
     read_tokens: tuple[str, ...] = ()
+    hosts: frozenset[str] = frozenset()
     rate_per_signer: int = 0
     rate_per_project: int = 0
     rate_per_ip: int = 0
@@ -106,6 +107,7 @@ class Desk:
         self.config = SimpleNamespace(
             node_id="n1",
             read_tokens=self.read_tokens,
+            hosts=self.hosts,
             trusted_proxies=tuple(map(ip_network, self.trusted_proxies)),
             whoosh=self.whoosh,
             issues=self.issues,

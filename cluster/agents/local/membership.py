@@ -31,10 +31,14 @@ START_SECONDS = 30.0
 
 @dataclass(frozen=True, slots=True)
 class OwnCluster:
-    """The size and first port of the cluster that a new repository gets. None is the default, or what it has."""
+    """The size and first port of the cluster that a new repository gets. None is the default, or what it has.
+
+    ``hosts`` are the names to which its nodes answer in this run, besides localhost.
+    """
 
     nodes: int | None = None
     port: int | None = None
+    hosts: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +103,7 @@ def own_nodes(
         home.join(Membership(LocalNodes(folder, clock, say).endpoints, _project_name(home.top.name)), Key.load(key))
     if not folder.exists():
         return None
-    nodes = LocalNodes(folder, clock, say)
+    nodes = LocalNodes(folder, clock, say, wanted.hosts)
     if wanted.nodes and wanted.nodes != len(nodes.names):
         raise ValueError(f"the cluster of {home.top} has {len(nodes.names)} nodes; leave out --nodes {wanted.nodes}")
     if taken := _taken(nodes.ports):

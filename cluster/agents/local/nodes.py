@@ -6,7 +6,7 @@ import asyncio
 import json
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.agents.workspace.resources import shortage
@@ -28,11 +28,13 @@ class NodeFailed(Exception):
 class LocalNodes:
     """Runs the nodes of the cluster in ``folder``, and restarts any that ends by itself.
 
-    A node that ends on a full disk is started again only when there is room, however long that takes.
+    A node that ends on a full disk is started again only when there is room, however long that takes. The nodes answer
+    only to localhost, IP addresses and the names in ``hosts``.
     """
 
-    def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None]) -> None:
+    def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None], hosts: Sequence[str] = ()) -> None:
         self._folder, self._clock, self._say = folder, clock, say
+        self._variables = {"SWOOSH_HTTP_HOSTS": ",".join(["localhost", *hosts])}
         document = json.loads((folder / "cluster.json").read_text())
         self.cluster_id: str = document["cluster_id"]
         nodes = document["nodes"]
@@ -79,7 +81,7 @@ class LocalNodes:
             return await asyncio.create_subprocess_exec(
                 *(sys.executable, "-m", "cluster", "serve", "--config", str(self._configs[node])),
                 stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
-                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES,
+                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES, env=os.environ | self._variables,
             )  # fmt: skip
 
     async def _stop(self, process: asyncio.subprocess.Process) -> None:

@@ -1,0 +1,45 @@
+"""Checks the `Host` header, on a node that has `http.hosts`.
+
+A web page can have its own name point to this machine (DNS rebinding). The browser then lets it read the node's
+answers, and sends the page's name as `Host`. An IP address cannot be used so, and is always admitted.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from functools import lru_cache
+from ipaddress import ip_address
+
+_HOST = re.compile(r"(?:\[(?P<ipv6>[^\]]+)\]|(?P<name>[^:\[\]]+))(?::\d*)?")
+ADVICE = "Use the node's IP address or localhost, have the name admitted, or send a token that the node knows."
+
+
+def is_foreign(host: str | None, admitted: Collection[str]) -> bool:
+    """Whether a node that admits these names must refuse a request with this header. Browsers always send one."""
+    if not admitted or host is None:
+        return False
+    found = _HOST.fullmatch(host)
+    if found is None:
+        return True
+    name = (found["ipv6"] or found["name"]).lower()
+    return name.removesuffix(".") not in admitted and not _is_address(name)
+
+
+def why_refused(host: str) -> str:
+    """The reason for the refusal. It names the option, because clients show the reason and not always the advice."""
+    name = found["name"] if (found := _HOST.fullmatch(host)) and found["name"] else "NAME"
+    name = name if re.fullmatch(r"[\w.-]{1,253}", name, re.ASCII) else "NAME"
+    return (
+        f"this node does not answer to the name {name}; whoever runs it can admit the name with "
+        f"`swoosh up --allow-host {name}`, or else in http.hosts"
+    )
+
+
+@lru_cache(maxsize=64)
+def _is_address(name: str) -> bool:
+    try:
+        ip_address(name)
+    except ValueError:
+        return False
+    return True
