@@ -25,8 +25,14 @@ HERE = ("127.0.0.1", "localhost")
 @click.group(invoke_without_command=True, epilog="Example: swoosh mcp install")
 @click.option("--name", default="agent", show_default=True, help="What the board calls the agent: a-z, 0-9, hyphens.")
 @click.option("--listen", metavar="HOST:PORT", help="Serve HTTP instead, for several agents: /mcp/ada is ada.")
+@click.option(
+    "--allow-other-users",
+    "other_users",
+    is_flag=True,
+    help="With --listen: admit all users of this machine. They can then add tasks, which agents do with your rights.",
+)
 @click.pass_context
-def mcp(ctx: click.Context, name: str, listen: str | None) -> None:
+def mcp(ctx: click.Context, name: str, listen: str | None, other_users: bool) -> None:
     """Offer the tasks of this repository's project to a coding agent, as tools.
 
     The agent's program starts this command itself and speaks the Model Context Protocol with it over standard input and
@@ -34,9 +40,11 @@ def mcp(ctx: click.Context, name: str, listen: str | None) -> None:
     """
     if ctx.invoked_subcommand:
         return
+    if other_users and not listen:
+        raise click.UsageError("--allow-other-users needs --listen, such as --listen 127.0.0.1:8200")
     try:
         check_ids("--name", name)
-        run(until_stopped(_over_http(listen) if listen else _over_stdio(name)))
+        run(until_stopped(_over_http(listen, other_users=other_users) if listen else _over_stdio(name)))
     except ModuleNotFoundError as error:
         fail(f"the package {error.name} is missing from this installation; install SWOOSH again with pip, pipx or uv")
     except (OSError, ValueError) as error:
@@ -51,15 +59,15 @@ async def _over_stdio(name: str) -> None:
     await over_stdio(Path.cwd(), name, SystemClock())
 
 
-async def _over_http(listen: str) -> None:
+async def _over_http(listen: str, *, other_users: bool) -> None:
     from cluster.agents.mcp.http import over_http
 
     host, _, port = listen.rpartition(":")
     if host not in HERE or not port.isdecimal():
-        raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT; callers are not asked who they are")
+        raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because callers show no token")
     with socket.create_server((host, int(port))) as listener:
         say(f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own")
-        await over_http(Path.cwd(), listener, SystemClock())
+        await over_http(Path.cwd(), listener, SystemClock(), other_users=other_users)
 
 
 @mcp.command(epilog="Example: swoosh mcp install claude codex")

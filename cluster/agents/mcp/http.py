@@ -3,8 +3,8 @@
 An agent's tasks are open again once it has neither called nor listened for half an hour. Older versions of the protocol
 have sessions, which a client can end sooner; since 2026-07-28 a server cannot tell that a client has ended.
 
-Callers are not asked who they are. So only this machine can reach the server, and a web page whose name was made to
-point here is refused.
+Callers show no token. So only this machine can reach the server, its other users are refused unless they are admitted,
+and so is a web page whose name was made to point here.
 """
 
 from __future__ import annotations
@@ -18,12 +18,13 @@ from pathlib import Path
 import uvicorn
 from mcp.server.transport_security import TransportSecurityMiddleware, TransportSecuritySettings
 from starlette.requests import Request
-from starlette.responses import PlainTextResponse
+from starlette.responses import PlainTextResponse, Response
 from starlette.types import Receive, Scope, Send
 
 from cluster.agents.mcp.server import server
 from cluster.agents.mcp.session import LazySession, joined
 from cluster.agents.mcp.tools import Tools
+from cluster.runtime import system
 from cluster.runtime.clock import Clock, done_by
 from swoosh.regions.tasks import check_ids
 
@@ -32,6 +33,10 @@ SILENT_SECONDS = 1_800.0
 LOOK_SECONDS = 30.0
 CLOSING_SECONDS = 1
 HERE = ("127.0.0.1", "localhost", "[::1]")
+OTHER_USER = (
+    "Only the user who started `swoosh mcp --listen` can use it. They can admit all users of this machine with "
+    "--allow-other-users.\n"
+)
 
 
 class Endpoint:
@@ -69,8 +74,8 @@ class Endpoint:
 class Application:
     """Passes each request to the endpoint of its agent, which is made at the first one."""
 
-    def __init__(self, where: Path, clock: Clock, group: asyncio.TaskGroup) -> None:
-        self._where, self._clock, self._group = where, clock, group
+    def __init__(self, where: Path, clock: Clock, group: asyncio.TaskGroup, *, other_users: bool) -> None:
+        self._where, self._clock, self._group, self._other_users = where, clock, group, other_users
         self._present: dict[str, Endpoint] = {}
         self._guard = TransportSecurityMiddleware(
             TransportSecuritySettings(
@@ -80,12 +85,18 @@ class Application:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         name = scope["path"].removeprefix(PATH)
-        answer = await self._guard.validate_request(Request(scope))
+        answer = self._refusal_of_user(scope) or await self._guard.validate_request(Request(scope))
         try:
             check_ids("the agent's name in the address", name)
         except ValueError as error:
             answer = answer or PlainTextResponse(f"{error}; use for example {PATH}ada\n", 404)
         await (answer or self._endpoint(name).serve)(scope, receive, send)
+
+    def _refusal_of_user(self, scope: Scope) -> Response | None:
+        ends = scope.get("server"), scope.get("client")
+        if self._other_users or (ends[0] and ends[1] and not system.is_other_user(ends[0], ends[1])):
+            return None
+        return PlainTextResponse(OTHER_USER, 403)
 
     def _endpoint(self, name: str) -> Endpoint:
         if name not in self._present:
@@ -102,9 +113,15 @@ class _Web(uvicorn.Server):
         yield
 
 
-async def over_http(where: Path, listener: socket.socket, clock: Clock) -> None:
-    """Serve agents until this is cancelled; then all of them leave."""
+async def over_http(where: Path, listener: socket.socket, clock: Clock, *, other_users: bool = False) -> None:
+    """Serve agents until this is cancelled; then all of them leave. ``other_users`` admits all users of the machine."""
     async with asyncio.TaskGroup() as group:
-        app = Application(where, clock, group)
-        settings = uvicorn.Config(app, log_level="warning", lifespan="off", timeout_graceful_shutdown=CLOSING_SECONDS)
+        app = Application(where, clock, group, other_users=other_users)
+        settings = uvicorn.Config(
+            app,
+            log_level="warning",
+            lifespan="off",
+            timeout_graceful_shutdown=CLOSING_SECONDS,
+            proxy_headers=False,  # else X-Forwarded-For would replace the address that tells who has connected
+        )
         await _Web(settings).serve([listener])
