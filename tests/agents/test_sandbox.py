@@ -13,6 +13,7 @@ from cluster.agents import names
 from cluster.agents.home import Membership, cache_folder, home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
 from cluster.agents.local.background import exclusively
+from cluster.agents.page.address import token_of
 from cluster.agents.workspace.sandbox import choose
 from swoosh.client import Key
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
@@ -69,6 +70,22 @@ async def test_an_agent_sees_no_key_but_its_own_and_no_other_workspace(user, mod
     search = f"grep -rl 'PRIVATE KEY' {user.folder}"
     assert len(user.sh(search).splitlines()) == 10
     assert inside(workspace, search) == f"{workspace.folder}/.git/swoosh/key.pem"
+
+
+@both
+async def test_an_agent_reads_neither_the_pages_token_nor_other_transcripts(user, mode):
+    home = await user.home()
+    home.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.generate())
+    token, logs = token_of(home), home.folder / "logs"
+    logs.mkdir()
+    for path in (logs / "lexer.1.log", logs / "lexer.1.jsonl"):
+        path.write_text("said in another attempt")
+    for profile in (".config/chromium/Default/Local Storage", ".mozilla/firefox/default", "snap/firefox/common"):
+        (user.home_folder / profile).mkdir(parents=True)
+        (user.home_folder / profile / "storage").write_text(token)
+    search = f"grep -rlsF -e {token} -e 'said in another attempt' {user.folder} || true"
+    assert len(user.sh(search).splitlines()) == 6
+    assert inside(await user.open(mode), f"env | grep -F {token} || {search}") == ""
 
 
 @both

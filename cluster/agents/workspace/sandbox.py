@@ -36,6 +36,16 @@ FORGE_VARIABLES = (
 _CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
 _CREDENTIALS_IN_CONFIG = ("gh", "glab-cli", "hub", "tea", "git/credentials")
 _CREDENTIAL_VARIABLES = ("GH_CONFIG_DIR", "GLAB_CONFIG_DIR", "XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
+_BROWSERS_IN_HOME = (".mozilla", ".librewolf", ".zen", ".local/share/epiphany", ".local/share/qutebrowser")
+_BROWSERS_IN_CONFIG = (
+    *("chromium", "google-chrome", "google-chrome-beta", "google-chrome-unstable", "microsoft-edge"),
+    *("BraveSoftware", "vivaldi", "opera", "mozilla"),
+)
+_PACKAGED_BROWSERS = (
+    *(f"snap/{name}" for name in ("firefox", "chromium", "brave", "opera", "vivaldi")),
+    *(f".var/app/{name}" for name in ("org.mozilla.firefox", "org.chromium.Chromium", "com.google.Chrome")),
+    *(f".var/app/{name}" for name in ("com.brave.Browser", "com.microsoft.Edge")),
+)
 _SIGNALS = "TERM,INT"
 _ORDINARY_ID = "1000"
 _UNPROTECTED = "Agents and checks can then change your checkout and your git settings, and read your keys."
@@ -125,7 +135,9 @@ class Sandbox:
     def _mounts(self, programs: Sequence[str], writable: Sequence[Path]) -> list[tuple[Path, Access]]:
         """The paths that exist, outer ones first, since a mount covers all earlier ones below it."""
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
-        hidden = _existing(*self._keys(), *self._workspaces(), *(_credentials() if is_strict else ()))
+        hidden = _existing(
+            *self._keys(), *_browser_profiles(), *self._workspaces(), *(_credentials() if is_strict else ())
+        )
         settings = _existing(source.git_folder, source.lfs_folder, hooks_folder(source), *self._git_settings())
         named = _existing(*writable, *map(source.path, source.values("swoosh.writable")))
         paths = {
@@ -190,6 +202,12 @@ class Sandbox:
         if not path.exists() or path.read_text() != text:
             path.write_text(text)
         return path
+
+
+def _browser_profiles() -> Iterator[Path]:
+    """Where the usual browsers keep what pages have stored. The token of SWOOSH's page is among that."""
+    yield from (Path.home() / name for name in (*_BROWSERS_IN_HOME, *_PACKAGED_BROWSERS))
+    yield from (config_folder().parent / name for name in _BROWSERS_IN_CONFIG)
 
 
 def _credentials() -> Iterator[Path]:
