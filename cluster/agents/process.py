@@ -3,7 +3,7 @@
 The output goes straight to a file, so it is complete whatever happens to this process, and a command never waits for a
 reader. The command has a session of its own: Ctrl-C in a terminal does not reach it, and it cannot ask questions there.
 It ends together with everything that it has started in its folder, also servers in sessions of their own. If this
-process is killed, a watchdog ends them.
+process is killed, a watchdog ends them. A command that takes input while it runs gets ``Pipes``.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ import errno
 import mmap
 import os
 import signal
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from cluster.agents.interfaces import Command
@@ -31,15 +31,15 @@ FROZEN_SECONDS = 2.0
 LOG_BYTES_MAX = 32 << 20
 """Of a longer output, the file keeps the first ``HEAD_BYTES`` and the last ``END_BYTES``."""
 HEAD_BYTES, END_BYTES = 1 << 20, 4 << 20
-LINE_BYTES_MAX = 1 << 20
+LINE_BYTES_MAX, PIPED_LINE_BYTES_MAX = 1 << 20, 64 << 20
 GAP = b"\n[SWOOSH has left out the middle of this output, because it was too long]\n"
-_READ_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 16 << 10, 64 << 10
+_READ_BYTES, _PIPE_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 64 << 10, 16 << 10, 64 << 10
 _FOLDER = "SWOOSH_FOLDER"
 """The variable that tells a command its workspace."""
 
 
 class Output:
-    """The file with all that a command prints. It is emptied here; several commands may then append to it in turn.
+    """The file with all that a command prints. It is emptied here unless ``append`` is set; commands then add to it.
 
     ``on_line`` receives each line while the command runs, cut off after ``LINE_BYTES_MAX``. If lines come faster than
     it takes them, it misses some, but never those in the last ``END_BYTES``.
@@ -48,23 +48,115 @@ class Output:
         OSError: the file cannot be made.
     """
 
-    def __init__(self, path: Path, on_line: Callable[[str], None] | None = None) -> None:
+    def __init__(self, path: Path, on_line: Callable[[str], None] | None = None, *, append: bool = False) -> None:
         self.path, self.on_line = path, on_line
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(b"")
+        with path.open("a+b" if append else "w+b") as file:
+            if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
+                file.write(b"\n")
+            self._start = file.tell()
 
     def tail(self, lines: int = LINES, chars: int = CHARS) -> str:
         """The last lines so far, cleaned."""
         return tail(self.raw_tail(max(chars, _TAIL_BYTES)), lines, chars)
 
     def raw_tail(self, size: int = _TAIL_BYTES) -> str:
-        """The last ``size`` bytes as they were printed. They begin with a whole line, if they have one."""
+        """The last ``size`` bytes, without those of earlier runs. They begin with a whole line, if they have one."""
         with suppress(FileNotFoundError), self.path.open("rb") as file:
-            start = file.seek(max(file.seek(0, os.SEEK_END) - size, 0))
+            end = file.seek(0, os.SEEK_END)
+            first = self._start if self._start <= end else 0  # the file may have been shortened
+            start = file.seek(max(end - size, first))
             data = file.read(size)
-            whole = data.partition(b"\n")[2] if start else data
+            whole = data.partition(b"\n")[2] if start > first else data
             return (whole if whole.strip() else data).decode(errors="replace")
         return ""
+
+
+class Pipes:
+    """The standard input of one command, to which lines can be sent before and while it runs. Sending never blocks.
+
+    With ``on_line``, its standard output is a pipe too. Each line then arrives whole, at once, and apart from the
+    standard error, as a protocol needs it. It is also copied to the command's ``Output``.
+    """
+
+    def __init__(self, on_line: Callable[[bytes], None] | None = None) -> None:
+        self.is_open = True
+        """Whether more can be sent."""
+        self._on_line, self._unsent, self._line = on_line, bytearray(), bytearray()
+        self._input: int | None = None
+
+    def send(self, line: str) -> None:
+        """Send a line. It is dropped if the command's input is closed."""
+        if self.is_open:
+            self._unsent += line.encode(errors="replace") + b"\n"
+            self._write()
+
+    def close(self) -> None:
+        """End the command's input after what has been sent."""
+        self.is_open = False
+        self._write()
+
+    @contextmanager
+    def connected(self, log: int) -> Iterator[tuple[int, int]]:
+        """Yields the file descriptors of the command's standard input and output. ``log`` is that of its ``Output``."""
+        loop = asyncio.get_running_loop()
+        with ExitStack() as stack:
+            stdin, self._input = os.pipe()
+            stack.callback(os.close, stdin)  # while this end is open here, writing to the other one cannot fail
+            stack.callback(self._disconnect)
+            os.set_blocking(self._input, False)
+            self._write()
+            stdout = log
+            if self._on_line:
+                source, stdout = os.pipe()
+                stack.callback(os.close, source)
+                stack.callback(os.close, stdout)
+                os.set_blocking(source, False)
+                stack.callback(self._read_rest, source, log)
+                loop.add_reader(source, self._read, source, log)
+                stack.callback(loop.remove_reader, source)
+            yield stdin, stdout
+
+    def _write(self) -> None:
+        if self._input is None:
+            return
+        loop = asyncio.get_running_loop()
+        with suppress(BlockingIOError):
+            del self._unsent[: os.write(self._input, self._unsent)]
+        if self._unsent:
+            loop.add_writer(self._input, self._write)
+        elif self.is_open:
+            loop.remove_writer(self._input)
+        else:
+            self._disconnect()
+
+    def _disconnect(self) -> None:
+        if self._input is not None:
+            asyncio.get_running_loop().remove_writer(self._input)
+            os.close(self._input)
+        self.is_open, self._input = False, None
+
+    def _read(self, source: int, log: int, size: int = _PIPE_BYTES) -> None:
+        with suppress(BlockingIOError):
+            *ends, rest = os.read(source, size).split(b"\n")
+            for end in ends:
+                self._line += end
+                self._pass_line(log)
+            self._line += rest
+            if len(self._line) > PIPED_LINE_BYTES_MAX:
+                self._pass_line(log)
+
+    def _read_rest(self, source: int, log: int) -> None:
+        self._read(source, log, LINE_BYTES_MAX)  # no pipe holds more
+        if self._line:
+            self._pass_line(log)
+
+    def _pass_line(self, log: int) -> None:
+        line, self._line = bytes(self._line), bytearray()
+        with suppress(OSError):  # ``run`` notices a full disk
+            os.write(log, line + b"\n")
+        if self._on_line:
+            self._on_line(line)
 
 
 class _Follower:
@@ -152,37 +244,44 @@ async def run(
     output: Output,
     seconds: float,
     clock: Clock,
-    stdin: Path | None = None,
+    stdin: Path | Pipes | None = None,
     silence: float | None = None,
     held: Sequence[int] = (),
     is_hopeless: Callable[[], bool] = lambda: False,
+    is_waiting: Callable[[], bool] = lambda: False,
 ) -> Exit:
     """Run a command until it ends, has run for ``seconds``, or has printed nothing for ``silence`` seconds.
 
     It inherits the file descriptors ``held``. Once ``is_hopeless`` says so, it is stopped, and counts as having ended
-    with exit code 1. If this is cancelled, the command is stopped too.
+    with exit code 1. While ``is_waiting`` says that it waits for a person, it is not silent; once that wait is over,
+    its time is added to ``seconds``. If this is cancelled, the command is stopped too.
 
     Raises:
         OSError: it could not be started, or the disk is full.
     """
     with (
-        (stdin or Path(os.devnull)).open("rb") as source,
         output.path.open("a+b", buffering=0) as log,
         stopping(command.folder, held) as watchdog,
+        ExitStack() as streams,
     ):
+        if isinstance(stdin, Pipes):
+            source, sink = streams.enter_context(stdin.connected(log.fileno()))
+        else:
+            source, sink = streams.enter_context((stdin or Path(os.devnull)).open("rb")).fileno(), log.fileno()
         follower = _Follower(output, log.fileno())
         follower.check_room()
         environment = {**command.environment, _FOLDER: str(command.folder), MARK: watchdog.mark}
         process = await asyncio.create_subprocess_exec(
             *command.words, cwd=command.folder, env=environment, start_new_session=True, pass_fds=held,
-            stdin=source, stdout=log, stderr=log,
+            stdin=source, stdout=sink, stderr=log,
         )  # fmt: skip
         ended = asyncio.ensure_future(process.wait())
         try:
             watchdog.watch(process.pid)
-            result = await _watch(ended, follower, clock, seconds, silence, is_hopeless)
+            result = await _watch(ended, follower, clock, seconds, silence, is_hopeless, is_waiting)
         finally:
             await _stop(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
+            streams.close()
             follower.look()
             while follower.is_behind:
                 await clock.sleep(0)
@@ -199,19 +298,25 @@ async def _watch(
     seconds: float,
     silence: float | None,
     is_hopeless: Callable[[], bool],
+    is_waiting: Callable[[], bool],
 ) -> Exit:
     """Wait until the command has ended or has to be stopped."""
-    ran = last_output = 0.0
+    ran = last_output = waited = 0.0
     looked = clock.monotonic()
     while True:
         pause = BUSY_LOOK_SECONDS if follower.is_behind else LOOK_SECONDS
         has_ended = await done_by(clock, clock.monotonic() + pause, ended)
         before, looked = looked, clock.monotonic()
-        ran += looked - before if looked - before < FROZEN_SECONDS else pause
+        passed = looked - before if looked - before < FROZEN_SECONDS else pause
+        ran += passed
         if has_ended:
             return Exit(Stop.SIGNAL if ended.result() < 0 else Stop.EXITED, abs(ended.result()), ran)
         if follower.look():
             last_output = ran
+        if is_waiting():
+            last_output, waited = ran, waited + passed
+        else:
+            seconds, waited = seconds + waited, 0.0
         follower.check_room()
         if is_hopeless():
             return Exit(Stop.EXITED, 1, ran)

@@ -11,8 +11,8 @@ from cluster.agents.adapters.opencode import OpenCode
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.interfaces import Identity
 from cluster.agents.policy.runs import Stop
-from cluster.agents.runner import transcript
 from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, ProcessLauncher
+from cluster.agents.transcripts import files
 from cluster.runtime.clock import SystemClock
 from swoosh.hashing import digest_file
 from swoosh.state import AttemptCause, AttemptRole
@@ -113,7 +113,7 @@ async def test_a_run_has_its_limits(workspace, option, stop):
 
 
 async def test_the_prompt_names_the_script_for_a_check_that_cannot_be_permitted(workspace):
-    await prepare(workspace, claude(workspace, "cat > prompt"), job(check="A=1 make test")).run()
+    await prepare(workspace, claude(workspace, "head -n 1 > prompt"), job(check="A=1 make test")).run()
     assert f"`sh {workspace.scratch}/check.sh`" in (workspace.folder / "prompt").read_text()
 
 
@@ -136,13 +136,14 @@ async def test_what_opencode_writes_into_its_settings_is_taken_out_again(workspa
 
 
 async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeypatch):
-    monkeypatch.setattr(transcript, "BYTES_KEPT", 3 * 4096)
+    monkeypatch.setattr(files, "BYTES_KEPT", 6 * 4096)
     logs = tmp_path / "logs"
     for name in "abcde":
         await prepare(workspace, sh("true"), job(log_name=name)).run()
-    assert len(list(logs.iterdir())) == 5, "they may be in use"
+    assert len(list(logs.glob("*.log"))) == 5, "they may be in use"
     for age, name in enumerate("abcde"):
-        os.utime(logs / f"{name}.log", (age, age))
+        for file in logs.glob(f"{name}.*"):
+            os.utime(file, (age, age))
     (logs / "gone.log").symlink_to("nowhere")
     await prepare(workspace, sh("true"), job(log_name="f")).run()
     assert sorted(path.stem for path in logs.glob("?.log")) == list("cdef")

@@ -29,7 +29,7 @@ def install(folder: Path, *, work: str = WORK, review: str = REVIEW) -> None:
     events = (_INIT, {"type": "assistant", "message": {"role": "assistant", "content": [_TOOL_USE]}})
     script(
         folder / "claude",
-        f"""cat > /dev/null
+        f"""exec < /dev/null
 printf '%s\\n' {shlex.join(map(json.dumps, events))}
 if test "$SWOOSH_ROLE" = review; then
 {review}

@@ -24,7 +24,7 @@ class Invocation:
         variables: environment variables to add.
         writable: where the agent keeps its login and its sessions. A strict sandbox lets it write there.
         note: a sentence to add to the prompt.
-        reads_stdin: the prompt is its standard input.
+        reads_stdin: the prompt is its standard input. A reader that is a ``Conversation`` sends the prompt itself.
         insertions: text that the agent's program puts into files of the project on its own, by file name. It is taken
             out again, so that it is not submitted.
     """

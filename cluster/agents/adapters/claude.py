@@ -1,4 +1,4 @@
-"""Claude Code: `claude -p` with `--output-format stream-json`.
+"""Claude Code: `claude -p` with lines of JSON as its input and output.
 
 Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and
 both roles may run the check. The user's own settings of Claude Code may allow more.
@@ -6,24 +6,31 @@ both roles may run the check. The user's own settings of Claude Code may allow m
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, ClassVar
 
+from msgspec.structs import replace
+
 from cluster.agents.adapters.base import Invocation, McpClient
+from cluster.agents.adapters.conversation import Context, Conversation, introduced
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Error, Event, Message, Progress, Used
+from cluster.agents.adapters.events import Error, Event, Message, Progress, Thinking, ToolResult, Used
 from cluster.agents.adapters.structured import (
     CodingAgent,
+    EventReader,
     LoginProbe,
+    Sessions,
     check_commands,
     micros,
     state_folder,
-    tool_call,
     total,
 )
+from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
+from cluster.agents.process import Pipes
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _CAUSES = {
@@ -35,6 +42,7 @@ _CAUSES = {
     "server_error": AttemptCause.OUTAGE,
 }
 _BYPASS = "--dangerously-skip-permissions"
+_COST = re.compile(r"\w+ cost: +\$([0-9]{1,9}\.[0-9]{1,9})")
 _WHOLE_SHELL = re.compile(r"(?:^|[ ,])Bash(?:\(:?\*\))?(?:$|[ ,])")
 
 
@@ -54,6 +62,7 @@ class Claude(CodingAgent):
         AttemptCause.OUTAGE: r"API Error: (?:5\d\d |Repeated 529|Connection error|Unable to connect)",
     }
     mcp = McpClient(name, (name,), ".mcp.json", instructions="CLAUDE.md", edits_outside_its_folder=True)
+    sessions = Sessions("session_id", "--resume", counts_earlier_runs=True)
 
     @staticmethod
     def state() -> tuple[Path, ...]:
@@ -81,12 +90,17 @@ class Claude(CodingAgent):
         rules = ["Bash({}:*)".format(re.sub(r"[\\()]", r"\\\g<0>", command)) for command in commands]
         mode = "acceptEdits" if job.role is AttemptRole.WORK else "dontAsk"
         words = (
-            *(self.program, "-p", "--output-format", "stream-json"),
+            *(self.program, "-p", "--output-format", "stream-json", "--input-format", "stream-json"),
+            *("--replay-user-messages", *self.resume_words),
             *(("--allowedTools", *rules) if rules else ()),
             *(() if self.has("--permission-mode", _BYPASS) else ("--permission-mode", mode)),
             *("--verbose", *self.flags),
         )
         return Invocation(words, writable=self.state(), note=note)
+
+    def reader(self) -> ClaudeConversation:
+        """A reader for a new run."""
+        return ClaudeConversation(self)
 
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means."""
@@ -111,10 +125,86 @@ class Claude(CodingAgent):
                     cached = usage.get("cache_read_input_tokens")
                     read = total(usage.get("input_tokens"), usage.get("cache_creation_input_tokens"), cached)
                     yield Used(Usage(input_tokens=read, cached_tokens=total(cached)), str(message.get("id")))
+            case {"type": "user", "message": {"content": list(blocks)}, **more} if not more.get("parent_tool_use_id"):
+                yield from (event for event in _blocks(blocks) if isinstance(event, ToolResult))
             case {"type": "result", **result}:
                 yield from _result(result, now_ms)
             case _:
                 pass
+
+
+class ClaudeConversation(EventReader, Conversation):
+    """Sends the prompt and people's messages, and asks for the cost after each request to the model.
+
+    Claude Code runs until its input ends, so that is closed at its first result. It still answers the messages that
+    were sent until then, and it repeats each one when it takes it.
+    """
+
+    def __init__(self, agent: Claude) -> None:
+        super().__init__(agent)
+        self.pipes = Pipes()
+        self._started_ms, self._sent, self._takes_messages = 0, 0, False
+        self._unread: dict[str, str] = {}
+        self._cost: int | None = None
+        """The cost of this run so far, rounded. The result has the exact one."""
+
+    async def talk(self, context: Context) -> None:
+        """Send the prompt."""
+        self._started_ms = context.clock.wall_us() // 1_000
+        self._say(context.prompt)
+
+    def tell(self, text: str) -> bool:
+        """Send a message, once the program has shown that it takes them. It reads it after its running tool call."""
+        if not (self._takes_messages and self.pipes.is_open):
+            return False
+        self._unread[self._say(introduced(text))] = text
+        return True
+
+    @property
+    def unread(self) -> list[str]:
+        """The messages that the program has not repeated."""
+        return list(self._unread.values())
+
+    @property
+    def usage(self) -> Usage:
+        """What the run has used so far."""
+        return replace(super().usage, cost_micros=self._cost) if self._cost else super().usage
+
+    def read(self, line: str, now_ms: int) -> list[Event]:
+        """The events in the next line."""
+        if '"type":"result"' in line and not (line.startswith("{") and line.endswith("}")):
+            self.pipes.close()  # the result was cut off or mixed with a warning
+        return super().read(line, now_ms)
+
+    def _notice(self, record: Mapping[str, object], now_ms: int) -> None:
+        super()._notice(record, now_ms)
+        match record:
+            case {"type": "user", "isReplay": True, "uuid": str(message)}:
+                self._takes_messages = True
+                self._unread.pop(message, None)
+            case {"type": "assistant"} if self._takes_messages:
+                request = {"subtype": "get_session_cost"}
+                self.pipes.send(json.dumps({"type": "control_request", "request_id": self._id(), "request": request}))
+            case {"type": "control_response", "response": {"response": {"text": str(said)}}} if self.pipes.is_open:
+                if found := _COST.match(said):
+                    earlier = self._agent.resumed.usage.cost_micros if self._agent.resumed else None
+                    self._cost = max((micros(float(found[1])) or 0) - (earlier or 0), 0)
+            case {"type": "result"}:
+                self._cost = None
+                self.pipes.close()
+            case _:
+                pass
+
+    def _say(self, text: str) -> str:
+        """Send a message, and return its id."""
+        name, text = self._id(), text.encode(errors="replace").decode()
+        self.pipes.send(json.dumps({"type": "user", "uuid": name, "message": {"role": "user", "content": text}}))
+        return name
+
+    def _id(self) -> str:
+        """A UUID that is new in the session. Claude Code ignores a message whose id it knows."""
+        self._sent += 1
+        return f"{self._sent:08x}-0000-4000-8000-{self._started_ms:012x}"
 
 
 def _blocks(blocks: list[object]) -> Iterator[Event]:
@@ -122,14 +212,18 @@ def _blocks(blocks: list[object]) -> Iterator[Event]:
         match block:
             case {"type": "text", "text": str(said)}:
                 yield Message(said)
-            case {"type": "tool_use", "name": str(tool), "input": arguments}:
-                yield tool_call(tool, arguments)
+            case {"type": "tool_use", "name": str(tool), "input": arguments, **more}:
+                yield tool_call(tool, arguments, more.get("id"))
+            case {"type": "tool_result", "tool_use_id": str(call), **more}:
+                yield ToolResult(call, text_of(more.get("content")), failed=more.get("is_error") is True)
+            case {"type": "thinking", "thinking": str(said)} if said:
+                yield Thinking(said)
             case _:
                 pass
 
 
 def _result(result: Mapping[Any, Any], now_ms: int) -> Iterator[Event]:
-    """The last event. Its ``modelUsage`` counts delegated tasks too, unlike its ``usage``."""
+    """The last event of a turn. Its ``modelUsage`` counts delegated tasks too, unlike its ``usage``."""
     if isinstance(by_model := result.get("modelUsage"), dict):
         models = [each for each in by_model.values() if isinstance(each, dict)]
 

@@ -7,14 +7,15 @@ from collections.abc import Iterable, Mapping
 
 from cluster.agents.adapters.events import Error
 from cluster.agents.adapters.resets import reset_time
-from cluster.agents.policy.text import clean
+from cluster.agents.policy.runs import Unavailability
+from cluster.agents.policy.text import clean, head, one_line
 from swoosh.state import AttemptCause
 
 KnownMessages = Mapping[AttemptCause, str]
 """For each cause, a regular expression for how a program's own line about it begins."""
 
 LAST_LINES = 5
-_LINE_CHARS = 2_000
+_LINE_CHARS, _QUOTED_CHARS = 2_000, 400
 _LABEL = r"[\[■✕✖⎿ ]*(?:(?:api )?error: )*"
 _STATUS = re.compile(r"(?:status|code|HTTP|error)\W{1,3}([45]\d\d)\b", re.IGNORECASE)
 _WORDS = {
@@ -37,6 +38,18 @@ def service_error(
     by_words = next((each for each, words in _WORDS.items() if re.search(words, text, re.IGNORECASE)), None)
     cause = cause or _by_status(status) or by_words
     return Error(message, cause, reset_time(text, now_ms) if cause is AttemptCause.LIMIT else None, retrying)
+
+
+def unavailability(error: Error, agent: str, login: str) -> Unavailability | None:
+    """Why the agent of this name cannot work, if the error would hit any task. ``login`` says how to log in."""
+    if error.cause is None:
+        return None
+    what = {
+        AttemptCause.LOGIN: f"cannot log in. {login}",
+        AttemptCause.LIMIT: "has reached a rate or usage limit.",
+    }.get(error.cause, "gets no answer from its service.")
+    said = one_line(head(error.message[: 8 * _LINE_CHARS], _QUOTED_CHARS))
+    return Unavailability(error.cause, f"{agent} {what} It said: {said}", error.until_ms)
 
 
 def _by_status(status: int) -> AttemptCause | None:

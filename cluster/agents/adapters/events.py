@@ -129,16 +129,3 @@ Event = (
     (Message | Thinking | ToolCall | ToolResult | Error | Used | Progress | Printed)  # from the agent
     | (Prompt | PersonMessage | Asked | Answered | Note)  # from whoever runs it
 )
-
-
-def describe(event: Event) -> str | None:
-    """The event in words, if a person who watches would care."""
-    match event:
-        case Message(text=text) | Printed(text=text) | Error(message=text, retrying=False):
-            return text
-        case Error(message=text):
-            return f"waits to try again: {text}"
-        case ToolCall(tool=tool, subject=subject):
-            return f"{tool}: {subject}" if subject else tool
-        case _:
-            return None

@@ -8,19 +8,19 @@ import re
 import shlex
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar, NamedTuple
 
-import msgspec
+from msgspec.structs import astuple
 
 from cluster.agents.adapters.base import Invocation, McpClient
-from cluster.agents.adapters.errors import KnownMessages, known_error
+from cluster.agents.adapters.errors import KnownMessages, known_error, unavailability
 from cluster.agents.adapters.events import Error, Event, Message, Printed, ToolCall, Used
 from cluster.agents.interfaces import Job, Shell
 from cluster.agents.policy import text
-from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
+from cluster.agents.policy.runs import Exit, Run, Stop
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 LOGIN_RETRIES = 3
@@ -30,6 +30,7 @@ WAIT_MS_MAX = 120_000
 REPLY_CHARS_MAX = 256 << 10
 _ERROR_CHARS, _PRINTED_LINES = 400, 12
 _NUMBER_MAX = 1 << 40
+_SESSION_ID = re.compile(r"\w[\w-]{0,127}", re.ASCII)
 _SIMPLE = re.compile(
     r"(?!(?:cd|if|for|while|until|case|export|source|exec|eval|set|\.)(?: |$))[\w./-]+( [\w./:@+=-]+)*"
 )
@@ -52,8 +53,31 @@ class LoginProbe(NamedTuple):
     answer: str = ""
 
 
+class Sessions(NamedTuple):
+    """How an agent continues the session of an earlier run.
+
+    Attributes:
+        key: the member of its events that has the session's id.
+        word: the flag or subcommand that takes this id.
+        counts_earlier_runs: the usage that it reports at its end is that of the whole session.
+    """
+
+    key: str
+    word: str
+    counts_earlier_runs: bool = False
+
+
+class Session(NamedTuple):
+    """An agent's own record of its work, and what all runs in it have used."""
+
+    id: str
+    usage: Usage
+
+
 class CodingAgent(ABC):
     """The adapter of one coding agent. ``flags`` are those that the user has added; they win over the adapter's own.
+
+    With ``resumed``, the agent continues that session.
 
     Raises:
         ValueError: a flag would keep SWOOSH from reading the agent's events.
@@ -71,9 +95,10 @@ class CodingAgent(ABC):
     messages: ClassVar[KnownMessages]
     """What it prints about logins, limits and outages when it prints no events."""
     mcp: ClassVar[McpClient]
+    sessions: ClassVar[Sessions | None] = None
 
-    def __init__(self, program: str, flags: Sequence[str] = ()) -> None:
-        self.program, self.flags = program, tuple(flags)
+    def __init__(self, program: str, flags: Sequence[str] = (), resumed: Session | None = None) -> None:
+        self.program, self.flags, self.resumed = program, tuple(flags), resumed
         for flag in self.reserved:
             if self.has(flag):
                 raise ValueError(
@@ -105,6 +130,11 @@ class CodingAgent(ABC):
     def reader(self) -> EventReader:
         """A reader for a new run."""
         return EventReader(self)
+
+    @property
+    def resume_words(self) -> tuple[str, ...]:
+        """The arguments that make it continue the session ``resumed``, if there is one."""
+        return (self.sessions.word, self.resumed.id) if self.sessions and self.resumed else ()
 
     def has(self, *names: str) -> bool:
         """Whether the user has given one of these flags."""
@@ -141,6 +171,9 @@ class EventReader:
         self._repeats = 0
         """How often in a row an error of the same cause has come."""
         self._earlier, self._latest = Usage(), Used(Usage())
+        self._session_id: str | None = None
+        self._session_usage: Usage | None = None
+        """What the agent has last reported for its whole run or session."""
 
     def read(self, line: str, now_ms: int) -> list[Event]:
         """The events in the next line."""
@@ -151,6 +184,7 @@ class EventReader:
         if record is None:
             events: list[Event] = [self._agent.logged_error(line, now_ms) or Printed(line)]
         else:
+            self._notice(record, now_ms)
             events = list(self._agent.events(record, now_ms))
         for event in events:
             if isinstance(event, Printed):
@@ -160,6 +194,12 @@ class EventReader:
                 self._take(event, now_ms)
         return events
 
+    def _notice(self, record: Mapping[str, object], now_ms: int) -> None:
+        """Note what a line of JSON says besides its events."""
+        found = record.get(self._agent.sessions.key) if self._agent.sessions else None
+        if self._session_id is None and isinstance(found, str) and _SESSION_ID.fullmatch(found):
+            self._session_id = found
+
     def _take(self, event: Event, now_ms: int) -> None:
         before, self._error, self._has_events = self._error, None, True
         match event:
@@ -167,10 +207,13 @@ class EventReader:
                 self._reply = (self._reply + said if fragment else said)[-REPLY_CHARS_MAX:]
             case ToolCall():
                 self._reply = ""
-            case Used(request=None):
-                self._earlier, self._latest, self._error = Usage(), event, before
+            case Used(request=None, usage=usage):
+                self._earlier, self._latest, self._error = Usage(), Used(self._of_this_run(usage)), before
+                self._session_usage = usage
             case Used(request=request):
-                self._earlier, self._latest = self._earlier if request == self._latest.request else self.usage, event
+                if request != self._latest.request:
+                    self._earlier = added(self._earlier, self._latest.usage)
+                self._latest = event
             case Error() if before and before.cause is event.cause:
                 # A reset time that an earlier event gave is exact; the final message rounds it or leaves it out.
                 is_known = (before.until_ms or 0) > now_ms and not (before.retrying and event.until_ms)
@@ -184,8 +227,24 @@ class EventReader:
     @property
     def usage(self) -> Usage:
         """What the run has used so far."""
-        earlier, latest = msgspec.structs.asdict(self._earlier), msgspec.structs.asdict(self._latest.usage)
-        return Usage(**{name: total(earlier[name], latest[name]) for name in earlier})
+        return added(self._earlier, self._latest.usage)
+
+    def _of_this_run(self, reported: Usage) -> Usage:
+        """Take the earlier runs out of a session's usage, unless it is too low to include them."""
+        agent = self._agent
+        if not (agent.resumed and agent.sessions and agent.sessions.counts_earlier_runs):
+            return reported
+        if (reported.input_tokens or 0) < (agent.resumed.usage.input_tokens or 0) + (self.usage.input_tokens or 0):
+            return reported
+        both = zip(astuple(reported), astuple(agent.resumed.usage), strict=True)
+        return Usage(*(None if whole is None else max(whole - (earlier or 0), 0) for whole, earlier in both))
+
+    def resuming(self) -> CodingAgent | None:
+        """An adapter that continues the session of this run, if the agent can do that."""
+        if self._session_id is None:
+            return None
+        session = Session(self._session_id, self._session_usage or self.usage)
+        return type(self._agent)(self._agent.program, self._agent.flags, session)
 
     def is_hopeless(self, now_ms: int) -> bool:
         """Whether the agent keeps trying a bad login, or waits for a reset that is far away."""
@@ -211,17 +270,13 @@ class EventReader:
         if error is None and ended.stop is Stop.EXITED and ended.code and (last := text.tail("\n".join(self._printed))):
             error = Error(f"{agent.title} {ended}: {last}")
         said = text.head(error.message[:REPLY_CHARS_MAX]) or "an error without a message" if error else None
-        return Run(ended, self._reply, True, said, self._unavailable(error), structured=self._has_events)
+        unavailable = unavailability(error, agent.title, agent.login) if error else None
+        return Run(ended, self._reply, True, said, unavailable, structured=self._has_events)
 
-    def _unavailable(self, error: Error | None) -> Unavailability | None:
-        if error is None or error.cause is None:
-            return None
-        what = {
-            AttemptCause.LOGIN: f"cannot log in. {self._agent.login}",
-            AttemptCause.LIMIT: "has reached a rate or usage limit.",
-        }.get(error.cause, "gets no answer from its service.")
-        said = text.one_line(text.head(error.message[:REPLY_CHARS_MAX], _ERROR_CHARS))
-        return Unavailability(error.cause, f"{self._agent.title} {what} It said: {said}", error.until_ms)
+
+def added(one: Usage, other: Usage) -> Usage:
+    """The sum of two usages. A figure that neither has stays unknown."""
+    return Usage(*map(total, astuple(one), astuple(other)))
 
 
 def total(*numbers: object) -> int | None:
@@ -235,13 +290,6 @@ def micros(dollars: object) -> int | None:
     if isinstance(dollars, int | float) and 0 <= dollars < _NUMBER_MAX:
         return total(round(dollars * 1_000_000))
     return None
-
-
-def tool_call(tool: str, arguments: object) -> ToolCall:
-    """A tool call, with the argument that says most about it."""
-    given = arguments if isinstance(arguments, dict) else {}
-    names = ("command", "file_path", "filePath", "pattern", "path", "dir_path", "url", "query", "description")
-    return ToolCall(tool, next((given[name] for name in names if isinstance(given.get(name), str)), ""))
 
 
 def state_folder(variable: str, default: str, below: str = "") -> Path:

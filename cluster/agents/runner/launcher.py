@@ -2,29 +2,39 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
+from weakref import WeakKeyDictionary
 
 from cluster.agents import process
-from cluster.agents.adapters.base import Adapter, Invocation
-from cluster.agents.adapters.events import describe
+from cluster.agents.adapters.base import Adapter, Reader
+from cluster.agents.adapters.conversation import Context, Conversation, introduced
+from cluster.agents.adapters.events import Answered, Asked, Event, Note, PersonMessage, Prompt
+from cluster.agents.adapters.structured import EventReader, added
 from cluster.agents.interfaces import Job, Shell, Workspace
-from cluster.agents.policy.runs import Run
-from cluster.agents.policy.text import clean, one_line
-from cluster.agents.runner import transcript
+from cluster.agents.policy.runs import Exit, Run, Stop
+from cluster.agents.policy.text import clean, one_line, short_line
+from cluster.agents.transcripts import files
+from cluster.agents.transcripts.scrubbing import scrubber_for
+from cluster.agents.transcripts.writer import TranscriptWriter
 from cluster.runtime.clock import Clock
-from swoosh.state import AgentRequest, AttemptRole, Usage
+from cluster.runtime.together import end_all
+from swoosh import limits
+from swoosh.state import AgentRequest, AttemptRole, Choice, RequestKind, Usage
 
 SILENCE_SECONDS = 1_200.0
 """An agent prints nothing while one of its commands runs, and agents allow a command up to ten minutes."""
 ARGUMENT_BYTES_MAX = 100_000
 """Linux passes at most 128 KiB in one argument or variable."""
-ACTIVITY_CHARS, _SHOWN_CHARS = 200, 4_000
-_SETTINGS_BYTES_MAX = 1 << 20
+_SETTINGS_BYTES_MAX, _DETAIL_CHARS = 1 << 20, 1_000
+_CUT = " [the rest is cut off]"
+_STARTED_AGAIN = "You have already worked on this task, and the files in this folder have that work."
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +51,10 @@ class ProcessLauncher:
     seconds: float = field(default=3_600.0, kw_only=True)
     silence: float | None = field(default=None, kw_only=True)
     show: Callable[[str, str], None] | None = field(default=None, kw_only=True)
+    resuming: WeakKeyDictionary[Workspace, Adapter] = field(
+        default_factory=WeakKeyDictionary, init=False, compare=False
+    )
+    """For each workspace, the adapter that continues the agent's session there."""
 
     @property
     def name(self) -> str:
@@ -57,39 +71,60 @@ class ProcessLauncher:
 
 
 class ProcessExecution:
-    """One run of an agent's program."""
+    """One run of an agent's program.
+
+    The program is started again if it cannot resume its session, or if it ends without taking a message that ``tell``
+    has accepted. All of that shares one time limit.
+    """
 
     def __init__(self, launcher: ProcessLauncher, job: Job, workspace: Workspace) -> None:
         self._launcher, self._job, self._workspace = launcher, job, workspace
-        self._reader, self._activity = launcher.adapter.reader(), ""
-        self.transcript = transcript.path_of(launcher.logs, job.log_name)
+        self.transcript = files.path_of(launcher.logs, job.log_name)
+        self._scrubber = scrubber_for(launcher.logs)
+        self._writer: TranscriptWriter | None = None
+        self._reader = launcher.adapter.reader()
+        self._used, self._seconds = Usage(), 0.0
+        """The usage of the earlier starts of the program, and how long those that have ended took."""
+        self._request: AgentRequest | None = None
+        """What the program was waiting for at the last look, in the form for the board."""
+        self._requests_before = 0
+        """How many requests its earlier starts have made."""
+        self._last_number = 0
 
     @property
     def activity(self) -> str:
-        """What the agent is doing now, in one cleaned line."""
-        return one_line(clean(self._activity))[:ACTIVITY_CHARS]
+        """What the agent is doing now, in one scrubbed line."""
+        return self._writer.activity if self._writer else ""
 
     @property
     def usage(self) -> Usage:
-        """What it has used so far."""
-        return self._reader.usage
+        """What this run has used so far."""
+        return added(self._used, self._reader.usage)
 
     @property
     def transcript_hash(self) -> str:
-        """The hash of the transcript, once the run is over."""
-        return transcript.hash_of(self.transcript)
+        """The hash of the program's output, once the run is over."""
+        return files.hash_of(self.transcript)
 
     def tell(self, text: str) -> bool:
-        """Pass a person's message to the running program. False if it takes none, or none any more."""
-        return False
+        """Pass a person's message to the running program. False if it takes none, none yet, or none any more."""
+        if not (isinstance(self._reader, Conversation) and self._reader.tell(text)):
+            return False
+        self._emit(PersonMessage(text))
+        return True
 
     @property
     def request(self) -> AgentRequest | None:
-        """What the program waits for a person to answer, if anything."""
-        return None
+        """What the program waits for a person to answer, if anything. It is scrubbed, and the board accepts it."""
+        return self._request
 
     def answer(self, number: int, answer: str) -> None:
-        """Pass on the answer to a request."""
+        """Pass on the answer to a request: the id of a choice, or text. One that comes too late is ignored."""
+        if isinstance(self._reader, Conversation):
+            words = self._reader.answer(number - self._requests_before, answer)
+            if words is not None:
+                self._request = None
+                self._emit(Answered(words))
 
     async def run(self) -> Run:
         """Run the program to its end. If this is cancelled, the program and all its processes are stopped.
@@ -97,51 +132,154 @@ class ProcessExecution:
         Raises:
             OSError: it could not be started, or the disk is full.
         """
-        launcher, job, workspace = self._launcher, self._job, self._workspace
-        transcript.delete_oldest(launcher.logs, self._now_ms() / 1_000 - launcher.seconds)
-        output, prompt = process.Output(self.transcript, self._read), workspace.scratch / "task.md"
-        invocation = launcher.adapter.invocation(job, workspace.scratch, _fitting(job.prompt, prompt))
-        _write(prompt, f"{job.prompt}\n{invocation.note}\n" if invocation.note else job.prompt)
+        launcher, job = self._launcher, self._job
+        files.delete_oldest(launcher.logs, self._now_ms() / 1_000 - launcher.seconds)
+        show = partial(launcher.show, job.agent.public_name) if launcher.show else None
+        writer = TranscriptWriter(self.transcript, self._scrubber, launcher.clock, append=job.is_follow_up, show=show)
+        self._writer = writer
         for name, content in job.attachments.items():
-            _attach(workspace.folder, name, content)
-        command = workspace.command(invocation.words, writable=invocation.writable)
-        with _undoing(workspace.folder, invocation.insertions):
-            ended = await process.run(
-                replace(command, environment={**command.environment, **self._variables(invocation, prompt)}),
-                output=output,
-                seconds=launcher.seconds,
-                clock=launcher.clock,
-                stdin=prompt if invocation.reads_stdin else None,
-                silence=launcher.silence,
-                held=() if job.agent.lock is None else (job.agent.lock,),
-                is_hopeless=lambda: self._reader.is_hopeless(self._now_ms()),
-            )
-        return self._reader.conclude(ended, output.raw_tail(), self._now_ms())
+            _attach(self._workspace.folder, name, content)
+        try:
+            run, prompt = await self._resume(job.prompt, is_follow_up=job.is_follow_up), job.prompt
+            while _succeeded(run) and isinstance(self._reader, Conversation) and self._reader.unread:
+                prompt += f"\n\n{_STARTED_AGAIN} {introduced(*self._reader.unread)}\n"
+                run = await self._resume(prompt, is_follow_up=True)
+            if not run.exit.succeeded:
+                self._emit(Note(f"The program {run.exit}."))
+            return self._scrubbed(run)
+        finally:
+            writer.close()
 
-    def _variables(self, invocation: Invocation, prompt: Path) -> dict[str, str]:
-        job = self._job
-        return {
-            **invocation.variables,
-            "SWOOSH_AGENT": job.agent.public_name,
-            "SWOOSH_ROLE": job.role.value,
-            "SWOOSH_TASK": _fitting(job.prompt, prompt),
-            "SWOOSH_TASK_FILE": str(prompt),
-            "SWOOSH_TASK_ID": job.task,
-            "SWOOSH_TASK_TITLE": _fitting(job.title, prompt),
-        }
+    async def _resume(self, prompt: str, *, is_follow_up: bool) -> Run:
+        """Start the program in the session that it last had in this workspace, if it can, and else in a new one."""
+        resuming = self._launcher.resuming.pop(self._workspace, None)
+        if resuming and is_follow_up:
+            run = await self._start(resuming, prompt, append=True)
+            if _succeeded(run) or run.unavailable or run.exit.stop is not Stop.EXITED or self._reader.usage.tokens:
+                return run
+            self._emit(Note("The agent could not resume its session, so it begins a new one."))
+        return await self._start(self._launcher.adapter, prompt, append=is_follow_up)
+
+    async def _start(self, adapter: Adapter, prompt: str, *, append: bool) -> Run:
+        """Start the program once, and wait for its end."""
+        launcher, job, workspace = self._launcher, self._job, self._workspace
+        reader, file = adapter.reader(), workspace.scratch / "task.md"
+        self._used, self._reader, self._requests_before = self.usage, reader, self._last_number
+        output = process.Output(self.transcript, self._read, append=append)
+        argument = _fitting(prompt, file)
+        invocation = adapter.invocation(job, workspace.scratch, argument)
+        prompt = f"{prompt}\n{invocation.note}\n" if invocation.note else prompt
+        _write(file, prompt)
+        self._emit(Prompt(prompt))
+        command = workspace.command(invocation.words, writable=invocation.writable)
+        environment = {**command.environment, **invocation.variables, **_variables(job, argument, file)}
+        context = Context(job, prompt, workspace.folder, workspace.scratch, launcher.clock, self._emit)
+        try:
+            async with _talking(reader, context) as pipes:
+                with _undoing(workspace.folder, invocation.insertions):
+                    ended = await process.run(
+                        replace(command, environment=environment),
+                        output=output,
+                        seconds=launcher.seconds - self._seconds,
+                        clock=launcher.clock,
+                        stdin=pipes or (file if invocation.reads_stdin else None),
+                        silence=launcher.silence,
+                        held=() if job.agent.lock is None else (job.agent.lock,),
+                        is_hopeless=lambda: reader.is_hopeless(self._now_ms()),
+                        is_waiting=self._look_for_request,
+                    )
+        finally:
+            unanswered, self._request = self._request, None
+        self._seconds += ended.seconds
+        if isinstance(reader, EventReader) and (resuming := reader.resuming()):
+            launcher.resuming[workspace] = resuming
+        if unanswered and ended.stop is Stop.TIMEOUT:
+            self._emit(Note("Nobody answered within the time limit, so the attempt ends with this question."))
+            return Run(Exit(Stop.EXITED, 0, self._seconds), _as_question(unanswered), True, structured=True)
+        return reader.conclude(replace(ended, seconds=self._seconds), output.raw_tail(), self._now_ms())
+
+    def _look_for_request(self) -> bool:
+        """Bring ``request`` up to date. Returns whether there is one."""
+        asked = self._reader.request if isinstance(self._reader, Conversation) else None
+        if asked is None:
+            self._request = None
+        elif (number := self._requests_before + asked.number) != self._last_number:
+            cut = self._cut
+            choices = tuple(
+                Choice(each.id, one_line(cut(each.label, limits.NAME_CHARS_MAX)) or each.id, each.allows)
+                for each in asked.choices
+            )
+            text = cut(asked.text, limits.TEXT_CHARS_MAX) or "The agent asks, but wrote no question."
+            self._request = AgentRequest(number, asked.kind, text, cut(asked.detail, limits.TEXT_CHARS_MAX), choices)
+            self._last_number = number
+            self._emit(Asked(self._request))
+        return asked is not None
+
+    def _cut(self, text: str, chars: int) -> str:
+        """A request's text for the board. Nothing is left out without a mark, since a person permits what it says."""
+        text = text[: 8 * limits.TEXT_CHARS_MAX].replace("\r\n", "\n").replace("\r", "\\r").replace("\x1b", "\\e")
+        text, is_cut = clean(self._scrubber.scrub(text)).strip(), len(text) > chars
+        return text[: chars - len(_CUT)] + _CUT if is_cut or len(text) > chars else text
+
+    def _scrubbed(self, run: Run) -> Run:
+        """The run without secrets in the texts that may reach the board."""
+        scrub, unavailable = self._scrubber.scrub, run.unavailable
+        return replace(
+            run,
+            reply=scrub(run.reply),
+            error=run.error and scrub(run.error),
+            unavailable=unavailable and replace(unavailable, message=scrub(unavailable.message)),
+        )
 
     def _read(self, line: str) -> None:
-        show = self._launcher.show
         for event in self._reader.read(line, self._now_ms()):
-            words = describe(event)
-            if words and not words.isspace():
-                self._activity = words[:_SHOWN_CHARS]
-                if show:
-                    for each in clean(self._activity).splitlines():
-                        show(self._job.agent.public_name, each)
+            self._emit(event)
+
+    def _emit(self, event: Event) -> None:
+        if self._writer:
+            self._writer.write(event)
 
     def _now_ms(self) -> int:
         return self._launcher.clock.wall_us() // 1_000
+
+
+@asynccontextmanager
+async def _talking(reader: Reader, context: Context) -> AsyncIterator[process.Pipes | None]:
+    """If the reader is a conversation, hold that while the block runs the program, and yield its pipes."""
+    if not isinstance(reader, Conversation):
+        yield None
+        return
+    talk = asyncio.ensure_future(reader.talk(context))
+    try:
+        yield reader.pipes
+        reader.hang_up()
+        await talk
+    finally:
+        reader.pipes.close()
+        await end_all([talk])
+
+
+def _succeeded(run: Run) -> bool:
+    return run.exit.succeeded and run.error is None
+
+
+def _as_question(request: AgentRequest) -> str:
+    """The reply with which an agent would have asked this at the end of its run."""
+    choices = f"Its choices were: {', '.join(each.label for each in request.choices)}." if request.choices else ""
+    if request.kind == RequestKind.PERMISSION:
+        choices = "Nobody answered in time. Say how to go on; if the next attempt needs this permission, it asks again."
+    return "QUESTION: " + one_line(f"{request.text} {short_line(request.detail, _DETAIL_CHARS)} {choices}")
+
+
+def _variables(job: Job, prompt: str, file: Path) -> dict[str, str]:
+    return {
+        "SWOOSH_AGENT": job.agent.public_name,
+        "SWOOSH_ROLE": job.role.value,
+        "SWOOSH_TASK": prompt,
+        "SWOOSH_TASK_FILE": str(file),
+        "SWOOSH_TASK_ID": job.task,
+        "SWOOSH_TASK_TITLE": _fitting(job.title, file),
+    }
 
 
 def _fitting(text: str, file: Path) -> str:
