@@ -4,7 +4,7 @@ const TOKEN = "swoosh-token";
 const ANSWER_MS = 8_000;
 const ACTION_MS = 30_000;
 const RETRY_MS = 1_000;
-const GAP_MS = 250; // between two reads of one view, however much happens
+const GAP_MS = 200; // between two reads of one view, however much happens
 const POLL_MS = 3_000; // not every change is a step: leases end, and agents report what they do
 const HIDDEN_POLL_MS = 5_000;
 const UNAUTHORISED = 401;
@@ -12,6 +12,11 @@ const BAD_GATEWAY = 502;
 
 /** What this server can do: `can_act`, its `project` and the `user`. It is filled before a view is mounted. */
 export const session = {};
+
+/** Whether this server can act in a project, and show its code and transcripts. */
+export function canAct(project) {
+  return Boolean(session.can_act) && session.project === project;
+}
 
 /** An answer other than success. `status` is 0 if none came, and `message` is a sentence for the user. */
 export class Failed extends Error {
@@ -90,10 +95,12 @@ export function announceChange() {
   for (const callback of [...listeners]) callback();
 }
 
-/** Calls `read` now, after each change and every few seconds, one call at a time, and gives `draw` each answer that
- * differs from the last. `fail` gets each `Failed`; after one, the next answer is drawn in any case. A hidden tab rests
- * unless `whileHidden` is set. Returns `{refresh, stop}`: call `refresh` when `read` would ask for something else. */
-export function live(read, draw, { fail = () => {}, whileHidden = false } = {}) {
+document.addEventListener("visibilitychange", () => document.hidden || announceChange());
+
+/** Calls `read` now, after each change and every `pollMs`, but one call at a time and `gapMs` apart. Gives `draw` each
+ * answer that differs from the last. `fail` gets each `Failed`; after one, the next answer is drawn in any case. A hidden
+ * tab rests unless `whileHidden` is set. Returns `{refresh, stop}`: call `refresh` when `read` would ask for something else. */
+export function live(read, draw, { fail = () => {}, whileHidden = false, gapMs = GAP_MS, pollMs = POLL_MS } = {}) {
   let drawn = null;
   let isStopped = false;
   let isDue = false;
@@ -117,11 +124,11 @@ export function live(read, draw, { fail = () => {}, whileHidden = false } = {}) 
   const run = async () => {
     while (!isStopped) {
       isDue = false;
-      await Promise.all([(whileHidden || !document.hidden) && readOnce(), sleep(GAP_MS)]);
+      if (whileHidden || !document.hidden) await Promise.all([readOnce(), sleep(gapMs)]);
       if (isDue) continue;
       await new Promise((done) => {
         endWait = done;
-        setTimeout(done, document.hidden ? HIDDEN_POLL_MS : POLL_MS);
+        setTimeout(done, document.hidden ? HIDDEN_POLL_MS : pollMs);
       });
     }
   };

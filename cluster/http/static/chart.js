@@ -1,6 +1,7 @@
 // Draws the regions of a project's statechart as lines of stations: where it is, the last step, and the next ones.
 
-import { svg, words } from "./dom.js";
+import { svg } from "./dom.js";
+import { words } from "./format.js";
 
 const LINE_Y = 38;
 const HEIGHT = 82;

@@ -1,6 +1,7 @@
 // Rows of the lists that several parts of the page share: accepted and refused steps.
 
-import { breakable, brief, element, find, time } from "./dom.js";
+import { breakable, element, find, render } from "./dom.js";
+import { brief, time } from "./format.js";
 import { nameOf } from "./names.js";
 
 export function acceptedItem(record) {
@@ -22,7 +23,7 @@ export function row(title, text, aside = "", tone = null) {
 
 /** Fills the list of a section, and tells if there is nothing to list. */
 export function fill(section, items) {
-  find(`${section} ol`).replaceChildren(...items);
-  const empty = find(`${section} .empty`);
-  if (empty) empty.hidden = items.length > 0;
+  render(find(`${section} ol`), items);
+  const nothing = find(`${section} .nothing`);
+  if (nothing) nothing.hidden = items.length > 0;
 }

@@ -1,37 +1,100 @@
-// The router: shows the view that the address names.
+// Starts the page, and shows the view that its address names.
 //
 // A view's module exports `mount(element, route)`, which returns `{unmount(), update(route)?}`. `update` is called when
 // only the tab or the query of the address changes; a view without it is mounted anew.
 
-import { announceChange, get, keepToken, session, watch } from "./api.js";
-import { element, find } from "./dom.js";
-import { shortcuts, showShortcuts } from "./keys.js";
-import { parse } from "./routes.js";
+import { announceChange, Failed, get, keepToken, onChange, session, sleep } from "./api.js";
+import { showFailure } from "./banners.js";
+import { element, find, render } from "./dom.js";
+import { follow } from "./feed.js";
+import { showFrame } from "./frame.js";
+import { local, read } from "./node.js";
+import { CLUSTER, parse, projectHref } from "./routes.js";
+import { button, empty } from "./ui.js";
 
 const VIEWS = {
+  board: () => import("./board.js"),
+  cluster: () => import("./cluster.js"),
+  graph: () => import("./graph.js"),
+  statechart: () => import("./statechart.js"),
   task: () => import("./task.js"),
   usage: () => import("./usage.js"),
 };
+const RETRY_MS = 2_000;
 
+let modules = null;
 let current = null;
 
 async function navigate() {
-  const route = parse(location.hash);
-  const identity = [route.view, route.project, route.task].join("/");
+  const address = location.hash;
+  const route = parse(address);
+  const better = await redirection(route);
+  if (address !== location.hash) return;
+  if (better) return location.replace(better);
+  const identity = JSON.stringify([route.view, route.project, route.task]);
+  showFrame(route);
   if (current?.identity === identity && current.view.update) return current.view.update(route);
-  const module = await VIEWS[route.view]?.();
+  const isFirst = current === null;
   current?.view.unmount();
-  current?.stopWatching();
   const place = element("div", { class: "page" });
-  find("main").replaceChildren(place);
-  current = module && { identity, view: module.mount(place, route), stopWatching: watch({ project: route.project }, announceChange) };
+  find("#view").replaceChildren(place);
+  current = { identity, view: (modules[route.view]?.mount ?? mountUnknown)(place, route) };
+  follow(route.project, route.view === "statechart");
+  if (isFirst) return;
+  scrollTo(0, 0);
+  if (document.activeElement.id !== "search") find("main").focus({ preventScroll: true });
 }
 
-if (location.hash.startsWith("#token=")) {
-  keepToken(location.hash.slice("#token=".length), localStorage);
-  history.replaceState(null, "", "#");
+/** Where a short address leads: `/` to the server's own project, and `#PROJECT` to its board if it has one. */
+async function redirection({ view, project }) {
+  if (view === "start") return session.project ? projectHref(session.project) : CLUSTER;
+  if (view !== "project") return null;
+  const { board } = await read("tasks", { project, limit: 1, ...local() }).catch(() => ({ board: false }));
+  return projectHref(project, board ? "board" : "statechart");
 }
-Object.assign(session, await get("view/session"));
-shortcuts("Everywhere", [["?", "Show these shortcuts", showShortcuts]]);
+
+function mountUnknown(place) {
+  render(place, element("h1", { class: "visually-hidden" }, "Not found"), empty("search", "There is no page at this address", button("Go to the start", { href: "#/" })));
+  return { unmount() {} };
+}
+
+/** Moves a token from the address into the browser's storage, so that it is neither seen nor bookmarked. */
+function takeToken() {
+  if (!location.hash.startsWith("#token=")) return;
+  const given = new URLSearchParams(location.hash.slice(1));
+  keepToken(given.get("token"), localStorage);
+  history.replaceState(null, "", `#${given.get("to") ?? "/"}`);
+  announceChange();
+}
+
+/** Waits until the server answers and accepts the token. */
+async function readSession() {
+  for (;;) {
+    let stopListening;
+    const changed = new Promise((done) => (stopListening = onChange(done)));
+    try {
+      return await get("view/session");
+    } catch (failure) {
+      if (!(failure instanceof Failed)) throw failure;
+      if (failure.status !== 0 && !failure.needsToken) return {}; // a node that cannot answer yet still shows its health
+      showFailure(failure);
+      await Promise.race([changed, sleep(RETRY_MS)]);
+    } finally {
+      stopListening();
+    }
+  }
+}
+
+// All views are loaded now, because a browser never tries a module again that it could not load while the server was away.
+async function loadViews() {
+  return Object.fromEntries(await Promise.all(Object.entries(VIEWS).map(async ([name, load]) => [name, await load().catch(reportError)])));
+}
+
+takeToken();
+addEventListener("hashchange", takeToken);
+const [known, loaded] = await Promise.all([readSession(), loadViews()]);
+Object.assign(session, known);
+modules = loaded;
+showFailure(null);
 addEventListener("hashchange", navigate);
 navigate();

@@ -1,6 +1,7 @@
-// The first screen: the verdict, the nodes, the projects, and what was accepted lately.
+// The parts of the cluster view: the verdict, the nodes, the projects, and what was accepted lately.
 
-import { element, find, keepFocus, say, time, words } from "./dom.js";
+import { element, find, render, say } from "./dom.js";
+import { time, words } from "./format.js";
 import { acceptedItem, fill, refusedItem } from "./lists.js";
 import { local, read } from "./node.js";
 
@@ -12,7 +13,7 @@ const REREAD_MS = 5_000; // a busy node shall not notice its readers
 const DAY_S = 86_400;
 const YEAR_DAYS = 365;
 const EXPIRES_SOON_DAYS = 30;
-const WORDS = {
+export const VERDICTS = {
   healthy: "Healthy",
   degraded: "Degraded",
   no_leader: "No leader",
@@ -24,14 +25,14 @@ const WORDS = {
 // --- verdict and nodes -----------------------------------------------------------------------------------------------
 
 export function showVerdict(status, summary) {
-  document.body.dataset.status = status;
-  document.title = `${WORDS[status]} – SWOOSH`;
-  say("#status", WORDS[status]);
+  find("#cluster").dataset.status = status;
+  document.title = `${VERDICTS[status]} – SWOOSH`;
+  say("#status", VERDICTS[status]);
   say("#summary", summary);
 }
 
 export function showMembers({ members, checkpoint }) {
-  find("#members tbody").replaceChildren(...members.map(memberRow));
+  render(find("#members tbody"), members.map(memberRow));
   const troubles = members.filter((member) => member.trouble).map((member) => `${member.id}: ${member.trouble}`);
   const agreed = checkpoint && `${checkpoint.nodes.length} of ${members.length} nodes agreed on the state at entry `;
   const areSame = members.every((member) => member.agrees);
@@ -102,10 +103,10 @@ async function fillPage(page) {
   if (!pages.includes(page)) return; // another search has begun
   const rows = found.projects.filter(({ project }) => project !== "@cluster" && (!end || project <= end));
   const items = rows.map(projectItem);
-  keepFocus(() => {
-    find("#projects ol").insertBefore(element("li"), page.items[0] ?? null).replaceWith(...items);
-    for (const item of page.items) item.remove();
-  });
+  const focused = document.activeElement.id;
+  find("#projects ol").insertBefore(element("li"), page.items[0] ?? null).replaceWith(...items);
+  for (const item of page.items) item.remove();
+  if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
   Object.assign(page, { items, rows });
   if (page === pages.at(-1)) following = found.next;
   const total = found.total.toLocaleString();

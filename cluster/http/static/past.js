@@ -1,8 +1,10 @@
 // The slider that shows a project as it was after any of its steps.
 
-import { find, say, time } from "./dom.js";
+import { Failed } from "./api.js";
+import { find, say } from "./dom.js";
+import { time } from "./format.js";
 import { nameOf } from "./names.js";
-import { Failed, local, read } from "./node.js";
+import { local, read } from "./node.js";
 
 const STEPS_READ = 64; // also later ones, because a node shows the end of a log entry, and steps may share one
 const BEFORE = 7; // steps that are listed besides the chosen one
@@ -26,7 +28,7 @@ export function reachTo(seq) {
 
 export function returnToNow() {
   chosen = null;
-  document.body.toggleAttribute("data-past", false);
+  find("#statechart").toggleAttribute("data-past", false);
   find("#past input").value = newest;
   find("#past button").hidden = true;
   say("#past output", "Now");
@@ -52,7 +54,7 @@ export function listenToSlider(projectShown, show, resume) {
     if (Number(slider.value) === newest) return leave();
     const seq = Number(slider.value);
     chosen = seq;
-    document.body.toggleAttribute("data-past", true);
+    find("#statechart").toggleAttribute("data-past", true);
     find("#past button").hidden = false;
     say("#past output", `Step ${seq} of ${newest} …`);
     try {

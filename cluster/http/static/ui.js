@@ -23,6 +23,16 @@ export function badge(text, tone = "neutral", iconName = null) {
   return element("span", { class: `badge tone-${tone}` }, iconName && icon(iconName), text);
 }
 
+/** A badge as the views of the server describe it: `{text, tone}`. */
+export function statusBadge({ text, tone }) {
+  return badge(text, toneOf(tone));
+}
+
+/** The tone for one that the server names. */
+export function toneOf(name) {
+  return { active: "accent", success: "good", warning: "warn", danger: "bad" }[name] ?? "neutral";
+}
+
 /** The icon of a task's state, such as "CLAIMED", in its colour. */
 export function stateIcon(state) {
   return icon(...STATE_LOOKS[state]);

@@ -1,18 +1,22 @@
-// The page of one project: its statechart, what may happen next and what is missing, council, tasks and windows.
+// The statechart view of a project: where it stands, what may happen next and what is missing, council, tasks and windows.
+// Its elements are in index.html.
 
-import { boardOf, EACH_SHOWN, showBoard, summary } from "./board.js";
+import { live } from "./api.js";
 import { draw } from "./chart.js";
-import { breakable, brief, element, find, keepFocus, say, time, words } from "./dom.js";
+import { breakable, element, find, render, say } from "./dom.js";
+import { brief, time, words } from "./format.js";
 import { acceptedItem, fill, refusedItem, row } from "./lists.js";
-import { nameOf } from "./names.js";
-import { Failed, local, read } from "./node.js";
+import { forgetNames, learnNames, nameOf } from "./names.js";
+import { local, read } from "./node.js";
 import { standing } from "./overview.js";
 import { isPast, listenToSlider, reachTo, returnToNow } from "./past.js";
 
-const CHANGED_MS = 5_000; // a busy node shall not notice its readers
-const REREAD_MS = 10_000; // guards also depend on time and on facts, which are no events
+const GAP_MS = 5_000; // a busy node shall not notice its readers
+const POLL_MS = 5_000; // guards also depend on time and on facts, which are no events
 const HISTORY = 8;
 const TASKS_SHOWN = 280;
+const EACH_SHOWN = 40; // of one state
+const STATES = ["STUCK", "CLAIMED", "DONE", "ACCEPTED", "OPEN", "MERGED", "DROPPED"];
 const REFUSED_READ = 50;
 const REFUSED_SHOWN = 5;
 const LOST_RACE = "task_ready"; // another agent was faster: nothing is wrong
@@ -20,70 +24,62 @@ const WIDE = 500; // pixels
 const UNKNOWN = [400, 404];
 
 let shownProject = null;
-let readAt = 0;
-let hasChanged = false;
+let present = null; // the newest answer of `readProject`
 
-export function see(record) {
-  if (record.project === shownProject) hasChanged = true;
+export function mount(_, { project }) {
+  shownProject = project;
+  returnToNow();
+  showNothing("");
+  say("#project-name", project);
+  find("#statechart").hidden = false;
+  const fail = (error) => UNKNOWN.includes(error.status) && showNothing("There is no such project.");
+  const reading = live(() => readProject(project), showPresent, { fail, gapMs: GAP_MS, pollMs: POLL_MS });
+  const unmount = () => {
+    reading.stop();
+    find("#statechart").hidden = true;
+  };
+  return { unmount };
 }
 
-/** Reads the project again if it has changed or some time has passed. */
-export async function show(project) {
-  if (project === shownProject && Date.now() - readAt < (hasChanged ? CHANGED_MS : REREAD_MS)) return;
-  if (project !== shownProject) {
-    returnToNow();
-    showNothing("");
-  }
-  hasChanged = false;
-  shownProject = project;
-  readAt = Date.now();
-  say("#project-name", project);
+async function readProject(project) {
   const here = { project, ...local() };
-  try {
-    const next = await read("next-steps", here);
-    const [{ projection }, tasks, windows, history, refusals] = await Promise.all([
-      read("state", { ...here, projection: "Meta,Lifecycle,Council,Pause,Recovery,Policy" }),
-      read("tasks", { ...here, limit: TASKS_SHOWN, each: EACH_SHOWN }),
-      read("windows", here),
-      read("wal", { ...here, from: Math.max(1, next.seq - HISTORY + 1) }),
-      read("rejections", { project, limit: REFUSED_READ, everywhere: true }),
-    ]);
-    if (project !== shownProject) return;
-    find("#project").className = "";
-    present = next;
-    reachTo(next.seq);
-    if (isPast()) return;
-    showHead(next, projection, tasks);
-    showChart(next);
-    showSteps(next);
-    showTasks(tasks);
-    showBoard(tasks, projection.Council.PlannedRoles.length > 0);
-    showCouncil(projection.Council);
-    showWindows(windows);
-    fill("#history", history.records.reverse().map(acceptedItem));
-    const refused = refusals.rejections.filter((refusal) => refusal.failing_guard !== LOST_RACE);
-    fill("#refusals", refused.slice(0, REFUSED_SHOWN).map(refusedItem));
-  } catch (error) {
-    if (project !== shownProject) return;
-    if (!(error instanceof Failed && UNKNOWN.includes(error.status))) {
-      readAt = 0;
-      throw error;
-    }
-    showNothing("There is no such project.");
-  }
+  const next = await read("next-steps", here);
+  if (next.seq !== present?.next.seq) forgetNames(); // a new key may have signed
+  const [{ projection }, tasks, windows, history, refusals] = await Promise.all([
+    read("state", { ...here, projection: "Meta,Lifecycle,Council,Pause,Recovery,Policy" }),
+    read("tasks", { ...here, limit: TASKS_SHOWN, each: EACH_SHOWN }),
+    read("windows", here),
+    read("wal", { ...here, from: Math.max(1, next.seq - HISTORY + 1) }),
+    read("rejections", { project, limit: REFUSED_READ, everywhere: true }),
+    learnNames(),
+  ]);
+  return { next, projection, tasks, windows, history, refusals };
+}
+
+function showPresent(answer) {
+  const { next, projection, tasks, windows, history, refusals } = (present = answer);
+  find("#statechart").classList.remove("missing");
+  reachTo(next.seq);
+  if (isPast()) return;
+  showHead(next, projection);
+  showChart(next);
+  showSteps(next);
+  showTasks(tasks);
+  showCouncil(projection.Council);
+  showWindows(windows);
+  fill("#history", history.records.toReversed().map(acceptedItem));
+  const refused = refusals.rejections.filter((refusal) => refusal.failing_guard !== LOST_RACE);
+  fill("#refusals", refused.slice(0, REFUSED_SHOWN).map(refusedItem));
 }
 
 /** Hides what is known of another project, until this one has answered. */
 function showNothing(why) {
   say("#standing", why);
   say("#brief", "");
-  find("#project").className = "missing";
-  find("#board").replaceChildren();
+  find("#statechart").classList.add("missing");
 }
 
 // --- looking back -----------------------------------------------------------------------------------------------------
-
-let present = null; // the newest answer about next steps
 
 /** Shows the project as it was after a step. What would have been possible then is not known. */
 function showPast({ state: { projection }, steps }) {
@@ -93,7 +89,7 @@ function showPast({ state: { projection }, steps }) {
       ...region,
       phase: region.phases.includes(phaseOf(region)) ? phaseOf(region) : null,
     }));
-  const boxes = present.boxes.map((box) => ({
+  const boxes = present.next.boxes.map((box) => ({
     ...box,
     is_active: box.name === projection.Lifecycle.Phase,
     regions: regions(box),
@@ -101,37 +97,30 @@ function showPast({ state: { projection }, steps }) {
   const last = steps.at(-1);
   const step = { transition: last.transition_name, region: last.region, signer: last.on_behalf_of || last.signer };
   const then = { boxes, last: { ...step, timestamp: last.timestamp }, steps: [] };
-  const board = boardOf(projection.Tasks);
-  showHead(then, projection, board);
+  showHead(then, projection);
   showChart(then);
   fill("#history", steps.reverse().map(acceptedItem));
-  showTasks(tasksIn(projection.Execution.Tasks));
+  showTasks(tasksIn(projection));
   showCouncil(projection.Council);
-  showBoard(board, projection.Council.PlannedRoles.length > 0);
 }
 
-function tasksIn(tasks) {
-  const counts = { CLAIMED: 0, OPEN: 0, DONE: 0 };
-  for (const task of Object.values(tasks)) counts[task.State] += 1;
-  return { counts, tasks: Object.entries(tasks).slice(0, TASKS_SHOWN).map(([id, task]) => ({ id, ...task })) };
+/** The tasks of an earlier state, as many as `GET /tasks` would have given: the oldest, and of finished ones the newest. */
+export function tasksIn({ Tasks, Execution }) {
+  const all = Object.entries(Tasks?.Entries ?? Execution.Tasks).map(([id, task]) => ({ id, ...task }));
+  const groups = STATES.map((state) => [state, all.filter((task) => task.State === state)]);
+  const age = (task) => (["MERGED", "DROPPED"].includes(task.State) ? -task.SinceMs : task.Number);
+  const first = (group) => group.sort((one, other) => age(one) - age(other)).slice(0, EACH_SHOWN);
+  const counts = Object.fromEntries(groups.map(([state, group]) => [state, group.length]));
+  return { counts, tasks: groups.flatMap(([, group]) => first(group)) };
 }
 
-export function listen() {
-  const resume = () => {
-    readAt = 0;
-    return show(shownProject);
-  };
-  listenToSlider(() => shownProject, showPast, resume);
-}
-
-function showHead({ boxes, last }, { Meta, Lifecycle, Council, Pause, Policy, Recovery }, tasks) {
+function showHead({ boxes, last }, { Meta, Lifecycle, Pause, Policy, Recovery }) {
   const phases = { Lifecycle: Lifecycle.Phase };
   for (const region of boxes.flatMap((box) => box.regions)) phases[region.title] = region.phase;
   const { text, isHeld, regions } = standing(phases);
   const all = { Policy: Policy.Rationale, Pause: Pause.Reason, Recovery: Recovery.Reason, Lifecycle: Lifecycle.Reason };
   const reasons = regions.map((region) => all[region]).filter(Boolean);
-  const isBoard = tasks.board && !Council.PlannedRoles.length && !isHeld;
-  say("#standing", isBoard ? summary(tasks) : [text, reasons.join("; ")].filter(Boolean).join(": "));
+  say("#standing", [text, reasons.join("; ")].filter(Boolean).join(": "));
   find("#standing").className = isHeld ? "bad" : "";
   say("#brief", Meta.Brief);
   const told = last ? [`Last step: ${last.transition}, by ${nameOf(last.signer)}, `, time(last.timestamp / 1000)] : [];
@@ -156,7 +145,7 @@ function showChart(next) {
   const drawRow = (region, isHold) => regionRow(region, isHold, next, place.clientWidth);
   const moving = (box) => box.regions.filter((region) => region.phases.length > 1);
   const rows = next.boxes.flatMap((box) => moving(box).map((region) => drawRow(region, box.is_hold)));
-  place.replaceChildren(drawRow(top, false), ...rows);
+  render(place, drawRow(top, false), rows);
 }
 
 function regionRow(region, isHold, { boxes, last, steps }, width) {
@@ -170,22 +159,16 @@ function regionRow(region, isHold, { boxes, last, steps }, width) {
   );
 }
 
-export function redraw() {
+function redraw() {
   if (drawn && find("#regions").clientWidth) showChart(drawn);
 }
 
 // --- next steps ------------------------------------------------------------------------------------------------------
 
 function showSteps({ boxes, steps }) {
-  const unfolded = [...document.querySelectorAll("#steps details[open]")].map((details) => details.id);
   const sorted = [...steps.filter((step) => step.is_open), ...steps.filter((step) => !step.is_open)];
-  const forward = sorted.filter((step) => leadsOn(step, boxes));
-  const others = sorted.filter((step) => !forward.includes(step));
-  keepFocus(() => {
-    find("#steps > div").replaceChildren(...forward.map(stepDetails));
-    find("#other-steps > div").replaceChildren(...others.map(stepDetails));
-    for (const id of unfolded) document.getElementById(id)?.setAttribute("open", "");
-  });
+  render(find("#steps > div"), sorted.filter((step) => leadsOn(step, boxes)).map(stepDetails));
+  render(find("#other-steps > div"), sorted.filter((step) => !leadsOn(step, boxes)).map(stepDetails));
 }
 
 /** Whether a step belongs to the way through the lifecycle. The others hold a project up, lead back, or end it. */
@@ -203,10 +186,10 @@ function stepDetails(step) {
   const inputs = step.inputs.length ? `, with ${step.inputs.join(", ")}` : "";
   return element(
     "details",
-    { id: `step-${step.transition}`, class: step.is_open ? "open" : "closed" },
+    { key: step.transition, class: step.is_open ? "open" : "closed" },
     element(
       "summary",
-      { id: `unfold-${step.transition}` },
+      {},
       element("strong", {}, ...breakable(step.transition)),
       element("span", {}, brief(lacking[0] ?? possible)),
     ),
@@ -228,9 +211,9 @@ function verdict(ok, name, reasons) {
 // --- council, tasks, windows -----------------------------------------------------------------------------------------
 
 function showTasks({ counts, tasks }) {
-  const { CLAIMED, OPEN, DONE } = counts;
-  say("#tasks p", CLAIMED + OPEN + DONE ? `${CLAIMED} in work, ${OPEN} open, ${DONE} done` : "No plan is locked yet.");
-  const owner = (task) => (task.Owner ? nameOf(task.Owner) : "");
+  const totals = STATES.filter((state) => counts[state]).map((state) => `${counts[state]} ${words(state)}`);
+  say("#tasks p", totals.join(", ") || "There is no task yet.");
+  const owner = (task) => task.Agent || (task.Owner ? nameOf(task.Owner) : "");
   fill("#tasks", tasks.map((task) => row(task.Title || task.id, owner(task), aside(words(task.State)))));
 }
 
@@ -254,3 +237,6 @@ function showWindows({ classes }) {
 function aside(text) {
   return element("em", {}, text);
 }
+
+listenToSlider(() => shownProject, showPast, () => showPresent(present));
+addEventListener("resize", redraw);

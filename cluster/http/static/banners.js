@@ -1,0 +1,51 @@
+// The lines below the top bar: a server that is away, or a cluster that is not well. Usually there is none.
+
+import { live, session } from "./api.js";
+import { element, find, render } from "./dom.js";
+import { askForToken, closeGate } from "./gate.js";
+import { read } from "./node.js";
+import { VERDICTS } from "./overview.js";
+import { CLUSTER } from "./routes.js";
+import { notice } from "./ui.js";
+
+const HEALTH_MS = 5_000;
+
+let outage = null;
+let cluster = null;
+let readingHealth = null;
+
+/** Tells why the page cannot read, if that is the server's or the token's fault. Null says that it can again. */
+export function showFailure(failure) {
+  if (failure?.needsToken) askForToken(failure);
+  else if (!failure?.isOutage) closeGate();
+  outage = failure?.isOutage && !failure.needsToken ? failure : null;
+  draw();
+}
+
+/** Begins or ends looking at the cluster's health. */
+export function watchHealth(isWanted) {
+  if (isWanted === (readingHealth !== null)) return;
+  readingHealth?.stop();
+  const show = (answer) => {
+    cluster = answer;
+    draw();
+  };
+  readingHealth = isWanted ? live(() => read("members"), show, { fail: () => show(null), gapMs: HEALTH_MS, pollMs: 0 }) : null;
+  show(null);
+}
+
+function draw() {
+  render(find("#banners"), outage?.status === 0 ? awayBanner() : (healthBanner() ?? (outage && notice("bad", outage.message))));
+}
+
+function awayBanner() {
+  const what = session.can_act ? [element("code", {}, "swoosh up"), " is not running."] : "The server cannot be reached.";
+  return notice("bad", element("strong", {}, what), " What you see may be out of date. The page goes on by itself when it is back.");
+}
+
+function healthBanner() {
+  if (!cluster || cluster.status === "healthy") return null;
+  const tone = ["degraded", "cold"].includes(cluster.status) ? "warn" : "bad";
+  const verdict = element("strong", {}, `Cluster: ${VERDICTS[cluster.status]}.`);
+  return notice(tone, verdict, ` ${cluster.summary}. `, element("a", { href: CLUSTER }, "See the nodes"));
+}

@@ -1,0 +1,49 @@
+// Follows the project that is shown: one stream and one `view/board`, which the top bar, the notifications and the first
+// screen share. It goes on in a hidden tab, without the stream, so that the tab can still notify.
+
+import { announceChange, get, live, watch } from "./api.js";
+import { local, note } from "./node.js";
+
+const NEEDS_READ = 100;
+const NO_CARDS = { limit: 0 };
+
+const listeners = new Set();
+let following = null;
+let selection = NO_CARDS;
+
+/** Follows a project, or none if it is null. With `isGlance` the stream tells of changes only every two seconds, which
+ * costs a node little however busy the project is. */
+export function follow(project, isGlance) {
+  if (following?.project === project && following.isGlance === isGlance) return;
+  following?.stop();
+  following = null;
+  if (project === null) return;
+  const read = async () => {
+    const asked = selection;
+    const more = [`needs:${NEEDS_READ}`, ...(asked.more ?? [])].join(",");
+    return { board: await get("view/board", { project, ...asked, more, ...local() }), selection: asked };
+  };
+  const tell = (news) => [...listeners].forEach((listener) => listener(news));
+  const reading = live(read, tell, { fail: (failure) => tell({ failure }), whileHidden: true });
+  const stopWatching = watch({ project, newest: isGlance ? 1 : null, ...local(), min_index: null }, (name, data) => {
+    note(name, data);
+    announceChange();
+  });
+  const stop = () => {
+    reading.stop();
+    stopWatching();
+  };
+  following = { project, isGlance, refresh: reading.refresh, stop };
+}
+
+/** Says which cards to read: parameters of `view/board`, with `more` as a list. Without an argument, none. */
+export function selectCards(parameters = NO_CARDS) {
+  selection = parameters;
+  if (parameters !== NO_CARDS) following?.refresh();
+}
+
+/** Calls back with `{board, selection}` or `{failure}` after each read. Returns a function that ends this. */
+export function onBoard(listener) {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}

@@ -1,0 +1,41 @@
+// What the page shows in place of everything else while it has no valid token.
+
+import { announceChange, keepToken, token } from "./api.js";
+import { element, find, render } from "./dom.js";
+import { button, command, field, icon } from "./ui.js";
+
+/** Shows how to get a token. `failure` is the server's refusal, which tells whether it is a node or `swoosh up`. */
+export function askForToken(failure) {
+  const body = failure.body.code === "PAGE_TOKEN_NEEDED" ? pageToken() : readToken();
+  render(find("#gate"), element("div", { class: "card empty" }, icon("lock"), body));
+  find("#gate").hidden = false;
+}
+
+export function closeGate() {
+  find("#gate").hidden = true;
+}
+
+function pageToken() {
+  return [
+    element("h1", {}, token() ? "This token is not valid" : "This page needs its token"),
+    element("p", {}, "The token keeps your code and your agents to yourself. Run this in the repository to open the page with it:"),
+    command("swoosh open"),
+  ];
+}
+
+function readToken() {
+  const submit = (event) => {
+    event.preventDefault();
+    keepToken(new FormData(event.currentTarget).get("token"), sessionStorage);
+    announceChange();
+  };
+  const input = element("input", { type: "password", name: "token", autocomplete: "off", required: true });
+  return [
+    element("h1", {}, "Read token"),
+    element("p", {}, "This cluster shows its state only to holders of a read token. The token stays in this tab."),
+    element("form", { onsubmit: submit }, field("Token", input), button("Show", { type: "submit", kind: "primary" })),
+    element("p", { class: "error", role: "alert" }, token() && "This token is not valid."),
+  ];
+}
+
+addEventListener("storage", () => find("#gate").hidden || announceChange()); // `swoosh open` gave another tab the token

@@ -1,0 +1,99 @@
+// Beside the board: what each agent does now, and the merge queue.
+
+import { run } from "./actions.js";
+import { canAct } from "./api.js";
+import { element } from "./dom.js";
+import { ago, count, elapsed, shortCommit } from "./format.js";
+import { taskHref } from "./routes.js";
+import { button, icon, statusBadge, toneOf } from "./ui.js";
+
+const AGENTS_SHOWN = 6; // until the list is unfolded
+const QUEUED_SHOWN = 4;
+const CHECKS_SHOWN = 3;
+
+function section(id, title, note, ...body) {
+  const head = element("div", { class: "card-head" }, element("h2", { id: `${id}-title` }, title), element("span", { class: "count push truncate" }, note));
+  return element("section", { id, class: "card", "aria-labelledby": `${id}-title` }, head, body);
+}
+
+function nothing(...text) {
+  return element("p", { key: "nothing", class: "side-part muted" }, text);
+}
+
+function taskLink({ id, title }, project) {
+  return element("a", { class: "truncate", href: taskHref(project, id), title }, title);
+}
+
+// --- agents ----------------------------------------------------------------------------------------------------------
+
+export function agentsSection({ project, agents, agents_total: total }, folding) {
+  if (!total) return section("agents", "Agents", null, nothing("No agent is at work. ", element("code", {}, "swoosh up --agent NAME"), " starts some."));
+  const busy = agents.filter((agent) => agent.task);
+  const isLong = agents.length > AGENTS_SHOWN;
+  const shown = isLong && !folding.isUnfolded ? [...busy, ...agents.filter((agent) => !agent.task)].slice(0, AGENTS_SHOWN) : agents;
+  const toggle = button(folding.isUnfolded ? "Show fewer" : `Show ${count(agents.length - AGENTS_SHOWN)} more`, { kind: "quiet small", "aria-expanded": folding.isUnfolded, onclick: folding.toggle });
+  return section(
+    "agents",
+    "Agents",
+    total > agents.length ? count(total) : `${count(busy.length)} of ${count(total)} at work`,
+    element("ul", { class: "plain" }, shown.map((agent) => agentItem(agent, project))),
+    isLong && element("div", { class: "list-end" }, toggle),
+  );
+}
+
+function agentItem({ name, activity, status, since_ms: since, task, detail }, project) {
+  const tool = (action, label, iconName) => button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => run(action, { project, task: task.id }) });
+  const tools = canAct(project) && task && activity === "working" && [tool("message", `Send a message to ${name}`, "comment"), tool("stop", `Stop ${name}`, "stop")];
+  return element(
+    "li",
+    { key: `${name} ${task?.id}`, class: `side-part agent tone-${toneOf(status.tone)}` },
+    element(
+      "div",
+      { class: "side-line" },
+      element("span", { class: status.tone === "active" ? "agent-dot pulse" : "agent-dot" }),
+      element("strong", { class: "truncate" }, name),
+      element("span", { class: "agent-status" }, status.text),
+      element("span", { class: "push muted small" }, elapsed(since)),
+    ),
+    task && element("div", { class: "side-line agent-task" }, taskLink(task, project), tools && element("span", { class: "agent-tools push" }, tools)),
+    detail && element("p", { class: task ? "agent-detail truncate" : "agent-detail", title: detail }, detail),
+  );
+}
+
+// --- the merge queue -------------------------------------------------------------------------------------------------
+
+export function queueSection({ project, queue }) {
+  const { running, waiting, checks } = queue;
+  return section(
+    "queue",
+    "Merge queue",
+    element("span", { title: queue.commit && `At ${shortCommit(queue.commit)}` }, icon("merge"), " ", queue.target),
+    running && batch(running, project),
+    waiting.length > 0 && part("waiting", "Waiting", queue.waiting_total, waiting.slice(0, QUEUED_SHOWN).map((each) => waitingItem(each, project))),
+    !running && !waiting.length && nothing(queue.check ? ["Nothing waits. Approved work is merged when ", element("code", {}, queue.check), " passes."] : "Nothing waits. Approved work is merged without a check."),
+    checks.length > 0 && part("checks", "Latest checks", 0, checks.slice(0, CHECKS_SHOWN).map(checkItem)),
+  );
+}
+
+function part(key, title, total, items) {
+  return element("div", { key, class: "side-part" }, element("h3", {}, title), list(items, total));
+}
+
+function list(items, total) {
+  return element("ol", { class: "plain side-list" }, items, total > items.length && element("li", { class: "muted" }, `and ${count(total - items.length)} more`));
+}
+
+function batch({ subject, since_ms: since, tasks, total }, project) {
+  const items = tasks.slice(0, QUEUED_SHOWN).map((task) => element("li", { key: task.id, class: "side-line" }, taskLink(task, project)));
+  const head = [icon("spinner", "accent"), element("strong", {}, `Checking ${subject}`), element("span", { class: "push muted small" }, elapsed(since))];
+  return element("div", { key: "batch", class: "side-part queue-batch" }, element("div", { class: "side-line" }, head), list(items, total));
+}
+
+function waitingItem({ task, why }, project) {
+  return element("li", { key: task.id }, element("div", { class: "side-line" }, taskLink(task, project)), element("p", { class: "muted small truncate", title: why }, why));
+}
+
+function checkItem({ number, status, subject, result, ended_ms: ended }) {
+  const parts = [statusBadge(status), element("span", { class: "truncate" }, subject), element("span", { class: "push muted small" }, ago(ended))];
+  return element("li", { key: number, class: "side-line", title: result }, parts);
+}
