@@ -1,0 +1,164 @@
+// The actions that need no review: each asks what it must in a dialog, and sends it. Verdicts are in task-review.js.
+
+import { Failed, get } from "./api.js";
+import { element, render } from "./dom.js";
+import { Draft, formDialog, send } from "./forms.js";
+import { button, dialog, field, stateIcon, toast } from "./ui.js";
+
+const SUGGESTIONS = 6;
+
+/** The label and the icon of each action's button. */
+export const LOOKS = {
+  add: ["Add task", "plus"],
+  edit: ["Edit", "edit"],
+  answer: ["Answer", "question"],
+  message: ["Message", "comment"],
+  stop: ["Stop", "stop"],
+  retry: ["Retry", "retry"],
+  drop: ["Drop", "trash"],
+  pause: ["Pause agents", "pause"],
+  resume: ["Resume agents", "play"],
+  budgets: ["Change budgets", "coin"],
+};
+
+const ACTIONS = { add, edit, answer, message, stop, retry, drop, pause, resume, budgets };
+let isStarting = false;
+
+/** Begins one of the actions in `LOOKS`. `task` is the id of the task that it is about, if any. */
+export async function run(name, { project, task = null }) {
+  if (isStarting) return; // some actions read first, and a second click must not open a second dialog
+  isStarting = true;
+  try {
+    await ACTIONS[name](project, task);
+  } catch (failure) {
+    if (!(failure instanceof Failed)) throw failure;
+    toast(failure.message, "bad");
+  } finally {
+    isStarting = false;
+  }
+}
+
+// --- tasks -----------------------------------------------------------------------------------------------------------
+
+function add(project) {
+  formDialog({
+    title: "Add a task",
+    draft: new Draft(project, null, "add"),
+    body: [...titleAndText("", ""), dependencies(project)],
+    submit: "Add task",
+    isWide: true,
+    onSubmit: ({ title, text, after }) => send("add", { title, text, after: [...new Set(idsIn(after))] }),
+  });
+}
+
+async function edit(project, task) {
+  const old = await get("view/task", { project, task });
+  const oldTitle = old.title.replaceAll("\n", " ");
+  formDialog({
+    title: `Edit ${task}`,
+    draft: new Draft(project, task, "edit"),
+    body: titleAndText(oldTitle, old.text),
+    submit: "Save",
+    isWide: true,
+    onSubmit: ({ title, text }) => send("edit", { task, ...(title !== oldTitle && { title }), ...(text !== old.text && { text }) }),
+  });
+}
+
+function titleAndText(title, text) {
+  return [
+    field("Title", element("input", { type: "text", name: "title", value: title, required: true, autocomplete: "off" })),
+    field("Description", element("textarea", { name: "text", rows: 10 }, text), "Markdown. Say what is wanted, and how to tell that it is done."),
+  ];
+}
+
+function idsIn(text) {
+  return text.split(/[\s,]+/).filter(Boolean);
+}
+
+/** A field for ids of tasks. Buttons below it offer the unfinished tasks that match its last word. */
+function dependencies(project) {
+  const lastWord = () => input.value.match(/[^\s,]*$/)[0];
+  const choose = (id) => {
+    input.value = `${input.value.slice(0, input.value.length - lastWord().length)}${id}, `;
+    input.dispatchEvent(new Event("input", { bubbles: true }));
+    input.focus();
+  };
+  const suggest = async () => {
+    const typed = input.value;
+    const query = { project, q: lastWord().slice(0, 64), state: "OPEN,CLAIMED,STUCK,DONE,ACCEPTED", limit: SUGGESTIONS };
+    const board = await get("view/board", query).catch(() => null); // ids can be typed without suggestions
+    if (!board || typed !== input.value) return;
+    const cards = board.columns.flatMap((column) => column.cards).filter(({ id }) => !idsIn(typed.slice(0, typed.length - lastWord().length)).includes(id));
+    const offer = ({ id, title, state }) => button([stateIcon(state), id], { key: id, kind: "small", title, onclick: () => choose(id) });
+    render(offers, cards.slice(0, SUGGESTIONS).map(offer));
+  };
+  const input = element("input", { type: "text", name: "after", autocomplete: "off", placeholder: "Tasks that must be merged first", oninput: suggest });
+  const offers = element("div", { class: "row form-suggestions", role: "group", "aria-label": "Matching tasks" });
+  queueMicrotask(suggest); // after the draft has been restored
+  return [field("Depends on", input), offers];
+}
+
+/** A dialog about a task, with a sentence and one field, whose text is sent as `member`. */
+function askText(name, project, task, { title, about, label, member = "reason", submit, isDanger = false }) {
+  const input = element("textarea", { name: member, rows: 3, required: member === "text" });
+  const body = [element("p", { class: "muted" }, about), field(label, input)];
+  formDialog({ title, draft: new Draft(project, task, name), body, submit, isDanger, onSubmit: (values) => send(name, { task, ...values }) });
+}
+
+function answer(project, task) {
+  const about = "The task opens again, and the next attempt gets your answer.";
+  askText("answer", project, task, { title: `Answer the question about ${task}`, about, label: "Your answer", member: "text", submit: "Answer" });
+}
+
+function message(project, task) {
+  const about = "The agent that works on the task gets it, and so does every later attempt.";
+  askText("message", project, task, { title: `Send a message about ${task}`, about, label: "Message", member: "text", submit: "Send" });
+}
+
+function stop(project, task) {
+  const about = "What its agent has written is saved, and it loses no try. No agent takes it until you retry it.";
+  askText("stop", project, task, { title: `Stop ${task}?`, about, label: "Reason (optional)", submit: "Stop task" });
+}
+
+function retry(project, task) {
+  const about = "The task opens again, and an agent makes a new attempt. If it has spent its budget, it gets a new one.";
+  askText("retry", project, task, { title: `Retry ${task}`, about, label: "Hint for the next attempt (optional)", submit: "Retry task" });
+}
+
+function drop(project, task) {
+  const about = "It leaves the board, and the tasks that depend on it go on without it. A retry brings it back.";
+  askText("drop", project, task, { title: `Drop ${task}?`, about, label: "Reason (optional)", submit: "Drop task", isDanger: true });
+}
+
+// --- the project -----------------------------------------------------------------------------------------------------
+
+function pause() {
+  const choice = (value, label, hint) =>
+    element("label", { class: "form-choice" }, element("input", { type: "radio", name: "when", value, checked: value === "finish" }), label, element("small", {}, hint));
+  const body = [
+    element("p", { class: "muted" }, "No new attempt begins until you resume. You can still review, and accepted work is still merged."),
+    choice("finish", "Let running attempts finish", "They submit their work as usual."),
+    choice("now", "Stop running attempts now", "Their work is saved, and they lose no try."),
+  ];
+  dialog({ title: "Pause all agents", body, submit: "Pause", onSubmit: (data) => send("pause", { now: data.get("when") === "now" }) });
+}
+
+function resume() {
+  return send("resume", {});
+}
+
+async function budgets(project) {
+  const usage = await get("view/usage", { project, limit: 0 });
+  const old = { day: usage.day_budget?.setting ?? "", task: usage.task_budget?.setting ?? "" };
+  const input = (name) => element("input", { type: "text", name, value: old[name], placeholder: "No limit", autocomplete: "off" });
+  const body = [
+    element("p", { class: "muted" }, "Write money as $5, tokens as 500k or 2M, or both as $5, 2M. Only a limit in tokens holds for agents that report no cost."),
+    field("For each day", input("day"), "When it is spent, all agents wait until 00:00 UTC."),
+    field("For each task", input("task"), "A task that has spent it waits for you."),
+  ];
+  const onSubmit = (values) => {
+    const changed = Object.entries(values).filter(([name, text]) => text !== old[name]);
+    return changed.length > 0 && send("budgets", Object.fromEntries(changed.map(([name, text]) => [name, text.trim() || "none"])));
+  };
+  formDialog({ title: "Budgets", draft: new Draft(project, null, "budgets"), body, submit: "Save", onSubmit });
+}

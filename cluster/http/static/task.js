@@ -1,0 +1,240 @@
+// The page of one task: its header, what it needs from the user, and tabs for the rest.
+//
+// Everything follows the log, except the submission. Once the user may have begun to review one, it stays on the screen
+// until they load the next, and a verdict names the one on the screen.
+
+import { LOOKS, run } from "./actions.js";
+import { get, live, session } from "./api.js";
+import { mount as mountDiff } from "./diff.js";
+import { element, render } from "./dom.js";
+import { ago, shortCommit } from "./format.js";
+import { answerForm, requestForm } from "./forms.js";
+import { shortcuts } from "./keys.js";
+import { projectHref, taskHref } from "./routes.js";
+import { attempts } from "./task-attempts.js";
+import { checks, receipt, verdicts } from "./task-history.js";
+import { overview } from "./task-overview.js";
+import { Slots, card, cardBody, output, written } from "./task-parts.js";
+import { Review } from "./task-review.js";
+import { button, command, empty, icon, notice, stateBadge, statusBadge } from "./ui.js";
+
+const HEADER_ACTIONS = ["retry", "message", "edit", "stop", "drop"];
+const TABS = {
+  overview: { title: "Overview", draw: overview },
+  changes: { title: "Changes", draw: changes },
+  attempts: { title: "Attempts", draw: attempts, count: (view) => view.attempts.length },
+  verdicts: { title: "Verdicts", draw: verdicts, count: (view) => view.verdicts.length },
+  checks: { title: "Checks", draw: checks, count: (view) => view.checks.length },
+  receipt: { title: "Receipt", draw: receipt, applies: (view) => view.card.state === "MERGED" },
+};
+
+export function mount(root, route) {
+  return new TaskPage(root, route);
+}
+
+/** The state of the page. Each section is a function that gets it, and returns elements. */
+class TaskPage {
+  view = null;
+  /** The submission on the screen. `view.submission` may be a newer one. */
+  submission = null;
+  slots = new Slots();
+  #isPinned = false;
+  #firstTab = null;
+  #unfolded = new Map();
+
+  constructor(root, route) {
+    Object.assign(this, { root, route, project: route.project, task: route.task });
+    this.canAct = session.can_act && session.project === route.project;
+    this.review = new Review(this);
+    this.removeShortcuts = shortcuts("Task", this.#shortcuts());
+    root.classList.add("task-page");
+    render(root, element("h1", { class: "visually-hidden", tabindex: -1 }, this.task));
+    const read = () => get("view/task", { project: this.project, task: this.task });
+    this.reading = live(read, (view) => this.#receive(view), { fail: (failure) => this.#fail(failure) });
+  }
+
+  update(route) {
+    this.route = route;
+    this.draw();
+  }
+
+  unmount() {
+    this.reading.stop();
+    this.removeShortcuts();
+    this.review.unmount();
+    this.slots.unmount();
+  }
+
+  get tabs() {
+    return Object.keys(TABS).filter((name) => TABS[name].applies?.(this.view) ?? true);
+  }
+
+  get tab() {
+    return this.tabs.includes(this.route.tab) ? this.route.tab : this.#firstTab;
+  }
+
+  /** Whether a newer submission has arrived than the one on the screen. */
+  get isStale() {
+    return this.view.submission !== null && this.view.submission.reviewed !== this.submission?.reviewed;
+  }
+
+  can(action) {
+    return this.canAct && this.view !== null && this.view.actions.includes(action);
+  }
+
+  href(tab) {
+    return taskHref(this.project, this.task, tab);
+  }
+
+  loadNewSubmission() {
+    this.submission = this.view.submission;
+    this.draw();
+  }
+
+  /** Whether a part that folds is open. It opens by itself only when it is first shown, and only the user closes it. */
+  isUnfolded(key, atFirst) {
+    if (!this.#unfolded.has(key)) this.#unfolded.set(key, atFirst);
+    return this.#unfolded.get(key);
+  }
+
+  /** The button in the heading of such a part. */
+  folder(key, ...label) {
+    const isOpen = this.#unfolded.get(key);
+    const onclick = () => {
+      this.#unfolded.set(key, !isOpen);
+      this.draw();
+    };
+    const attributes = { type: "button", class: "task-folder", "aria-expanded": isOpen, onclick };
+    return element("h2", {}, element("button", attributes, icon(isOpen ? "chevron-down" : "chevron-right"), label));
+  }
+
+  act(action) {
+    if (!this.can(action)) return;
+    if (action !== "message") return run(action, { project: this.project, task: this.task });
+    history.pushState(null, "", this.href("attempts")); // at once, so that the next key goes into the field
+    this.update({ ...this.route, tab: "attempts" });
+    this.root.querySelector(".task-messages textarea").focus();
+  }
+
+  draw() {
+    if (!this.view) return;
+    this.#isPinned ||= this.view.card.state === "DONE" || this.tab === "changes";
+    const content = element("div", { class: "stack task-content", key: this.tab }, TABS[this.tab].draw(this));
+    render(this.root, header(this), element("div", { class: "stack task-alerts" }, alerts(this)), tabBar(this), content, this.review.bar());
+    this.slots.settle(this.root);
+  }
+
+  #receive(view) {
+    const isFirst = this.view === null;
+    this.view = view;
+    if (!this.#isPinned || !this.isStale) this.submission = view.submission;
+    this.#firstTab ??= firstTab(view, this.canAct);
+    const hadFocus = isFirst && this.root.contains(document.activeElement);
+    this.draw();
+    if (hadFocus) this.root.querySelector("h1").focus({ preventScroll: true });
+  }
+
+  #fail(failure) {
+    if (failure.isOutage || this.view) return;
+    const back = button("Go to the board", { href: projectHref(this.project) });
+    const heading = element("h1", { class: "visually-hidden", tabindex: -1 }, this.task);
+    render(this.root, heading, empty("search", "This task cannot be shown", failure.message, back));
+  }
+
+  #shortcuts() {
+    const show = (name) => () => this.view && this.tabs.includes(name) && location.assign(this.href(name));
+    const tabs = Object.entries(TABS).map(([name, { title }], index) => [String(index + 1), title, show(name)]);
+    const actions = [
+      ["m", "Send the agent a message", () => this.act("message")],
+      ["e", "Edit the task", () => this.act("edit")],
+    ];
+    return this.canAct ? [...tabs, ...actions] : tabs;
+  }
+}
+
+/** The tab that a task's state calls for, if the address names none. */
+function firstTab({ card: { state }, submission }, canAct) {
+  if (state === "DONE" && submission.commit && canAct) return "changes";
+  return state === "CLAIMED" && canAct ? "attempts" : "overview";
+}
+
+function header(page) {
+  const { card: task, cause, actions, need } = page.view;
+  const action = (name) => {
+    const [label, iconName] = LOOKS[name];
+    return button(label, { key: name, icon: iconName, kind: name === need?.actions[0] ? "primary" : "", onclick: () => page.act(name) });
+  };
+  const trail = [element("a", { href: projectHref(page.project) }, "Board"), icon("chevron-right"), element("span", { class: "mono truncate" }, task.id)];
+  const isAsking = page.view.question || page.view.request; // the question has a card of its own
+  return element(
+    "header",
+    { class: "task-header" },
+    element("nav", { class: "task-trail", "aria-label": "Breadcrumb" }, trail),
+    element("h1", { tabindex: -1 }, task.title),
+    page.canAct && element("div", { class: "row task-actions" }, HEADER_ACTIONS.filter((name) => actions.includes(name)).map(action)),
+    element(
+      "div",
+      { class: "row task-status" },
+      statusBadge(task.status, task.state),
+      task.badges.map((each) => statusBadge(each)),
+      task.agent && element("span", { class: "task-fact" }, icon("agent"), task.agent),
+      element("span", { class: "task-fact" }, icon("clock"), ago(task.since_ms)),
+      task.used && element("span", { class: "task-fact" }, icon("coin"), task.used.text),
+    ),
+    cause && !isAsking && !isHeld(page) && element("p", { class: "task-cause" }, cause[0].toUpperCase() + cause.slice(1)),
+  );
+}
+
+function isHeld({ view, submission }) {
+  return view.card.state === "DONE" && submission.holds.length > 0;
+}
+
+/** What the user must see on every tab. */
+function alerts(page) {
+  const { project, task, view, submission } = page;
+  const isWaiting = ["DONE", "ACCEPTED"].includes(view.card.state);
+  const list = (tone, title, lines) =>
+    lines.length > 0 && keyed(title, notice(tone, element("strong", {}, title), element("ul", {}, lines.map((line) => element("li", {}, line)))));
+  return [
+    view.request && asked(page, view.request.kind === "permission" ? "asks for permission" : "asks", view.request, () => requestForm({ project, task, request: view.request })),
+    view.question && asked(page, "asks", { text: view.question }, () => answerForm({ project, task })),
+    isHeld(page) && list("bad", "Only a person can approve this submission", submission.holds),
+    isWaiting && submission && list("warn", "The submission gate points out", submission.remarks),
+    !page.canAct && keyed("read-only", readOnly(view)),
+  ];
+}
+
+function keyed(key, content) {
+  return element("div", { key }, content);
+}
+
+function asked({ view, canAct }, verb, { text, detail }, form) {
+  const title = element("h2", {}, icon("question", "warn"), ` ${view.card.agent ?? "The agent"} ${verb}`);
+  return element("section", { class: "card task-question", key: "question" }, cardBody(title, written(text), detail && output(detail), canAct && form()));
+}
+
+function readOnly(view) {
+  const where = ["This page is read-only. For the diff, the transcripts and the actions, run ", element("code", {}, "swoosh open"), " in the repository."];
+  return notice("neutral", element("div", { class: "row" }, element("span", {}, where), view.need?.command && command(view.need.command)));
+}
+
+function tabBar(page) {
+  const tab = (name) => {
+    const { title, count } = TABS[name];
+    const number = count?.(page.view);
+    return element("a", { key: name, href: page.href(name), "aria-current": name === page.tab ? "page" : null }, title, number > 0 && element("span", { class: "count" }, number));
+  };
+  return element("nav", { class: "tabs", "aria-label": "Parts of the task" }, page.tabs.map(tab));
+}
+
+function changes(page) {
+  const { project, task, submission, view } = page;
+  const note = submission?.note && element("div", { class: "task-note", key: "note" }, icon("agent"), element("div", { tabindex: 0 }, written(submission.note)));
+  if (submission && !submission.commit) return [note, card("Result", cardBody(element("p", { class: "muted" }, "This work is in no repository. The agent says that it is here:"), written(submission.evidence)))];
+  if (!page.canAct) {
+    if (!submission) return empty("diff", "No changes yet", "No agent has submitted work for this task.");
+    return [note, empty("diff", `Commit ${shortCommit(submission.commit)}`, "Nodes do not have the repository. This shows the changes there:", command(submission.command))];
+  }
+  const canComment = view.card.state === "DONE" && !page.isStale;
+  return [note, page.slots.slot("diff", mountDiff, { project, task, commit: submission?.commit ?? "", canComment })];
+}
