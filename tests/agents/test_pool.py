@@ -84,7 +84,7 @@ async def running(agents):
         return read()
 
     for agent in agents:
-        agent.release, agent.connection.read = asyncio.Event(), partial(counted, agent, agent.connection.read)
+        agent.release, agent.connection.snapshot = asyncio.Event(), partial(counted, agent, agent.connection.snapshot)
     runs = [asyncio.ensure_future(agent.run()) for agent in agents]
     try:
         yield
@@ -109,14 +109,11 @@ async def test_only_as_many_agents_wake_as_there_are_tasks():
     agents = takers(100, [], world=world)
     pool = agents[0].pool
 
-    async def burst(project):
-        for _ in range(50):
-            yield SimpleNamespace(transition="TASKS_ADDED")
-
     async with running(agents):
         await until(lambda: len(idle(pool)) == 100)
         add(world, "a", "b", "c")
-        await pool.listen(SimpleNamespace(watch=burst), PROJECT)
+        for _ in range(50):
+            pool.shared.hear("TASKS_ADDED")
         await until(lambda: {agent.got for agent in agents} == {"a", "b", "c", None})
         assert len(idle(pool)) == 97
         assert sum(agent.reads for agent in agents) == 100 + 3

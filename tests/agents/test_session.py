@@ -26,7 +26,7 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board
 from swoosh.client.tasks import FinishedCheck
 from swoosh.outcome import Accepted
-from swoosh.state import TaskRules
+from swoosh.state import Budget, TaskRules, Usage
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -256,7 +256,8 @@ async def test_a_lost_task_can_be_claimed_again_and_handed_in(team: Team, monkey
     alice, bob = await team.tools("alice"), await team.tools("bob")
     await alice.add_task("parser", "Write the parser")
     (folder_in(await alice.claim()) / "parser.py").write_text("late\n")
-    await team.board.give_back("parser", "it takes too long")
+    team.world.solo.tick(int(LEASE_SECONDS * 1_000))
+    await team.sessions["bob"].connection.board.give_back("parser", "its lease has ended")
     (folder_in(await bob.claim()) / "parser.py").write_text("new\n")
     with pytest.raises(ClaimLost, match="task parser is CLAIMED by bob"):
         await alice.give_back("no time")
@@ -270,6 +271,49 @@ async def test_a_lost_task_can_be_claimed_again_and_handed_in(team: Team, monkey
     await bob.give_back("no time")
     (folder_in(await alice.claim()) / "parser.py").write_text("newest\n")
     assert "reviews it" in await alice.done("Written")
+
+
+async def test_a_message_comes_with_the_next_answer_and_before_the_work_goes_in(team: Team) -> None:
+    alice = await team.tools("alice")
+    await alice.add_task("parser", "Write the parser")
+    await team.board.message("parser", "Use TOML")
+    told = await alice.claim()
+    (folder_in(told) / "parser.py").write_text("parse = eval\n")
+    await team.board.message("parser", "Be quick")
+    assert told.count("> Use TOML") == 1 and (await alice.progress("half")).endswith("the task parser:\n> Be quick")
+    assert "> " not in await alice.tasks() and (await team.board.read()).tasks["parser"].messages_read == 2
+    await team.board.message("parser", "Add a test")
+    with pytest.raises(NotDone, match=r"(?s)still yours.*`done` again.*> Add a test"):
+        await alice.done("Written")
+    assert "reviews it" in await alice.done("Written")
+
+
+async def test_a_stop_is_explained_and_the_next_agent_has_the_work(team: Team) -> None:
+    alice, bob = await team.tools("alice"), await team.tools("bob")
+    await alice.add_task("parser", "Write the parser")
+    (folder_in(await alice.claim()) / "parser.py").write_text("half\n")
+    await team.board.stop("parser", "wrong way")
+    assert "Stop working on parser, since a person has stopped it: wrong way" in await alice.tasks()
+    with pytest.raises(NotDone, match=r"parser waits for a person.*wrong way"):
+        await bob.claim("parser")
+    await team.board.reopen("parser", "go left")
+    assert (folder_in(await bob.claim()) / "parser.py").read_text() == "half\n"
+
+
+async def test_a_pause_and_a_spent_budget_are_explained(team: Team) -> None:
+    alice, bob = await team.tools("alice"), await team.tools("bob")
+    team.sessions["bob"].connection.clock = team.world
+    for name in ("parser", "lexer"):
+        await alice.add_task(name, f"Write the {name}")
+    await alice.claim()
+    await team.board.pause(now=True)
+    assert "Stop working on parser, since the agents are paused" in await alice.progress("half")
+    with pytest.raises(NotDone, match="`swoosh resume` lets them go on"):
+        await bob.claim()
+    await team.board.resume()
+    await team.board.set_budgets(day=Budget(100))
+    await team.sessions["alice"].connection.board.renew("parser", seconds=60, usage=Usage(100))
+    assert "100 tokens of a budget of 100; wait until 00:00 UTC" in (told := await bob.tasks()) and "lexer" not in told
 
 
 @pytest.mark.parametrize("hold", ["CONTROL_PAUSED", "POLICY_BREACHED"])

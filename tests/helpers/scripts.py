@@ -1,6 +1,7 @@
 """Workers and reviewers whose commands are shell scripts, with a real board and real repositories."""
 
 import asyncio
+import json
 import os
 from contextlib import asynccontextmanager
 
@@ -18,10 +19,21 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import end_all
+from swoosh.client.client import Event
 from swoosh.state import TaskRules
 from tests.helpers import merging
 from tests.helpers.merging import sure
 from tests.helpers.worker_world import PROJECT, sdk
+
+
+class _BoardsDate(SystemClock):
+    """The real clock, set to the date of the board, so that both agree on the day."""
+
+    def __init__(self, world):
+        self._offset_us = world.wall_us() - super().wall_us()
+
+    def wall_us(self):
+        return super().wall_us() + self._offset_us
 
 
 class Story(merging.Story):
@@ -30,6 +42,7 @@ class Story(merging.Story):
     def __init__(self, folder):
         super().__init__(folder)
         self.branches, self.where, self.cache = Branches(self.atlas.path), self.atlas.path, folder / "cache"
+        self.statuses = []
 
     async def add(self, *tasks, check="", approvals=1, tries=3):
         sure(await self.board().configure(TaskRules("main", "merged", check, approvals, tries)))
@@ -37,19 +50,33 @@ class Story(merging.Story):
 
     @asynccontextmanager
     async def agent(self, signer, script, *more, kind=Worker, seconds=60, **options):
-        home, clock = await home_of(self.where), SystemClock()
-        launcher = ProcessLauncher(
-            Plain(("sh", "-c", script, "sh", *more)), home.folder / "logs", clock, seconds=seconds
+        """``script`` is for the shell, or else it is a launcher."""
+        home, clock, launcher = await home_of(self.where), _BoardsDate(self.world), script
+        if isinstance(script, str):
+            adapter = Plain(("sh", "-c", script, "sh", *more))
+            launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
+        repository = GitRepository(Workspaces(home, SystemClock(), SandboxMode.OFF))
+        pool = Pool(
+            launcher, repository, Options(**options), clock, SystemEntropy(), self.said.append, self.statuses.append
         )
-        repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF))
-        pool = Pool(launcher, repository, Options(**options), clock, SystemEntropy(), self.said.append)
         name = names.exactly(home.folder / "agents", signer)
+        client = sdk(self.world, signer, SystemEntropy())
+        client.watch = self._watch
+        listening = asyncio.ensure_future(pool.shared.listen(client, PROJECT, clock))
         try:
-            yield kind(
-                Identity(signer, signer, lock=name.lock), sdk(self.world, signer, SystemEntropy()), PROJECT, pool
-            )
+            yield kind(Identity(signer, signer, lock=name.lock), client, PROJECT, pool)
         finally:
+            await end_all([listening])
             os.close(name.lock)
+
+    async def _watch(self, project):
+        records = self.world.solo.source.records[project]
+        seen = len(records)
+        while True:
+            await asyncio.sleep(0.02)
+            while seen < len(records):
+                seen += 1
+                yield Event("", json.loads(records[seen - 1]))
 
     async def run(self, signer, script, *more, **how):
         """One agent makes one attempt. Returns whether it submitted."""

@@ -70,7 +70,9 @@ class PoolProcess(Process):
         agents = [kind(each, self._client(each.name), PROJECT, pool) for each in identities]
         for sentence in await repository.recover(identities):
             say(sentence)
-        listening = asyncio.ensure_future(pool.listen(self._client(identities[0].name, "news"), PROJECT))
+        listening = asyncio.ensure_future(
+            pool.shared.listen(self._client(identities[0].name, "news"), PROJECT, self.clock)
+        )
         running = [asyncio.ensure_future(agent.run()) for agent in agents]
         try:
             for each in (await asyncio.wait(running, return_when=asyncio.FIRST_EXCEPTION))[0]:

@@ -20,7 +20,7 @@ from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode, Workspace
-from cluster.agents.policy import outcomes
+from cluster.agents.policy import outcomes, supervision
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection
@@ -32,10 +32,12 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all
 from swoosh.client import ClientError, Policy
-from swoosh.client.tasks import Ending
+from swoosh.client.tasks import Ending, Snapshot
 from swoosh.state import AttemptCause, TaskState
 
 LEASE_SECONDS = 180.0
+LOOK_SECONDS = 2.0
+"""How often a session that has a task reads the board, to save its work at once if a person stops that task."""
 POLICY = Policy(budget=10.0)
 _EXPECTED = (NotAccepted, ClientError, RepositoryError, OSError)
 
@@ -60,7 +62,9 @@ class Session:
         self.held: dict[str, Attempt] = {}
         """The tasks that it has, oldest first."""
         self.lost: dict[str, Attempt] = {}
-        """Tasks that went to another agent while this machine was away."""
+        """Tasks that a person has stopped, or that went to another agent while this machine was away."""
+        self._untold: dict[str, supervision.Lost] = {}
+        """The stops that the agent has not been told of."""
         self._ended: dict[str, Attempt] = {}
         """The workspaces of these stay until the session ends, because the agent's shell may still be in one."""
 
@@ -75,6 +79,7 @@ class Session:
     async def claim(self, name: str) -> Attempt:
         """Take a task. It has no workspace yet."""
         self.held[name] = await Attempt.claim(self.agent, self.connection, self.repository, name)
+        self._untold.pop(name, None)
         for earlier in filter(None, (self.lost.pop(name, None), self._ended.pop(name, None))):
             with suppress(*_EXPECTED):  # then the new workspace takes the work from the old one
                 await _put_away(earlier)
@@ -102,13 +107,38 @@ class Session:
     def finish(self, attempt: Attempt) -> None:
         """Note that an attempt has ended."""
         self._ended[attempt.name] = attempt
-        self.held.pop(attempt.name, None)
+        for tasks in (self.held, self.lost, self._untold):  # ``look`` may have taken the agent's own step for a stop
+            tasks.pop(attempt.name, None)
+
+    async def look(self) -> Snapshot:
+        """Read the board. The work on tasks that a person has stopped or dropped is saved for the next agent."""
+        attempts = [(each, each.number) for each in self.held.values()]  # the snapshot is newer than these claims
+        snapshot = await self.connection.snapshot()
+        for attempt, number in attempts:
+            lost = supervision.why_lost(snapshot.board.tasks[attempt.name], number)
+            if lost and lost.is_stopped and self.held.get(attempt.name) is attempt:
+                self.lost[attempt.name], self._untold[attempt.name] = self.held.pop(attempt.name), lost
+                with suppress(RepositoryError, OSError):  # the workspace stays
+                    await _publish_aside(attempt)
+                await attempt.report_late(slept=False)
+        return snapshot
+
+    def untold_stops(self) -> dict[str, supervision.Lost]:
+        """The stops that the agent has not been told of. The caller tells it."""
+        untold, self._untold = self._untold, {}
+        return untold
 
     async def keep_claims(self) -> None:
         """Send heartbeats for ever. A claim that ended while the machine slept is made again if the task is free."""
+        clock, seconds = self.connection.clock, self.connection.heartbeat_seconds
         while True:
-            with SleepDetector(self.connection.clock, self.connection.heartbeat_seconds) as detector:
-                await self.connection.clock.sleep(self.connection.heartbeat_seconds)
+            due = clock.monotonic() + seconds
+            with SleepDetector(clock, seconds) as detector:
+                while clock.monotonic() < due:
+                    await clock.sleep(min(LOOK_SECONDS, seconds))
+                    if self.held:
+                        with suppress(ClientError):
+                            await self.look()
             for attempt in list(self.held.values()):
                 with suppress(NotAccepted, ClientError):  # while the cluster is away, nobody knows who has the task
                     await self._keep_claim(attempt, slept=detector.slept)
@@ -117,9 +147,10 @@ class Session:
         try:
             await attempt.heartbeat()
         except ClaimLost:
+            await self.look()
             await attempt.report_late(slept=slept)
             if self.held.get(attempt.name) is not attempt:
-                return  # the agent itself has just ended it
+                return  # a person has stopped it, or the agent itself has just ended it
             try:
                 await attempt.claim_again()
             except ClaimLost:
@@ -136,10 +167,14 @@ class Session:
                     await _put_away(attempts.popitem()[1])
 
 
-async def _put_away(attempt: Attempt) -> None:
-    """Delete the workspace of an attempt that is over, and keep what was written there since."""
+async def _publish_aside(attempt: Attempt) -> None:
     if saved := await attempt.save():
         await attempt.publish_aside(saved)
+
+
+async def _put_away(attempt: Attempt) -> None:
+    """Delete the workspace of an attempt that is over, and keep what was written there since."""
+    await _publish_aside(attempt)
     await attempt.close()
 
 

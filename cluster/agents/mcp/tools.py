@@ -2,35 +2,62 @@
 
 The public methods of ``Tools`` are offered by server.py, and their docstrings are what agents read about them.
 An answer is short text. What could not be done is raised as ``NotDone``, with what to do next.
+
+SWOOSH cannot interrupt such an agent. So each answer ends with the news about its tasks: messages, stops, a pause.
 """
 
 from __future__ import annotations
 
+import functools
 import os
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from contextlib import suppress
+from typing import Any, Concatenate, ParamSpec
 
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Refusal, RepositoryError, Saved, Submission
 from cluster.agents.mcp.session import Session
 from cluster.agents.merging.check_lookup import where_output_is
-from cluster.agents.policy import outcomes, scheduling, status, text
+from cluster.agents.policy import outcomes, scheduling, status, supervision, text
 from cluster.agents.policy.queue_status import check_lines, running_check
 from cluster.agents.policy.replies import GivingUp
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import SHORT
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
-from swoosh.client import Accepted, Outcome
-from swoosh.client.tasks import Seen
+from swoosh.client import Accepted, ClientError, Outcome
+from swoosh.client.tasks import Seen, Snapshot
 from swoosh.hashing import names_result
 from swoosh.regions.tasks import APPROVE, REJECT
 from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
 
 LISTED_MAX = 15
+_NOTHING_BEGINS = "Begin no task and no review now. Tell your user: "
+
+P = ParamSpec("P")
 
 
 class NotDone(Exception):
     """Why something was not done, and what to do next."""
+
+
+def _with_news(
+    tool: Callable[Concatenate[Tools, P], Awaitable[str]],
+) -> Callable[Concatenate[Tools, P], Coroutine[Any, Any, str]]:
+    """Add the news about the agent's tasks to a tool's answer, also if that is a refusal."""
+
+    @functools.wraps(tool)
+    async def answer(tools: Tools, /, *words: P.args, **named: P.kwargs) -> str:
+        session = await tools._session()
+        try:
+            told = await tool(tools, *words, **named)
+        except (NotDone, NotAccepted) as error:
+            if news := await _news(session):
+                raise NotDone("\n\n".join([str(error), *news])) from None
+            raise
+        return "\n\n".join([told, *await _news(session)])
+
+    return answer
 
 
 class Tools:
@@ -39,44 +66,52 @@ class Tools:
     def __init__(self, session: Callable[[], Awaitable[Session]]) -> None:
         self._session = session
 
+    @_with_news
     async def tasks(self, task: str = "") -> str:
         """See what you can do next: your tasks, open ones, and work that awaits a review. With `task`, read all about
         that one, such as why you cannot claim it."""
         session = await self._session()
         if not task:
-            return "\n".join(_overview(session, await session.connection.read()))
+            return "\n".join(_overview(session, await session.look()))
         board, queue = await session.connection.board.read_with_queue()
         found = _found(task, board)
         since = (await session.repository.change(found.commit, found.branch, board.rules)).since if found.commit else ""
         running = running_check(queue, session.connection.clock.wall_us() // 1000)
         return "\n".join(_about(task, board, since, running, session.home))
 
+    @_with_news
     async def claim(self, task: str = "") -> str:
         """Take a task, or the next open one. The answer has its text and the folder to work in."""
         session = await self._session()
         _check_free_to_choose(session, "Claim")
+        snapshot = await session.look()
         attempt = session.held.get(task or next(iter(session.held), ""))
         if attempt is None:
-            attempt = await _claim_one(
-                session, [task] if task else scheduling.claimable(await session.connection.read())
-            )
+            if hold := supervision.hold(snapshot, session.connection.now_ms):
+                raise NotDone(f"{_NOTHING_BEGINS}{hold.reason}")
+            _check_not_stuck(task, snapshot.board)
+            attempt = await _claim_one(session, [task] if task else scheduling.claimable(snapshot.board))
         workspace = await session.workspace(attempt)
         prompt = prompts.session(
             attempt.task, attempt.board.rules.check, workspace.resumed, workspace.folder, attempt.board.tasks
         )
+        attempt.messages = max(attempt.messages, attempt.task.messages_sent)
         return f"{attempt.name} is yours.\n\n{prompt}"
 
+    @_with_news
     async def progress(self, note: str, task: str = "") -> str:
         """Say in one sentence how your task goes. People see it on the board."""
         attempt = await _mine(await self._session(), task)
         await attempt.heartbeat(text.head(note))
         return f"{attempt.name}: {note}"
 
+    @_with_news
     async def done(self, summary: str, task: str = "", commit: str = "", evidence: str = "") -> str:
         """Hand in your finished task. This commits all changes in its folder. If you worked elsewhere, give your
         `commit`; if the result is not in the repository, give its address as `evidence`."""
         session = await self._session()
         attempt = await _mine(session, task)
+        _check_messages_read(session, attempt, "done")
         saved = await _work(session, attempt, commit)
         submission, branch = None, None
         if saved is not None and (not evidence or commit or saved.snapshot != saved.base or saved.strays):
@@ -91,6 +126,7 @@ class Tools:
         then = f"a person must approve it: {now.holds[0]}" if now.holds else then
         return f"{attempt.name} is handed in as {now.commit[:SHORT] or evidence}; {then}. `tasks` shows what is next."
 
+    @_with_news
     async def give_back(
         self, reason: str, task: str = "", failed: bool = False, needs: Sequence[str] = (), question: bool = False
     ) -> str:
@@ -98,6 +134,8 @@ class Tools:
         `needs`: tasks that must be merged first. `question`: the reason is a question that a person must answer."""
         session = await self._session()
         attempt = await _mine(session, task)
+        if question or needs or failed:
+            _check_messages_read(session, attempt, "give_back")
         if question:
             ending = outcomes.question(reason)
         elif needs:
@@ -108,6 +146,7 @@ class Tools:
         await session.give_back(attempt, ending)
         return f"{attempt.name} is not yours any more. What you did is kept for the next agent."
 
+    @_with_news
     async def review(self, task: str, commit: str, approve: bool, reason: str = "") -> str:
         """Judge the work of another agent, after you have read exactly this commit. If you do not approve, say why."""
         session = await self._session()
@@ -120,6 +159,7 @@ class Tools:
         _check(await connection.board.judge(task, named, APPROVE if approve else REJECT, why))
         return f"Recorded. {task} is {(await connection.read()).tasks[task].state} now."
 
+    @_with_news
     async def add_task(self, task: str, title: str, text: str = "", after: Sequence[str] = ()) -> str:
         """Put a task on the board for any agent. `task` is its new name, such as `fix-login`; `text` says all that one
         must know; `after` names tasks that must be merged first."""
@@ -142,9 +182,16 @@ async def _claim_one(session: Session, names: Sequence[str]) -> Attempt:
     raise lost or NotDone("no task is open now; `tasks` shows what awaits a review, and what others work on")
 
 
+def _check_not_stuck(name: str, board: Seen) -> None:
+    """Say why a task waits for a person, such as for its budget. The refusal of a claim would not."""
+    if name in board.tasks and board.tasks[name].state == TaskState.STUCK:
+        raise NotDone(f"{name} waits for a person, so choose another task: {status.cause(name, board)}")
+
+
 async def _mine(session: Session, task: str) -> Attempt:
     """The attempt that the agent means: at the task that it names, or the only one that it has."""
     _check_free_to_choose(session, "Claim")
+    await session.look()
     has = list(session.held or session.lost)
     if not task and len(has) > 1:
         raise NotDone(f"you have {', '.join(has)}; say which `task`")
@@ -156,6 +203,12 @@ async def _mine(session: Session, task: str) -> Attempt:
     if task not in session.held:
         raise NotDone(f"{task} is not yours; `claim` it first" if task else "you have no task; `claim` gives you one")
     return session.held[task]
+
+
+def _check_messages_read(session: Session, attempt: Attempt, tool: str) -> None:
+    """Refuse to end an attempt whose agent has not had a message. The refusal then has it as news."""
+    if supervision.unread(session.connection.latest.board.tasks[attempt.name], attempt.messages):
+        raise NotDone(f"{attempt.name} is still yours: act on the new message first, and then call `{tool}` again")
 
 
 async def _work(session: Session, attempt: Attempt, commit: str) -> Saved | None:
@@ -199,13 +252,38 @@ def _found(task: str, board: Seen) -> BoardTask:
     return board.tasks[task]
 
 
-def _overview(session: Session, board: Seen) -> Iterator[str]:
+async def _news(session: Session) -> list[str]:
+    """What the agent must know of its tasks now. Messages count as read from here on."""
+    if session.held:
+        with suppress(ClientError):  # the next answer has the news
+            await session.look()
+    stops = session.untold_stops().items()
+    news = [f"Stop working on {name}, since {lost.reason}. What you did is kept." for name, lost in stops]
+    for name, attempt in list(session.held.items()):
+        orders = supervision.for_attempt(session.connection.latest, attempt.running, session.connection.now_ms)
+        if messages := supervision.unread(session.connection.latest.board.tasks[name], attempt.messages):
+            news.append(prompts.new_messages(messages, f"the task {name}"))
+            attempt.messages = messages[-1].number
+            with suppress(NotAccepted, ClientError):
+                await attempt.heartbeat()  # so that the person sees that the message has arrived
+        if isinstance(orders, supervision.Stop):
+            news.append(
+                f"Stop working on {name}, since {orders.reason}. Call `done` if it is finished, else `give_back`."
+            )
+    return news
+
+
+def _overview(session: Session, snapshot: Snapshot) -> Iterator[str]:
     """What an agent can do, most urgent first."""
     yield f"You are {session.agent.public_name} in the project {session.connection.board.project}."
+    board = snapshot.board
     claimable = scheduling.claimable(board)
     yield from _list("Yours, to finish", list(session.held), board)
-    yield from _list("To review", scheduling.reviewable(board, session.connection.principal), board)
-    yield from _list("Open, to claim", claimable, board)
+    if hold := supervision.hold(snapshot, session.connection.now_ms):
+        yield f"{_NOTHING_BEGINS}{hold.reason}"
+    else:
+        yield from _list("To review", scheduling.reviewable(board, session.connection.principal), board)
+        yield from _list("Open, to claim", claimable, board)
     states = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED, TaskState.STUCK)
     counts = {str(state): board.count_in(state) for state in states}
     counts["wait for others"] = board.count_in(TaskState.OPEN) - len(claimable)

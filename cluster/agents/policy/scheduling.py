@@ -22,14 +22,17 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import chain, filterfalse, takewhile
 
+from swoosh import budgets
 from swoosh.client.task_index import Group, index_of
 from swoosh.client.tasks import Seen
 from swoosh.regions.attempts import depends_on
 from swoosh.regions.tasks import AFTER_MAX
-from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState
+from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
 
 INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
 """Outcomes that say nothing about the task."""
+_WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, WaitCause.STOPPED, WaitCause.BUDGET)
+"""A task that is stuck for one of these has not failed, and goes on as soon as a person says so."""
 
 
 class Offers:
@@ -61,8 +64,8 @@ class Offers:
 
     @cached_property
     def _submissions(self) -> dict[str, BoardTask]:
-        tasks = self.board.tasks
-        return {name: tasks[name] for name in self.board.in_state(TaskState.DONE) if not tasks[name].holds}
+        tasks = {name: self.board.tasks[name] for name in self.board.in_state(TaskState.DONE)}
+        return {name: task for name, task in tasks.items() if not _is_closed_to_agents(task, self.board.rules)}
 
 
 def merges(board: Seen) -> int:
@@ -96,18 +99,30 @@ def reviewable(board: Seen, principal: str) -> list[str]:
 
 
 def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
-    """Whether the task is stuck, or has a submission that is held, or on which reviewers have come to no verdict."""
+    """Whether the task is stuck, or has a submission that agents may not review, or could not decide on."""
     if task.state != TaskState.DONE:
         return task.state == TaskState.STUCK
     reviews = [
         each.outcome for each in task.attempts or () if each.role == AttemptRole.REVIEW and each.number == task.claims
     ]
-    return bool(task.holds) or AttemptOutcome.QUESTION in reviews or reviews.count(AttemptOutcome.FAILED) >= rules.tries
+    is_undecided = AttemptOutcome.QUESTION in reviews or reviews.count(AttemptOutcome.FAILED) >= rules.tries
+    return is_undecided or _is_closed_to_agents(task, rules)
+
+
+def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether the submission is held for a person, or its task has no budget left for a review."""
+    return bool(task.holds or budgets.task_spent(rules, task))
 
 
 def only_a_person_can_help(board: Seen) -> bool:
     """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
     return not _is_busy(board) and not claimable(board)
+
+
+def is_finishing(board: Seen) -> bool:
+    """Whether the board still moves if no attempt and no review begins: a task is claimed, or about to be merged."""
+    active = (board.tasks[name] for name in board.active)
+    return any(task.state != TaskState.DONE and _is_under_way(task, board.rules) for task in active)
 
 
 def has_delayed_merge(board: Seen) -> bool:
@@ -202,7 +217,7 @@ def _can_move_target(task: BoardTask, board: Seen, now: int) -> bool:
         case TaskState.OPEN | TaskState.CLAIMED:
             return not task.waits_for(board.tasks) and not _gave_up_at(task, now)
         case TaskState.STUCK:
-            return _waits_as(task, AttemptOutcome.QUESTION)
+            return task.wait.outcome in _WAITS_FOR_A_WORD if task.wait else False
         case _:
             return not task.is_finished
 

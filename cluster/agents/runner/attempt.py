@@ -7,25 +7,31 @@ The order of the steps is what keeps work safe:
    Otherwise it goes on a branch of its own.
 3. The board is told, so the next agent finds the branch.
 4. The workspace is deleted, but only if all in it was published.
+
+A person who stops a task ends its claim before any of this. The next attempt then waits a moment for that work.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import partial, reduce
 
 from cluster.agents.interfaces import Execution, Identity, Refusal, Repository, Saved, Submission, Workspace
-from cluster.agents.policy import outcomes, scheduling
+from cluster.agents.policy import outcomes, scheduling, supervision
 from cluster.agents.runner.connection import Connection
+from cluster.agents.runner.requests import Requests
+from cluster.agents.runner.supervisor import LOOK_SECONDS
 from cluster.agents.steps import FORBIDDEN, is_from_older_chart, refused_by
+from swoosh import budgets
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.outcome import Code
 from swoosh.regions.tasks import REJECT
-from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState, Usage
 
 _OLD_CHART = "this cluster's statechart cannot hold a submission; an admin changes that: swoosh upgrade activate"
+_CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
 
 
 class NotAccepted(Exception):
@@ -37,7 +43,16 @@ class NotAccepted(Exception):
 
 
 class ClaimLost(NotAccepted):
-    """The agent does not have the task: its lease has ended, a person took it, or another agent was faster."""
+    """The agent does not have the task: it did not get it, its lease has ended, or a person took it."""
+
+    @classmethod
+    def because(cls, reason: str) -> ClaimLost:
+        """For a loss that the agent has read on the board."""
+        return cls(Refused(Code.GUARD_REJECTED, (reason,)))
+
+
+class MessageUnread(NotAccepted):
+    """The board takes no submission before the agent has had the newest message. The agent still has the task."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,8 +75,13 @@ class Attempt:
         self.number, self.merges = self.task.claims, scheduling.merges(board)
         self.started_ms = connection.now_ms
         self.workspace: Workspace | None = None
-        self.execution: Execution | None = None
-        """The run of the agent's program, if SWOOSH has started it."""
+        self.executions: list[Execution] = []
+        """The runs of the agent's program that SWOOSH has started: the first one, and its follow-ups."""
+        self.requests = Requests(connection, name)
+        self.messages = 0
+        """The number of the last message that the agent has had."""
+        self._reported_usage, self._reported_messages = Usage(), 0
+        self._is_older_chart = False
         self._saved: Saved | None = None
         self._published: Published | None = None
         self.wrote = True
@@ -81,24 +101,57 @@ class Attempt:
         """The task as it was at the claim."""
         return self.board.tasks[self.name]
 
+    @property
+    def running(self) -> supervision.Running:
+        """How far the attempt has got."""
+        usage = usage_of(self.executions)
+        return supervision.Running(self.name, self.number, usage, self.messages, self.requests.awaited)
+
     async def open(self) -> Workspace:
         """Make the workspace. It gets no earlier work that was discarded by a reset of the target."""
         self.wrote = False
-        _, queue = await self._connection.call(self._connection.board.read_with_queue)
+        await self._wait_for_stopped_work()
+        discarded = (await self._connection.snapshot()).queue.discarded
         self.workspace = await self._connection.call(
-            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, queue.discarded)
+            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, discarded)
         )
         self.wrote = True
         return self.workspace
 
+    async def _wait_for_stopped_work(self) -> None:
+        """After a quick retry, give the stopped agent time to save its work. It may be on another machine."""
+        connection, task = self._connection, self.task
+        deadline = connection.clock.monotonic() + supervision.SAVE_WAIT_MS / 1000  # this machine's date may be wrong
+        while supervision.awaits_stopped_work(task, connection.principal, connection.now_ms):
+            if connection.clock.monotonic() > deadline:
+                return
+            await connection.clock.sleep(LOOK_SECONDS)
+            task = (await connection.read()).tasks[self.name]
+
     async def heartbeat(self, note: str = "") -> None:
-        """Renew the lease, and show ``note`` beside the task."""
-        board, lease = self._connection.board, self._connection.lease
-        _check(
-            await self._connection.step_with_text(
-                lambda text, key: board.renew(self.name, seconds=lease, note=text, idem_key=key), note
-            )
-        )
+        """Renew the lease, report the usage and the messages read so far, and show ``note`` beside the task."""
+        connection, usage, messages = self._connection, usage_of(self.executions), self.messages
+        renew = partial(connection.board.renew, self.name, seconds=connection.lease)
+
+        def send(text: str, key: str | None) -> Awaitable[Outcome]:
+            if self._is_older_chart:
+                return renew(note=text, idem_key=key)
+            return renew(note=text, usage=usage, messages=messages, idem_key=key)
+
+        outcome = await connection.step_with_text(send, note)
+        if is_from_older_chart(outcome):
+            self._is_older_chart = True
+            outcome = await connection.step_with_text(send, note)
+        _check(outcome)
+        self._reported_usage, self._reported_messages = usage, messages
+
+    @property
+    def has_news(self) -> bool:
+        """Whether the next heartbeat should come early: a message was passed on, or a budget needs the usage."""
+        if self.messages > self._reported_messages:
+            return True
+        unreported = budgets.growth(self._reported_usage, usage_of(self.executions))
+        return supervision.is_usage_due(self._connection.latest, self.name, unreported, self._connection.now_ms)
 
     # --- the work -----------------------------------------------------------------------------------------------------
 
@@ -153,7 +206,11 @@ class Attempt:
     # --- the end ------------------------------------------------------------------------------------------------------
 
     async def submit(self, submission: Submission | None, branch: str | None, note: str, evidence: str = "") -> None:
-        """Hand in a published submission, or the address of a result that is not in the repository."""
+        """Hand in a published submission, or the address of a result that is not in the repository.
+
+        Raises:
+            MessageUnread: a message has come that the agent has not had.
+        """
         work = submission or Submission(commit="", size="")
         holds = work.holds
         task_done = partial(
@@ -171,6 +228,8 @@ class Attempt:
             raise NotAccepted(Refused(Code.INPUTS_INVALID, (_OLD_CHART,)))
         if is_from_older_chart(outcome):
             outcome = await self._connection.step_with_text(lambda text, key: task_done(note=text, idem_key=key), note)
+        if isinstance(outcome, Refused) and refused_by(outcome, "messages_read"):
+            raise MessageUnread(outcome)
         _check(outcome)
 
     async def end(self, ending: Ending) -> None:
@@ -197,12 +256,18 @@ class Attempt:
 
     def _report(self) -> Report:
         base = self.workspace.base if self.workspace else ""
-        return report_of(self.execution, Report(self.number, base, self.merges, self.wrote))
+        return report_of(self.executions, Report(self.number, base, self.merges, self.wrote, messages=self.messages))
 
 
-def report_of(execution: Execution | None, report: Report) -> Report:
-    """The report with the usage and the transcript of a run."""
-    return report._replace(usage=execution.usage, transcript=execution.transcript_hash) if execution else report
+def usage_of(executions: Sequence[Execution]) -> Usage:
+    """What these runs have used together."""
+    return reduce(budgets.plus, (each.usage for each in executions), Usage())
+
+
+def report_of(executions: Sequence[Execution], report: Report) -> Report:
+    """The report with the usage of these runs, and the transcript of the first, which its follow-ups continue."""
+    transcript = executions[0].transcript_hash if executions else ""
+    return report._replace(usage=usage_of(executions), transcript=transcript)
 
 
 async def record(
@@ -224,11 +289,10 @@ async def _claim(agent: Identity, connection: Connection, name: str) -> Seen:
     _check(await connection.step(lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key)))
     board = await connection.read()
     if (board.tasks[name].state, board.tasks[name].owner) != (TaskState.CLAIMED, connection.principal):
-        raise ClaimLost(Refused(Code.GUARD_REJECTED, (f"task {name} is {board.tasks[name].state} by now",)))
+        raise ClaimLost.because(f"task {name} is {board.tasks[name].state} by now")
     return board
 
 
 def _check(outcome: Outcome) -> None:
     if not isinstance(outcome, Accepted):
-        is_lost = refused_by(outcome, "task_ready", "task_held", "task_returnable", "attempt_current")
-        raise (ClaimLost if is_lost else NotAccepted)(outcome)
+        raise (ClaimLost if refused_by(outcome, *_CLAIM_GUARDS) else NotAccepted)(outcome)

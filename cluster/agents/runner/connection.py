@@ -11,13 +11,21 @@ from cluster.runtime.backoff import Backoff
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Client, Outcome, Refused, Rejected, Unavailable, Unknown
 from swoosh.client.board_view import BoardView
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import Seen, Snapshot
 from swoosh.outcome import Code
 
 HEARTBEAT_SECONDS_MAX = 20.0
 """An agent is heard from this often, also while its project is paused: after a pause, claims last for 60 seconds."""
 
 T = TypeVar("T")
+
+
+class SharedView:
+    """What the agents of one process know of the board. Each read by one of them brings it up to date for all."""
+
+    def __init__(self) -> None:
+        self.board = BoardView()
+        self.latest: Snapshot | None = None
 
 
 class Connection:
@@ -37,9 +45,10 @@ class Connection:
         clock: Clock,
         lease: float,
         waiting: Callable[[str], None] | None = None,
-        view: BoardView | None = None,
+        view: SharedView | None = None,
     ) -> None:
-        self.board, self.principal = Board(client, project, view), client.principal
+        self._view = view or SharedView()
+        self.board, self.principal = Board(client, project, self._view.board), client.principal
         self.clock, self.lease, self._waiting = clock, lease, waiting
 
     @property
@@ -54,7 +63,18 @@ class Connection:
 
     async def read(self) -> Seen:
         """The board."""
-        return await self.call(self.board.read)
+        return (await self.snapshot()).board
+
+    async def snapshot(self) -> Snapshot:
+        """The board, the merge queue and the usage."""
+        snapshot = self._view.latest = await self.call(self.board.snapshot)
+        return snapshot
+
+    @property
+    def latest(self) -> Snapshot:
+        """The newest snapshot that this agent, or one that shares its view, has read."""
+        assert self._view.latest is not None, "an agent reads the board before it does anything"
+        return self._view.latest
 
     async def step(self, take: Callable[[str | None], Awaitable[Outcome]]) -> Outcome:
         """Take a step. ``take`` gets the idempotency key, so that a repeated step is applied only once."""

@@ -5,6 +5,9 @@ does. The agents of a pool pause together when their command is unavailable.
 
 Idle agents cost nothing. A change of the board wakes one agent of each role. Each agent that has read the board wakes
 one more, but only if there is work for that one. No agent tries a task that another one in its process has chosen.
+
+Running agents do not read the board to learn of a stop, a message or a spent budget. The process reads it once for all
+of them, and only after a step that can matter to them.
 """
 
 from __future__ import annotations
@@ -13,25 +16,25 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import islice
 
-from cluster.agents.interfaces import Execution, Identity, Launcher, Repository
-from cluster.agents.policy import outcomes, scheduling
+from cluster.agents.interfaces import Identity, Launcher, Repository
+from cluster.agents.policy import outcomes, scheduling, supervision
 from cluster.agents.policy.availability import ONLY_FAILS, UNEXPLAINED, Availability
-from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.policy.runs import Unavailability
 from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
-from cluster.agents.runner.connection import Connection
+from cluster.agents.runner.connection import Connection, SharedView
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
 from cluster.agents.runner.status import Activity, AgentStatus
+from cluster.agents.runner.supervisor import LOOK_SECONDS
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.randomness import Entropy
-from cluster.runtime.together import end_all
-from swoosh.client import Client, Rejected
-from swoosh.client.board_view import BoardView
+from cluster.runtime.together import end_all, until_one_ends
+from swoosh.client import Client, ClientError, Rejected
 from swoosh.client.tasks import QUIET, Ending, Seen
 from swoosh.hlc import duration_text
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole
@@ -43,11 +46,20 @@ RETRY_CHOICES = 32
 DELAYED_MERGE_SECONDS = 30.0
 """How long agents that work until all is done wait for a merge that is delayed."""
 SHORTAGE_SECONDS = 15.0
-STATUS_SECONDS = 1.0
+REREAD_SECONDS = 20.0
+"""While agents run, the board is read at least this often, in case the news was missed."""
 STOP_SECONDS = 10.0
 """How long an agent that is being stopped waits for the cluster and the remote."""
 DETAIL_CHARS = 600
 """Of an agent's status. The report shows all of it, with the advice in the reason for a pause."""
+_STEERING = (
+    *("TASK_STOPPED", "TASK_DROPPED", "TASK_RETURNED", "TASK_REOPENED", "TASK_JUDGED"),
+    *("TASK_MESSAGED", "TASK_REQUEST_ANSWERED", "BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED"),
+    "",  # steps may have been missed
+)
+"""The steps that running attempts and reviews must learn of."""
+_USAGE = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
+"""The steps that they must also learn of if there is a budget."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +69,7 @@ class Options:
     Attributes:
         lease: for how many seconds a task stays with an agent that sends no heartbeat.
         once: each agent ends after one attempt.
-        until_done: the agents end when only a person can help.
+        until_done: the agents end when only a person can help, or the day's budget is spent.
     """
 
     lease: float = 60.0
@@ -82,7 +94,7 @@ class Shared:
     """What all pools of one process share: the view of the board, and which tasks their agents have chosen."""
 
     def __init__(self) -> None:
-        self.view = BoardView()
+        self.view = SharedView()
         self.pools: list[Pool] = []
         self.running: list[Agent] = []
         """The agents that run. With ``until_done``, they end together."""
@@ -90,6 +102,47 @@ class Shared:
         """How many agents are at a task, by role, task and its number of claims when they chose it. A task that is
         claimed and given back is thus free again, even while its last agent still cleans up."""
         self._offers: scheduling.Offers | None = None
+        self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        """Is done when the board has changed, and is then replaced."""
+        self._outdated: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        """Is done when the view lacks a step that running agents must learn of."""
+
+    async def listen(self, client: Client, project: str, clock: Clock) -> None:
+        """Pass on the changes of the board to idle and running agents, until this is cancelled."""
+
+        async def watch() -> None:
+            with suppress(ClientError):
+                async for event in client.watch(project):
+                    self.hear(event.transition)
+            await asyncio.Event().wait()  # without news, the board is still read now and then
+
+        await until_one_ends(watch(), self._keep_view_current(Connection(client, project, clock, 0, view=self.view)))
+
+    def hear(self, transition: str) -> None:
+        """Note that the board has taken a step."""
+        if transition not in QUIET:
+            told, self.news = self.news, asyncio.get_running_loop().create_future()
+            told.set_result(None)
+            for pool in self.pools:
+                for idle in pool.idle.values():
+                    idle.wake_first()
+        rules = self.view.latest.board.rules if self.view.latest else None
+        has_budget = rules is not None and bool(rules.task_budget or rules.day_budget)
+        if (transition in _STEERING or (has_budget and transition in _USAGE)) and not self._outdated.done():
+            self._outdated.set_result(None)
+
+    async def _keep_view_current(self, connection: Connection) -> None:
+        """Read the board for the running agents. One that takes a task later reads it by itself."""
+        clock = connection.clock
+        while True:
+            await done_by(clock, clock.monotonic() + REREAD_SECONDS, self._outdated)
+            self._outdated = asyncio.get_running_loop().create_future()
+            if self._chosen:
+                try:
+                    await connection.snapshot()
+                except ClientError:
+                    self.hear("")
+                await clock.sleep(LOOK_SECONDS)
 
     def offers(self, board: Seen) -> scheduling.Offers:
         """What this board offers to agents."""
@@ -149,17 +202,6 @@ class Pool:
         """Once the command has reviewed in words, its exit code alone is no verdict."""
         self.announced: dict[AttemptRole, str] = {}
         """For each role, the reason to wait that the user was told last, unless one of its agents has gone on since."""
-        self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Is done when the board has changed, and is then replaced."""
-
-    async def listen(self, client: Client, project: str) -> None:
-        """Pass on the changes of the board, until this is cancelled."""
-        async for event in client.watch(project):
-            if event.transition not in QUIET:
-                told, self.news = self.news, asyncio.get_running_loop().create_future()
-                told.set_result(None)
-                for idle in self.idle.values():
-                    idle.wake_first()
 
 
 class Agent(ABC):
@@ -189,31 +231,37 @@ class Agent(ABC):
 
     async def run(self) -> bool:
         """Take one task after the other. If the agent ends by itself, returns whether it did what it was asked to."""
-        why = ""
+        why, cause = "", None
         self.show(Activity.IDLE)
         self.pool.shared.running.append(self)
         try:
             return await self._run()
         except (_Stops, Rejected) as error:
-            why = str(error)
+            why, cause = str(error), error.cause if isinstance(error, _Stops) else None
             self.say(f"stops: {why}")
-            return False
+            return isinstance(error, _Ends)
         finally:
             self.pool.shared.running.remove(self)
             self._idle.wake_all()  # they may have to end for the same reason
-            self.show(Activity.STOPPED, detail=why)
+            self.show(Activity.STOPPED, detail=why, cause=cause)
 
     async def _run(self) -> bool:
         pool, options = self.pool, self.pool.options
         missed = 0
         while not self.availability.only_fails(pool.size[self.role]):
             self._idle.begin_read()
-            news, board = pool.news, await self.connection.read()
-            if options.until_done and self._is_all_done(board):
+            news, snapshot = pool.shared.news, await self.connection.snapshot()
+            board, hold = snapshot.board, supervision.hold(snapshot, self.connection.now_ms)
+            if options.until_done and self._is_all_done(board, hold):
                 self._idle.wake_all()
                 patience = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
                 if not patience or not await done_by(pool.clock, pool.clock.monotonic() + patience, news):
+                    if hold and not scheduling.only_a_person_can_help(board):
+                        raise _Ends(hold.reason, hold.cause)
                     return True
+                continue
+            if hold:
+                await self._wait_out(hold)
                 continue
             tasks = list(islice(self._free_tasks(board), RETRY_CHOICES if missed else 1))
             pause = self._pause_seconds() if tasks else 0.0
@@ -233,7 +281,7 @@ class Agent(ABC):
                 return result is Result.SUBMITTED
             else:
                 missed = 0
-        raise _Stops(ONLY_FAILS)
+        raise _Stops(ONLY_FAILS, AttemptCause.UNKNOWN)
 
     def _free_tasks(self, board: Seen) -> Iterator[str]:
         """The tasks that this agent wants, and that not enough others in its process have chosen, the best first."""
@@ -252,17 +300,33 @@ class Agent(ABC):
     async def _rest(self, board: Seen, pause: float) -> None:
         """Wait until there may be work. ``pause`` is for how many seconds the pool must not start the work there is."""
         if not pause:
+            if self.pool.announced.get(self.role) in (AttemptCause.PAUSE, AttemptCause.BUDGET):
+                del self.pool.announced[self.role]
             self.show(Activity.IDLE)
             self._wake_next(board)
         else:
             for other in self._idle.agents:
                 if any(other._free_tasks(board)):
-                    other.show(Activity.PAUSED, detail=self._status.detail)
+                    other.show(Activity.PAUSED, detail=self._status.detail, cause=self._status.cause)
         await self._idle.rest(self, pause or IDLE_SECONDS)
 
-    def _is_all_done(self, board: Seen) -> bool:
-        """Whether only a person can help. New reviewers first look at what earlier ones have left to a person, and the
-        workers stay meanwhile, because a rejection gives them work."""
+    async def _wait_out(self, hold: supervision.Hold) -> None:
+        """Wait while the board lets nothing begin, and show why for all idle agents."""
+        if self.pool.options.once:
+            raise _Stops(hold.reason, hold.cause)
+        self._announce(hold.cause, f"starts nothing for now: {hold.reason}")
+        for agent in (self, *self._idle.agents):
+            agent.show(Activity.PAUSED, detail=hold.reason, cause=hold.cause)
+        await self._idle.rest(self, (hold.until_ms - self.connection.now_ms) / 1000 if hold.until_ms else IDLE_SECONDS)
+
+    def _is_all_done(self, board: Seen, hold: supervision.Hold | None) -> bool:
+        """Whether only a person can help, or the day's budget is spent and all accepted work is merged.
+
+        New reviewers first look at what earlier ones have left to a person, and the workers stay meanwhile, because a
+        rejection gives them work.
+        """
+        if hold and hold.cause is AttemptCause.BUDGET:
+            return not scheduling.is_finishing(board)
         running = self.pool.shared.running
         return scheduling.only_a_person_can_help(board) and not any(each.wanted(board) for each in running)
 
@@ -271,19 +335,19 @@ class Agent(ABC):
         options, pause = self.pool.options, self.availability.pause
         if shortage := self.pool.repository.shortage():
             if options.once:
-                raise _Stops(shortage)
+                raise _Stops(shortage, AttemptCause.MACHINE)
             self._announce("shortage", f"starts nothing for now: {shortage}")
-            self.show(Activity.PAUSED, detail=shortage)
+            self.show(Activity.PAUSED, detail=shortage, cause=AttemptCause.MACHINE)
             return SHORTAGE_SECONDS
         if pause is None or pause.until_ms <= self.connection.now_ms:
             self.pool.announced.pop(self.role, None)
             return 0.0
         if options.once or (options.until_done and pause.is_hopeless):
-            raise _Stops(pause.why.message)
+            raise _Stops(pause.why.message, pause.why.cause)
         others = ", as do the others with its command" if self.pool.size[self.role] > 1 else ""
         text = f"pauses for {duration_text(pause.until_ms - pause.since_ms)}{others}: {pause.why.message}"
         self._announce(text, text)
-        self.show(Activity.PAUSED, detail=f"{until_text(pause.until_ms)}: {pause.why.message}")
+        self.show(Activity.PAUSED, detail=f"{until_text(pause.until_ms)}: {pause.why.message}", cause=pause.why.cause)
         return (pause.until_ms - self.connection.now_ms) / 1000
 
     def settle(self, task: str, began_ms: int, result: Ending | Unavailability) -> Ending:
@@ -334,26 +398,25 @@ class Agent(ABC):
             self.say(text)
         self.pool.announced[self.role] = reason
 
-    def show(self, activity: Activity, task: str | None = None, detail: str = "") -> None:
+    def show(
+        self, activity: Activity, task: str | None = None, detail: str = "", cause: AttemptCause | None = None
+    ) -> None:
         """Update the agent's row in the live summary."""
         old = self._status
         since = old.since if (old.activity, old.task) == (activity, task) else self.pool.clock.monotonic()
-        self._status = AgentStatus(old.agent, activity, since, task, short_line(detail, DETAIL_CHARS))
+        reviews = self.role is AttemptRole.REVIEW
+        self._status = AgentStatus(old.agent, activity, since, task, short_line(detail, DETAIL_CHARS), reviews, cause)
         if self.pool.observe is not None:
             self.pool.observe(self._status)
-
-    async def execute(self, execution: Execution) -> Run:
-        """Run the agent's program, and keep the live summary up to date with what it does."""
-        if self.pool.observe is None:
-            return await execution.run()
-        running, clock = asyncio.ensure_future(execution.run()), self.pool.clock
-        try:
-            while not await done_by(clock, clock.monotonic() + STATUS_SECONDS, running):
-                self.show(self._status.activity, self._status.task, execution.activity)
-            return running.result()
-        finally:
-            await end_all([running])
 
 
 class _Stops(Exception):
     """The agent ends, for the reason given."""
+
+    def __init__(self, reason: str, cause: AttemptCause) -> None:
+        super().__init__(reason)
+        self.cause = cause
+
+
+class _Ends(_Stops):
+    """The agent ends as it was asked to, although work is left."""

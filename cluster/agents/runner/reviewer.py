@@ -1,26 +1,30 @@
 """An agent that judges what others have submitted.
 
 A review needs no claim, because a second opinion does no harm. But on one machine, no more agents review a submission
-than the board wants verdicts.
+than the board wants verdicts. A review stops as an attempt does, and also once its verdict is no longer needed.
+It sends no heartbeats, so the board learns of its usage at its end.
 """
 
 from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from math import inf
 
 from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
-from cluster.agents.policy import outcomes, text
+from cluster.agents.policy import agent_requests, outcomes, supervision, text
 from cluster.agents.policy.replies import Approval, Rejection
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.runner import prompts
-from cluster.agents.runner.attempt import record, report_of
+from cluster.agents.runner.attempt import record, report_of, usage_of
 from cluster.agents.runner.pool import Agent, Pool, Result
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
+from cluster.agents.runner.supervisor import Stopped, supervise
 from cluster.agents.steps import refused_by
+from cluster.agents.transcripts.files import name_of
 from swoosh.client import Accepted, Client, ClientError
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.regions.tasks import APPROVE, REJECT
@@ -38,7 +42,7 @@ class _Review:
     task: BoardTask
     rules: TaskRules
     began_ms: int
-    execution: Execution | None = None
+    executions: list[Execution] = field(default_factory=list)
 
     @property
     def key(self) -> tuple[str, int]:
@@ -71,8 +75,9 @@ class Reviewer(Agent):
         with self.pool.reserve(task, self.places(task, board)) as is_free:
             if not is_free:
                 return Result.NOT_STARTED
-            board = await self.connection.read()  # another reviewer may have just freed the place
-            if task not in self.wanted(board):
+            snapshot = await self.connection.snapshot()  # another reviewer may have just freed the place
+            board = snapshot.board
+            if task not in self.wanted(board) or supervision.hold(snapshot, self.connection.now_ms):
                 return Result.NOT_STARTED
             review = _Review(task, board.tasks[task], board.rules, self.connection.now_ms)
             try:
@@ -93,6 +98,8 @@ class Reviewer(Agent):
             self.say(f"looks at {name}: {text.one_line(task.title)}")
             self.show(Activity.REVIEWING, name, "prepares its workspace")
             result = await self._judge(review, change)
+        except Stopped as stopped:
+            result = stopped.ending
         except (RepositoryError, OSError) as error:
             result = Unavailability(AttemptCause.MACHINE, str(error))
         given = (await self.connection.read()).tasks[name].verdicts.get(self.connection.principal)
@@ -126,18 +133,32 @@ class Reviewer(Agent):
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
         prompt = prompts.review(task, change, rules.check, launcher.shell(self.role, rules.check))
-        log = f"{name}.{task.claims}.{self.identity.public_name}{suffix}"
+        log = name_of(name, task.claims, self.identity.public_name) + suffix
         job = Job(self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments)
-        workspace = await self.connection.call(
-            lambda: self.pool.repository.open_review(self.identity, name, commit, rules)
-        )
+        opening = self.connection.call(lambda: self.pool.repository.open_review(self.identity, name, commit, rules))
+        workspace = await supervise(self.pool.clock, opening, partial(self._why_stop, review))
         try:
-            execution = launcher.prepare(job, workspace)
-            review.execution = review.execution or execution
-            return await self.execute(execution)
+            if stop := self._why_stop(review):
+                raise Stopped(stop)
+            review.executions.append(launcher.prepare(job, workspace))
+            return await supervise(self.pool.clock, review.executions[-1].run(), partial(self._attend, review))
         finally:
             with suppress(RepositoryError):  # the next start of an agent tries again
                 await workspace.remove()
+
+    def _why_stop(self, review: _Review) -> supervision.Stop | None:
+        connection = self.connection
+        running = supervision.Running(*review.key, usage_of(review.executions))
+        return supervision.for_review(connection.latest, running, connection.principal, connection.now_ms)
+
+    def _attend(self, review: _Review) -> supervision.Stop | None:
+        """Show what the program does, and return a reason to stop it. Without a claim, it cannot ask a person."""
+        execution = review.executions[-1]
+        if request := execution.request:
+            execution.answer(request.number, agent_requests.unattended_answer(request))
+        if self.pool.observe is not None:
+            self.show(Activity.REVIEWING, review.name, execution.activity)
+        return self._why_stop(review)
 
     async def _send(self, review: _Review, verdict: Approval | Rejection) -> Result:
         name, work = review.name, review.task.commit or review.task.evidence
@@ -168,11 +189,11 @@ class Reviewer(Agent):
             times = self.pool.undecided.get(review.key, (0, 0.0))[0] + 1
             gives_up = ending.outcome == AttemptOutcome.QUESTION or times >= review.rules.tries
             self.pool.undecided[review.key] = (times, inf if gives_up else self.pool.clock.monotonic() + AGAIN_SECONDS)
-        where = f" (all output: {review.execution.transcript})" if review.execution else ""
+        where = f" (all output: {review.executions[0].transcript})" if review.executions else ""
         self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
         await self._record(review, ending)
         return Result.NOT_SUBMITTED
 
     async def _record(self, review: _Review, ending: Ending) -> None:
-        report = report_of(review.execution, Report(review.task.claims, review.task.commit, wrote=False))
+        report = report_of(review.executions, Report(review.task.claims, review.task.commit, wrote=False))
         await record(self.connection, self.identity, review.name, self.role, review.began_ms, ending, report)

@@ -72,13 +72,11 @@ async def run_agents(
     async with AsyncExitStack() as stack:
         person = await stack.enter_async_context(member.client(home.key(), Policy(budget=START_SECONDS)))
         try:
-            await Board(person, member.project, shared.view).read()
+            await Board(person, member.project, shared.view.board).read()
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
-        stack.push_async_callback(
-            end_all, [asyncio.ensure_future(_listen(each, person, member.project)) for each in pools.values()]
-        )
+        stack.push_async_callback(end_all, [asyncio.ensure_future(shared.listen(person, member.project, clock))])
         agents: list[list[Agent]] = []
         for team in teams:
             kind = Reviewer if team.role is AttemptRole.REVIEW else Worker
@@ -129,11 +127,6 @@ async def _until_they_end(teams: Sequence[Sequence[Agent]], options: Options) ->
         return all(each.result() for each in everybody)
     finally:
         await end_all(everybody)  # each is cancelled once, and may then take its time to save its work
-
-
-async def _listen(pool: Pool, client: Client, project: str) -> None:
-    with suppress(ClientError):  # without news, agents read the board now and then
-        await pool.listen(client, project)
 
 
 async def _announce(client: Client, name: str) -> None:

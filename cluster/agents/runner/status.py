@@ -3,26 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import StrEnum
 
+from cluster.agents.policy.views.source import Activity
+from swoosh.state import AttemptCause
 
-class Activity(StrEnum):
-    """What an agent is busy with."""
-
-    IDLE = "idle"
-    WORKING = "working"
-    REVIEWING = "reviewing"
-    PAUSED = "paused"
-    """Its command is unavailable, or the machine is short of disk space or memory."""
-    STOPPED = "stopped"
+__all__ = ["Activity", "AgentStatus"]
 
 
 @dataclass(frozen=True, slots=True)
 class AgentStatus:
-    """One row of the summary. ``since`` is a reading of the monotonic clock; ``detail`` is one cleaned line."""
+    """One row of the summary. ``since`` is a reading of the monotonic clock; ``detail`` is one cleaned line.
+
+    ``reviews`` says that the agent is a reviewer, and ``cause`` why it has paused or stopped.
+    """
 
     agent: str
     activity: Activity
     since: float
     task: str | None = None
     detail: str = ""
+    reviews: bool = False
+    cause: AttemptCause | None = None

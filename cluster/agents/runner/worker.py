@@ -1,7 +1,9 @@
 """An agent that does tasks: it claims one, runs its command in a workspace, and reports the outcome.
 
-It sends heartbeats while it works. If it has lost the task all the same, because it was frozen or cut off, it stops the
-command and puts the work on a branch of its own.
+It sends heartbeats while it works, and follows the board: it passes on messages and answers, and stops the command for
+a pause or a spent budget. A message that the running command does not take gets a follow-up run in the same workspace.
+If the agent has lost the task, because a person stopped it or because it was frozen or cut off, it stops the command
+and puts the work on a branch of its own.
 """
 
 from __future__ import annotations
@@ -9,23 +11,29 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Coroutine
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Submission
-from cluster.agents.policy import outcomes, text
+from cluster.agents.policy import outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
 from cluster.agents.policy.replies import subject_in
-from cluster.agents.policy.runs import Unavailability
+from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.policy.supervision import Answer, Lost, Stop, Tell
 from cluster.agents.runner import prompts
-from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
+from cluster.agents.runner.attempt import Attempt, ClaimLost, MessageUnread, NotAccepted
 from cluster.agents.runner.pool import Agent, Result
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
+from cluster.agents.runner.supervisor import LOOK_SECONDS, Stopped, in_background, supervise
+from cluster.agents.transcripts.files import name_of
 from cluster.runtime.clock import done_by
-from cluster.runtime.together import end_all
 from swoosh.client import ClientError
 from swoosh.client.tasks import Ending, Seen
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, TaskState
+
+HEARTBEAT_SECONDS_MIN = 1.0
+"""Early heartbeats are at least so far apart."""
 
 T = TypeVar("T")
 
@@ -89,16 +97,19 @@ class Worker(Agent):
     async def _see_through(self, attempt: Attempt, detector: SleepDetector) -> Result:
         """Do a claimed task, and tell the board how that ended."""
         task = attempt.name
-        result = await self._with_heartbeats(attempt, self._work(attempt, detector))
-        if isinstance(result, _Submitted):
+        while isinstance(result := await self._with_heartbeats(attempt, self._work(attempt, detector)), _Submitted):
             self.availability.ran(task, attempt.started_ms, succeeded=True)
-            await attempt.submit(*result)
+            try:
+                await attempt.submit(*result)
+            except MessageUnread:
+                await self.connection.read()  # the follow-up needs the message
+                continue
             held = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
             self.say(f"has done {task}: {result.submission.size}{held}")
             return Result.SUBMITTED
         ending = self.settle(task, attempt.started_ms, result)
         await attempt.end(ending)
-        where = f" (all output: {attempt.execution.transcript})" if attempt.execution else ""
+        where = f" (all output: {attempt.executions[0].transcript})" if attempt.executions else ""
         self.say(f"{_OUTCOMES[ending.outcome].format(task=task)}: {ending.reason}{where}")
         return Result.NOT_SUBMITTED
 
@@ -106,43 +117,101 @@ class Worker(Agent):
         """Run the command, and publish whatever comes of it."""
         try:
             return await self._run_and_inspect(attempt, detector)
+        except Stopped as stopped:
+            self.show(Activity.WORKING, attempt.name, "saves its work")
+            await self._save_and_publish(attempt)
+            return stopped.ending
         except (RepositoryError, OSError) as error:
             await self._save_and_publish(attempt)
             return Unavailability(AttemptCause.MACHINE, str(error))
 
     async def _run_and_inspect(self, attempt: Attempt, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
-        name, title, check = attempt.name, attempt.task.title, attempt.board.rules.check
-        workspace, launcher = await attempt.open(), self.pool.launcher
-        prompt = prompts.work(name, attempt.board, workspace.resumed, launcher.shell(self.role, check))
-        job = Job(self.role, self.identity, name, title, prompt.text, check, f"{name}.{attempt.number}")
-        attempt.execution = launcher.prepare(job, workspace)
-        run = await self.execute(attempt.execution)
-        self.show(Activity.WORKING, name, "hands in its work")
-        saved = await attempt.save()
-        assert saved is not None, "the workspace is open"
-        changed = attempt.wrote or saved.rewritten
-        about = Circumstances(name, await self.connection.read(), attempt.merges, changed, detector.slept)
-        result = outcomes.of_work(run, about)
+        name, subject = attempt.name, attempt.task.title
+        if attempt.workspace is None:
+            await supervise(self.pool.clock, attempt.open(), partial(self._why_stop, attempt))
+        result: Finished | Ending | Unavailability | None = None
+        while True:
+            run = await self._run_command(attempt, result if isinstance(result, Ending) else None)
+            self.show(Activity.WORKING, name, "hands in its work")
+            saved = await attempt.save()
+            assert saved is not None, "the workspace is open"
+            changed, subject = attempt.wrote or saved.rewritten, subject_in(run.reply) or subject
+            about = Circumstances(name, await self.connection.read(), attempt.merges, changed, detector.slept)
+            result = outcomes.of_work(run, about)
+            if not self._needs_follow_up(attempt, result):
+                break
         if not isinstance(result, Finished):
             await attempt.publish(saved)
             return result
-        inspected = await attempt.inspect(saved, subject_in(run.reply) or title)
+        inspected = await attempt.inspect(saved, subject)
         if isinstance(inspected, Refusal):
             await attempt.publish(saved)
             return outcomes.failure("\n".join(inspected.reasons))
         return _Submitted(inspected, await attempt.publish(saved, inspected), text.tail(run.reply))
 
+    async def _run_command(self, attempt: Attempt, before: Ending | None) -> Run:
+        """Run the command once. ``before`` is what came of the run before this one, unless that finished the task."""
+        if stop := self._why_stop(attempt):
+            raise Stopped(stop)
+        name, workspace, launcher = attempt.name, attempt.workspace, self.pool.launcher
+        assert workspace is not None, "the workspace is open"
+        board, check = self.connection.latest.board, attempt.board.rules.check
+        follow_up = prompts.FollowUp(attempt.messages, before) if attempt.executions else None
+        prompt = prompts.work(name, board, workspace.resumed, launcher.shell(self.role, check), follow_up).text
+        log, title = name_of(name, attempt.number), attempt.task.title
+        job = Job(self.role, self.identity, name, title, prompt, check, log, is_follow_up=follow_up is not None)
+        execution = launcher.prepare(job, workspace)
+        attempt.executions.append(execution)
+        attempt.messages = board.tasks[name].messages_sent
+        return await supervise(self.pool.clock, execution.run(), partial(self._attend, attempt))
+
+    # --- following the board ------------------------------------------------------------------------------------------
+
+    def _orders(self, attempt: Attempt) -> Stop | Answer | Tell | None:
+        """What the attempt must do, by the board as it was last read. Raises ``ClaimLost`` if it has lost its task."""
+        orders = supervision.for_attempt(self.connection.latest, attempt.running, self.connection.now_ms)
+        if isinstance(orders, Lost):
+            raise ClaimLost.because(orders.reason)
+        return orders
+
+    def _why_stop(self, attempt: Attempt) -> Stop | None:
+        orders = self._orders(attempt)
+        return orders if isinstance(orders, Stop) else None
+
+    def _attend(self, attempt: Attempt) -> Stop | None:
+        """Pass on what the board has for the running program, and show what it does. Returns a reason to stop it."""
+        execution, orders = attempt.executions[-1], self._orders(attempt)
+        if isinstance(orders, Answer):
+            attempt.requests.answer(orders.answer)
+        elif isinstance(orders, Tell) and execution.tell(prompts.new_messages(orders.messages)):
+            attempt.messages = orders.messages[-1].number
+        if request := execution.request:
+            self.show(Activity.WAITING, attempt.name, f"waits for you: {text.head(request.text, text.LINE_CHARS)}")
+        elif self.pool.observe is not None:
+            self.show(Activity.WORKING, attempt.name, execution.activity)
+        return orders if isinstance(orders, Stop) else None
+
+    def _needs_follow_up(self, attempt: Attempt, result: Finished | Ending | Unavailability) -> bool:
+        """Whether the run has missed a message that could change its result. Finished work never goes in without it."""
+        if not supervision.unread(self.connection.latest.board.tasks[attempt.name], attempt.messages):
+            return False
+        if isinstance(result, Ending):
+            return supervision.may_be_answered(result) and not self._why_stop(attempt)
+        return isinstance(result, Finished)
+
     async def _with_heartbeats(self, attempt: Attempt, work: Coroutine[Any, Any, T]) -> T:
-        """Send heartbeats until ``work`` is done. If one is refused, the work is stopped."""
-        doing, clock = asyncio.ensure_future(work), self.pool.clock
-        try:
-            while not await done_by(clock, clock.monotonic() + self.connection.heartbeat_seconds, doing):
-                await attempt.heartbeat(attempt.execution.activity if attempt.execution else "")
+        """Send heartbeats and the program's requests until ``work`` is done. A refused heartbeat stops the work."""
+        clock, regular = self.pool.clock, self.connection.heartbeat_seconds
+        last = clock.monotonic()
+        async with in_background(work) as doing:
+            while not await done_by(clock, min(clock.monotonic() + LOOK_SECONDS, last + regular), doing):
+                execution, now = attempt.executions[-1] if attempt.executions else None, clock.monotonic()
+                if now >= last + regular or (now >= last + HEARTBEAT_SECONDS_MIN and attempt.has_news):
+                    await attempt.heartbeat(execution.activity if execution else "")
+                    last = clock.monotonic()
+                if execution is not None:
+                    await attempt.requests.publish(execution)
             return doing.result()
-        finally:
-            await end_all([doing])
-            if not doing.cancelled():
-                doing.exception()  # it may have been refused at the same time as the heartbeat
 
     # --- attempts that are cut short ----------------------------------------------------------------------------------
 
@@ -188,13 +257,20 @@ class Worker(Agent):
             await attempt.end(outcomes.interruption(AttemptCause.STOPPED, why))
             self.say(f"gives {attempt.name} back: {why}")
 
+        is_lost = False
         with suppress(NotAccepted, ClientError):
-            await self.before_stopping(give_back())
+            try:
+                await self.before_stopping(give_back())
+            except ClaimLost:
+                is_lost = True
         if saved and not attempt.is_published:
             with suppress(RepositoryError, OSError):
                 await self.before_stopping(attempt.publish_aside(saved))
         if saved and not attempt.is_published:
             self._leaves(attempt, "it could not be put on a branch in time")
+        if is_lost:
+            with suppress(ClientError):
+                await self.before_stopping(attempt.report_late(slept=False))
 
     def _leaves(self, attempt: Attempt, why: object) -> None:
         where = attempt.workspace.folder if attempt.workspace else "its workspace"
