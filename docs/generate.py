@@ -28,7 +28,7 @@ from cluster.cli import guests
 from cluster.cli.graphviz import NoGraphviz, svg
 from cluster.config import Key, packaged_chart, tables
 from cluster.http.responses import STATUS
-from cluster.telemetry.metrics import HELD_BY, Gauges, Metrics
+from cluster.telemetry.metrics import EXAMPLE_BOARDS, HELD_BY, Gauges, Metrics
 from swoosh import facts, limits, state
 from swoosh.catalog import CHOICES, GUARDS, INPUTS
 from swoosh.chart import Chart, Statechart, Transition
@@ -399,7 +399,7 @@ def metrics_page(chart: Chart) -> str:
     for guest in guests.modules():
         metrics.add(guest.example_metrics)
     rows: dict[str, str] = {}
-    for family in text_string_to_metric_families(metrics.exposition().decode()):
+    for family in text_string_to_metric_families(metrics.exposition(EXAMPLE_BOARDS).decode()):
         name = family.name + ("_total" if any(sample.name.endswith("_total") for sample in family.samples) else "")
         labels = ", ".join(sorted({label for sample in family.samples for label in sample.labels} - {"le"}))
         kind = " (histogram)" if family.type == "histogram" else ""

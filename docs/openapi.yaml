@@ -29,6 +29,7 @@ security: [{}, {readToken: []}, {whooshToken: []}]
 tags:
   - {name: proposals, description: Change state}
   - {name: reads, description: Committed state and records}
+  - {name: page, description: "What the page draws. The bodies may change with each release, so programs should use the reads"}
   - {name: health, description: For monitors and load balancers}
   - {name: admin, description: "Commands, facts and orders"}
   - {name: whoosh, description: "Routes of WHOOSH, for callers that do not know transitions"}
@@ -377,6 +378,100 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
+
+  /view/session:
+    get:
+      tags: [page]
+      operationId: viewSession
+      summary: What the server of the page can do
+      responses:
+        "200":
+          description: "A node takes no actions. `project` is set if exactly one project has a board"
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [can_act, project, user]
+                properties:
+                  can_act: {type: boolean}
+                  project: {type: [string, "null"]}
+                  user: {type: [string, "null"]}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "500": {$ref: "#/components/responses/Refused"}
+
+  /view/board:
+    get:
+      tags: [page]
+      operationId: viewBoard
+      summary: What needs a person, the columns of the board, the agents, the merge queue and today's usage
+      description: Search and filters apply to the columns only.
+      parameters:
+        - {name: q, in: query, description: "Words that must all occur in a task's id, title, text or agents", schema: {type: string, maxLength: 200}}
+        - {name: state, in: query, description: "Only the columns of these states, separated by commas", schema: {type: string}}
+        - {name: agent, in: query, description: "Only tasks on which this agent works or has run", schema: {type: string}}
+        - {name: limit, in: query, description: "How many cards of each column, and how many needs", schema: {type: integer, maximum: 500, default: 20}}
+        - {name: more, in: query, description: "Other limits for single lists", example: "OPEN:100,needs:50", schema: {type: string}}
+        - {name: offset, in: query, description: "How many cards of each column to skip", schema: {type: integer, default: 0}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/at"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses: &viewResponses
+        "200":
+          description: The view
+          content: {application/json: {schema: {type: object, required: [project]}}}
+        "400": {$ref: "#/components/responses/Refused"}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "404":
+          description: The project or the task does not exist
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
+        "410": {$ref: "#/components/responses/NotKept"}
+        "500": {$ref: "#/components/responses/Refused"}
+        "501": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /view/task:
+    get:
+      tags: [page]
+      operationId: viewTask
+      summary: One task with its text as a Markdown tree, its attempts, verdicts, checks and usage
+      parameters:
+        - {name: task, in: query, required: true, description: "Its id", schema: {type: string}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/at"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses: *viewResponses
+
+  /view/usage:
+    get:
+      tags: [page]
+      operationId: viewUsage
+      summary: What the agents have used, by day, agent and task, and the budgets
+      parameters:
+        - {name: limit, in: query, description: "How many of the costliest tasks", schema: {type: integer, maximum: 1000, default: 20}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/at"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses: *viewResponses
+
+  /view/graph:
+    get:
+      tags: [page]
+      operationId: viewGraph
+      summary: The dependencies of at most 150 tasks, laid out in layers
+      parameters:
+        - {name: task, in: query, description: "A task whose neighbours are shown first, if not all fit", schema: {type: string}}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/at"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses: *viewResponses
 
   /windows:
     get:

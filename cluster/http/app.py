@@ -34,10 +34,12 @@ from cluster.http import (
     state,
     tasks,
     transition,
+    views,
     watch,
     whoosh,
     windows,
 )
+from cluster.http.board_metrics import board_gauges
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.listener import guarded_connection
 from cluster.http.rate import METERS, Brake, Buckets, Meters, charge, client_address, hold_back
@@ -72,11 +74,11 @@ if TYPE_CHECKING:
 routes = web.RouteTableDef()
 MODULES = (
     *(admin, board, earlier, health, hmmm, members, next_steps, outboxes),
-    *(page, records, state, tasks, transition, watch, windows),
+    *(page, records, state, tasks, transition, views, watch, windows),
 )
 """Each names its routes above their handlers."""
 _WEBHOOKS = {f"/webhooks/{forge}" for forge in access.FORGES}
-SERVED_COLD = frozenset({"/health", "/members", "/health/live", "/metrics", *_WEBHOOKS, *page.PATHS})
+SERVED_COLD = frozenset({"/health", "/members", "/health/live", "/metrics", views.SESSION, *_WEBHOOKS, *page.PATHS})
 """Others are refused until the node has caught up. Forges send each event only once, so their events wait here."""
 OPEN_TO_ALL = frozenset({"/health", "/metrics", *health.PROBES, *page.PATHS})
 """These routes need no token, so monitors and load balancers can read them, and the page can ask for one. WHOOSH's
@@ -131,8 +133,10 @@ def public_app(
 
 @routes.get("/metrics")
 async def get_metrics(request: web.Request) -> web.Response:
-    """The metrics, as Prometheus text."""
-    return web.Response(body=request.app[METRICS].exposition(), headers={"Content-Type": CONTENT_TYPE})
+    """The metrics, as Prometheus text. Those of boards name projects, so they need a token where other reads do."""
+    may_see_projects = not request.app[NODE].config.read_tokens or _has_token(request)
+    boards = await board_gauges(request.app) if may_see_projects else {}
+    return web.Response(body=request.app[METRICS].exposition(boards), headers={"Content-Type": CONTENT_TYPE})
 
 
 @routes.get("/openapi.json")

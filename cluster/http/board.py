@@ -6,17 +6,21 @@ Tasks, rules and queue have the same form as in `GET /state`, and a long answer 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from heapq import nsmallest
 from itertools import islice
 
 import msgspec
 from aiohttp import web
 
+from cluster.agents.policy.views.slices import in_slices
 from cluster.http import responses
 from cluster.http.request import NODE, number, project_read, provenance
 from cluster.http.state import sliced
-from cluster.node.boards import BoardVersions, TaskLists, version_of
+from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, version_of
 from cluster.node.node import Node
 from swoosh import state
+from swoosh.client.task_index import LISTED_STATES, Group, index_of, listing_rank
+from swoosh.client.tasks import Seen, Snapshot
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
 
@@ -24,17 +28,20 @@ routes = web.RouteTableDef()
 
 EACH_MAX = NAMED_MAX = 1_000
 VERSIONS = web.AppKey("board_versions", BoardVersions)
-LISTS = web.AppKey("task_lists", dict[str, TaskLists])
-"""By project."""
+INDEXED = web.AppKey("indexed_boards", IndexedBoards)
+WITH_BOARDS = web.AppKey("projects_with_boards", ProjectsWithBoards)
 
 
 def follow(app: web.Application, node: Node) -> None:
-    """Let the application keep the versions and lists of the boards that are read."""
+    """Let the application keep the versions and indexes of the boards that are read."""
     versions = app[VERSIONS] = BoardVersions()
-    app[LISTS] = {}
+    with_boards = app[WITH_BOARDS] = ProjectsWithBoards()
+    app[INDEXED] = IndexedBoards()
 
     def note(applied: Applied) -> None:
         for record, _ in applied.records:
+            if record.region == "tasks":
+                with_boards.note(record.project)
             if versions.follows(record.project) and (project := node.machine.project(record.project)):
                 versions.note(project)
 
@@ -56,25 +63,50 @@ async def get_excerpt(request: web.Request) -> web.Response:
     if len(names) > NAMED_MAX:
         raise Malformed(f"tasks: expected at most {NAMED_MAX} ids, got {len(names)}")
     project = await project_with_tasks(request)
-    pieces = excerpt(await task_lists(request, project), project, names, each, provenance(request))
+    as_of = provenance(request)
+    pieces = excerpt(await snapshot_of(request.app, project), project, names, each, as_of)
     return responses.record(sliced(request.app[NODE].clock, pieces))
 
 
 async def project_with_tasks(request: web.Request) -> state.Project:
     """As ``project_read``, but it refuses ``@cluster``."""
-    project = await project_read(request)
+    return with_tasks(await project_read(request))
+
+
+def with_tasks(project: state.Project) -> state.Project:
+    """The project. Raises Malformed for ``@cluster``."""
     if not isinstance(project.regions, state.ProjectRegions):
         raise Malformed(f"{project.id} has no tasks")
     return project
 
 
-async def task_lists(request: web.Request, project: state.Project) -> TaskLists:
-    """The lists of the project's board. They hold until the caller next waits."""
-    lists = request.app[LISTS].pop(project.id, None) or TaskLists()  # no other request may see them half updated
-    for _ in lists.update(state.as_project(project.regions).tasks.entries):
-        await request.app[NODE].clock.sleep(0)
-    request.app[LISTS][project.id] = lists
-    return lists
+async def snapshot_of(app: web.Application, project: state.Project, *, keep: bool = True) -> Snapshot:
+    """The project's board with its index; see ``IndexedBoards``."""
+    return await in_slices(app[INDEXED].snapshot(project, keep=keep), app[NODE].clock.sleep)
+
+
+async def projects_with_boards(app: web.Application) -> ProjectsWithBoards:
+    """The projects that have a board, after some more were examined. A cold node examines none."""
+    if app[NODE].caught_up:
+        await in_slices(app[WITH_BOARDS].examine(app[NODE].machine), app[NODE].clock.sleep)
+    return app[WITH_BOARDS]
+
+
+def counts_of(board: Seen) -> dict[str, int]:
+    """How many tasks are in each state."""
+    return {each: board.count_in(each) for each in LISTED_STATES}
+
+
+def first_of_each_state(board: Seen, each: int) -> list[str]:
+    """At most ``each`` tasks of every state, those first that need somebody."""
+    first: list[str] = []
+    tasks = board.tasks
+    for name in LISTED_STATES:
+        names = index_of(tasks).names(name)
+        if name in (state.TaskState.MERGED, state.TaskState.DROPPED):
+            names = nsmallest(each, reversed(names), key=lambda name: (listing_rank(tasks[name]), name))
+        first += names[:each]
+    return first
 
 
 def changes(versions: BoardVersions, project: state.Project, since: str, as_of: dict[str, object]) -> Iterator[bytes]:
@@ -91,16 +123,14 @@ def changes(versions: BoardVersions, project: state.Project, since: str, as_of: 
 
 
 def excerpt(
-    lists: TaskLists, project: state.Project, names: Sequence[str], each: int, as_of: dict[str, object]
+    snapshot: Snapshot, project: state.Project, names: Sequence[str], each: int, as_of: dict[str, object]
 ) -> Iterator[bytes]:
-    """The answer to `GET /board/excerpt`, in pieces. ``lists`` are those of the project as it is given."""
-    board = state.as_project(project.regions).tasks
-    tasks = board.entries
-    shown = list(dict.fromkeys([*(name for name in names if name in tasks), *lists.first(each)]))
-    numbers = {"counts": lists.counts, "finished": lists.finished}
-    beside = {"queue": board.queue or state.MergeQueue(), "usage": board.usage or state.ProjectUsage()}
-    head = {**as_of, **numbers, "shown": shown, **beside}
-    return _pieces(project, head, _with_related(tasks, shown, sorted(lists.conflicted)))
+    """The answer to `GET /board/excerpt`, in pieces. The snapshot is that of the project as it is given."""
+    board, tasks = snapshot.board, snapshot.board.tasks
+    shown = list(dict.fromkeys([*(name for name in names if name in tasks), *first_of_each_state(board, each)]))
+    numbers = {"counts": counts_of(board), "finished": board.totals.finished}
+    head = {**as_of, **numbers, "shown": shown, "queue": snapshot.queue, "usage": snapshot.usage}
+    return _pieces(project, head, _with_related(tasks, shown, index_of(tasks).names(Group.CONFLICTED)))
 
 
 def _with_related(

@@ -1,7 +1,7 @@
 """`GET /tasks`: the tasks of one project, those first that need somebody.
 
-A project has a board, or a plan that its council has locked. Either may have thousands of tasks. The node keeps lists
-of a board's tasks. Those of a plan are counted in slices, and other requests are served in between.
+A project has a board, or a plan that its council has locked. Either may have thousands of tasks. The node keeps an
+index of a board's tasks. Those of a plan are counted in slices, and other requests are served in between.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.board import project_with_tasks, task_lists
+from cluster.http.board import counts_of, first_of_each_state, project_with_tasks, snapshot_of
 from cluster.http.request import NODE, number, provenance
 from cluster.runtime.clock import Clock
 from swoosh import state
@@ -36,8 +36,9 @@ async def get_tasks(request: web.Request) -> web.Response:
     project = await project_with_tasks(request)
     regions, has_board, as_of = state.as_project(project.regions), "Tasks" in project.region_hashes, provenance(request)
     if has_board:
-        lists = await task_lists(request, project)
-        counts, rows = lists.counts, [_board_row(name, regions.tasks) for name in lists.first(each)[:limit]]
+        board = (await snapshot_of(request.app, project)).board
+        counts = counts_of(board)
+        rows = [_board_row(name, regions.tasks) for name in first_of_each_state(board, each)[:limit]]
     else:
         plan = regions.execution.tasks
         groups = await _by_state(plan, request.app[NODE].clock)

@@ -5,18 +5,22 @@ All of it is derived from committed state, and none of it is hashed or stored. I
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
-from collections import OrderedDict, defaultdict
-from collections.abc import Iterator
+from collections import OrderedDict
+from collections.abc import Generator
+from itertools import islice
 
-from swoosh.client.task_index import LISTED_STATES, listing_rank
+from swoosh.client.board_view import in_order_of_addition
+from swoosh.client.task_index import IndexedTasks, TaskIndex
+from swoosh.client.tasks import Seen, Snapshot
+from swoosh.machine import Machine
 from swoosh.merkle import MerkleMap
-from swoosh.state import BoardTask, Project, Tasks, as_project
+from swoosh.state import BoardTask, MergeQueue, Project, ProjectUsage, Tasks, as_project
 
 VERSIONS_MAX = 4_096
 """How many earlier versions a node keeps, of all boards together. Each takes a few KiB, since versions share what
 they have in common."""
 SLICE = 500
+EXAMINED_MAX = 200
 UNUSED = "unused"
 """The version of a board on which no step was taken yet. It has no hash."""
 
@@ -58,43 +62,81 @@ class BoardVersions:
         return self._earlier.get((project.id, version))
 
 
-class TaskLists:
-    """The tasks of one board by state, each state in the order of ``listing_rank``.
-
-    Attributes:
-        finished: how many tasks are finished.
-        conflicted: the unfinished tasks whose work has had a conflict.
-    """
+class IndexedBoards:
+    """The tasks of each board that was read, in the order in which they were added, and with the SDK's index."""
 
     def __init__(self) -> None:
-        self._tasks = MerkleMap[BoardTask]()
-        self._lists: defaultdict[str, list[tuple[int, str]]] = defaultdict(list)
-        self.finished = 0
-        self.conflicted: set[str] = set()
+        self._latest: dict[str, tuple[MerkleMap[BoardTask], IndexedTasks]] = {}
 
-    def update(self, tasks: MerkleMap[BoardTask]) -> Iterator[None]:
-        """Bring the lists up to date with these tasks. After every ``SLICE`` changes, the caller can do something else;
-        until the end, the lists are of no use."""
-        for number, (name, task) in enumerate(tasks.changes_since(self._tasks), 1):
-            if number % SLICE == 0:
-                yield
-            if (old := self._tasks.get(name)) is not None:
-                listed = self._lists[old.state]
-                del listed[bisect_left(listed, (listing_rank(old), name))]
-                self.finished -= old.is_finished
-                self.conflicted.discard(name)
-            if task is not None:
-                insort(self._lists[task.state], (listing_rank(task), name))
-                self.finished += task.is_finished
-                if task.conflicts and not task.is_finished:
-                    self.conflicted.add(name)
-        self._tasks = tasks
+    def snapshot(self, project: Project, *, keep: bool = True) -> Generator[None, None, Snapshot]:
+        """The project's board. At each yield, the caller can do something else. Later calls do not change the result.
+
+        With ``keep``, the next call for this project costs only as much as the changes since.
+        """
+        board = as_project(project.regions).tasks
+        known = self._latest.get(project.id)
+        tasks = _updated(*known, board.entries) if known else None
+        if tasks is None:
+            tasks = yield from _indexed(board.entries)
+        if keep:
+            self._latest[project.id] = board.entries, tasks
+        return Snapshot(Seen(board.rules, tasks), board.queue or MergeQueue(), board.usage or ProjectUsage())
+
+
+def _updated(before: MerkleMap[BoardTask], tasks: IndexedTasks, entries: MerkleMap[BoardTask]) -> IndexedTasks | None:
+    """The ``tasks`` of ``before`` with the changes since. None if those are many, or if ``entries`` are older."""
+    changes = dict(islice(entries.changes_since(before), SLICE + 1))
+    if len(changes) > SLICE or None in changes.values():
+        return None
+    return tasks.with_changes(in_order_of_addition(changes)) if changes else tasks
+
+
+def _indexed(entries: MerkleMap[BoardTask]) -> Generator[None, None, IndexedTasks]:
+    unsorted: dict[str, BoardTask] = {}
+    remaining = entries.entries()
+    while piece := dict(islice(remaining, SLICE)):
+        unsorted |= piece
+        yield
+    tasks, index = IndexedTasks(in_order_of_addition(unsorted)), TaskIndex()
+    names = list(tasks)
+    for start in range(0, len(names), SLICE):
+        yield
+        index = index.with_changes({}, tasks, names[start : start + SLICE])
+    tasks.index = index
+    return tasks
+
+
+class ProjectsWithBoards:
+    """Which projects have a board. A node loads a project only when it is needed, so they are found a few at a time."""
+
+    def __init__(self) -> None:
+        self._names: OrderedDict[str, None] = OrderedDict()
+        self._unexamined: list[str] | None = None
 
     @property
-    def counts(self) -> dict[str, int]:
-        """How many tasks are in each state."""
-        return {state: len(self._lists[state]) for state in LISTED_STATES}
+    def names(self) -> list[str]:
+        """Those found so far, beginning with the one whose board has changed last."""
+        return list(reversed(self._names))
 
-    def first(self, each: int) -> list[str]:
-        """At most ``each`` tasks of every state, those first that need somebody."""
-        return [name for state in LISTED_STATES for _, name in self._lists[state][:each]]
+    @property
+    def is_complete(self) -> bool:
+        """Whether all projects were examined."""
+        return self._unexamined == []
+
+    def note(self, project_id: str) -> None:
+        """A step was taken on the board of this project."""
+        self._names[project_id] = None
+        self._names.move_to_end(project_id)
+
+    def examine(self, machine: Machine) -> Generator[None, None, None]:
+        """Look at the next ``EXAMINED_MAX`` of the projects that existed at the first call, with a yield after each."""
+        if self._unexamined is None:
+            self._unexamined = machine.project_ids()
+        for _ in range(EXAMINED_MAX):
+            if not self._unexamined:
+                return
+            project = machine.project(self._unexamined.pop())
+            if project and version_of(project) != UNUSED and project.id not in self._names:
+                self._names[project.id] = None
+                self._names.move_to_end(project.id, last=False)
+            yield

@@ -2,7 +2,7 @@
 
 The seven metrics of the brief keep exactly the sample names and label sets given there. Label values come from closed
 sets (the chart's transitions, guards and regions, and the cluster's members), so that callers cannot create new time
-series.
+series. The exception is the label ``project`` of boards, of which the caller passes only a limited number.
 
 Every replica counts applied entries: a dashboard must take the maximum over the nodes, never the sum. Latency, refusals
 and repeats are counted by the node that received the request.
@@ -28,6 +28,7 @@ from cluster.shhh.policy import Verdict
 from swoosh.chart import Chart
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted, Answer, Code, Refused
+from swoosh.state import Budget, Usage, UsageTotal
 
 # Otherwise each counter would get a `_created` sample, which the brief does not list.
 prometheus_client.disable_created_metrics()  # type: ignore[no-untyped-call]
@@ -83,6 +84,21 @@ class Gauges(NamedTuple):
     backup_age_s: float = 0.0
 
 
+class BoardGauges(NamedTuple):
+    """The board of one project while the metrics are read. ``counts`` has the number of tasks in each state."""
+
+    counts: Mapping[str, int]
+    total: UsageTotal
+    today: UsageTotal
+    task_budget: Budget
+    day_budget: Budget
+    day_budget_spent: bool = False
+    paused: bool = False
+    queue_length: int = 0
+    check_running: bool = False
+    target_broken: bool = False
+
+
 @dataclass(slots=True)
 class Traffic:
     """Totals since the start that are cheap to read: transitions applied, proposals that this node received and that
@@ -91,6 +107,11 @@ class Traffic:
     applied: int = 0
     accepted: int = 0
     seconds: float = 0.0
+
+
+_SOME = UsageTotal(Usage(1, 1, 1, 1))
+EXAMPLE_BOARDS = {"atlas": BoardGauges({"OPEN": 1}, _SOME, _SOME, Budget(1, 1), Budget(1, 1))}
+"""A board that has every metric, from which the reference is written."""
 
 
 class Metrics:
@@ -197,9 +218,10 @@ class Metrics:
             case _:
                 pass
 
-    def exposition(self) -> bytes:
-        """The metrics in Prometheus text format."""
-        return prometheus_client.generate_latest(self._registry)
+    def exposition(self, boards: Mapping[str, BoardGauges] | None = None) -> bytes:
+        """The metrics in Prometheus text format, with those of these boards, by project."""
+        of_boards = prometheus_client.generate_latest(_Pulled(partial(_boards, boards))) if boards else b""
+        return prometheus_client.generate_latest(self._registry) + of_boards
 
     def _count_retry(self, transition: str) -> None:
         if transition in self._retries:
@@ -292,6 +314,77 @@ def _outboxes(found: Mapping[str, Mapping[str, float]]) -> Iterator[Metric]:
     yield _family("swoosh_outbox_held", "Projects that cannot go on", ("sink", "why"), held)
     yield _count("swoosh_outbox_delivered", "Records that the sink took", ("sink",), of("delivered"))
     yield _count("swoosh_outbox_failed", "Attempts that failed", ("sink",), of("failed"))
+
+
+def _boards(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
+    """Metrics of agents, tasks and merge queues. An unknown figure, or a limit that is not set, has no series."""
+
+    def of(name: str, meaning: str, read: Callable[[BoardGauges], Any], label: str = "", **kind: Any) -> Metric:
+        """``read`` gives a number, or with a ``label`` one for each of its values."""
+        series: dict[tuple[str, ...], float | None] = {}
+        for project, board in boards.items():
+            found = read(board)
+            series |= {(project, key): each for key, each in found.items()} if label else {(project,): found}
+        known = {labels: number for labels, number in series.items() if number is not None}
+        return _family(name, meaning, ("project", label) if label else ("project",), known, **kind)
+
+    def today(board: BoardGauges, figure: int | None) -> int | None:
+        return 0 if board.today == UsageTotal() else figure
+
+    def dollars(micros: int | None) -> float | None:
+        return None if micros is None else micros / 1e6
+
+    counter = partial(of, kind=CounterMetricFamily)
+    yield counter(
+        "swoosh_agent_tokens",
+        "Tokens that agents have reported, input and output",
+        lambda board: {"input": board.total.usage.input_tokens, "output": board.total.usage.output_tokens},
+        "kind",
+    )
+    yield counter(
+        "swoosh_agent_cached_tokens", "Input tokens that were cached", lambda board: board.total.usage.cached_tokens
+    )
+    yield counter(
+        "swoosh_agent_cost_dollars",
+        "Cost that agents have reported",
+        lambda board: dollars(board.total.usage.cost_micros),
+    )
+    yield counter("swoosh_agent_attempts", "Attempts and reviews that have ended", lambda board: board.total.attempts)
+    yield counter(
+        "swoosh_agent_time_seconds",
+        "Time of the attempts and reviews that have ended",
+        lambda board: board.total.duration_ms / 1000,
+    )
+    yield of(
+        "swoosh_agent_attempts_unreported",
+        "Attempts and reviews that have reported no tokens, or no cost",
+        lambda board: {"tokens": board.total.without_tokens, "cost": board.total.without_cost},
+        "figure",
+    )
+    yield of("swoosh_today_tokens", "Tokens used today, in UTC", lambda board: today(board, board.today.usage.tokens))
+    yield of(
+        "swoosh_today_cost_dollars",
+        "Cost of today, in UTC",
+        lambda board: dollars(today(board, board.today.usage.cost_micros)),
+    )
+    yield of(
+        "swoosh_budget_tokens",
+        "The budget of each task and of each day, in tokens",
+        lambda board: {"task": board.task_budget.tokens, "day": board.day_budget.tokens},
+        "scope",
+    )
+    yield of(
+        "swoosh_budget_dollars",
+        "The budget of each task and of each day, in money",
+        lambda board: {"task": dollars(board.task_budget.cost_micros), "day": dollars(board.day_budget.cost_micros)},
+        "scope",
+    )
+    yield of("swoosh_day_budget_spent", "1 while today's budget is spent", lambda board: board.day_budget_spent)
+    yield of("swoosh_agents_paused", "1 while a person has paused the agents", lambda board: board.paused)
+    yield of("swoosh_tasks", "Tasks on the board, by state", lambda board: board.counts, "state")
+    yield of("swoosh_merge_queue_length", "Accepted tasks that are not merged yet", lambda board: board.queue_length)
+    yield of("swoosh_check_running", "1 while a check runs", lambda board: board.check_running)
+    yield of("swoosh_target_broken", "1 while the target fails the check by itself", lambda board: board.target_broken)
 
 
 def _family(

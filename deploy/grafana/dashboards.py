@@ -27,7 +27,67 @@ def _over(ratio: str) -> dict[str, str]:
     return {"5 min": ratio + "{$job}"} | {each: f"avg_over_time({ratio}{{$job}}[{each}])" for each in ("1h", "6h")}
 
 
+def _by_project(expression: str, *labels: str) -> str:
+    """A figure of boards, which every node has."""
+    return f"max by ({', '.join(('project', *labels))}) ({expression})"
+
+
 DASHBOARDS = {
+    "Agents": (
+        Panel(
+            "Cost today (UTC), as far as agents report it",
+            "currencyUSD",
+            {
+                "{{project}}": _by_project("swoosh_today_cost_dollars{$job}"),
+                "{{project}}: budget": _by_project('swoosh_budget_dollars{$job, scope="day"}'),
+            },
+        ),
+        Panel(
+            "Tokens today (UTC)",
+            "short",
+            {
+                "{{project}}": _by_project("swoosh_today_tokens{$job}"),
+                "{{project}}: budget": _by_project('swoosh_budget_tokens{$job, scope="day"}'),
+            },
+        ),
+        Panel(
+            "Tokens in an hour",
+            "short",
+            {"{{project}} {{kind}}": _by_project("increase(swoosh_agent_tokens_total{$job}[1h])", "kind")},
+        ),
+        Panel(
+            "Attempts in an hour",
+            "short",
+            {
+                "{{project}}": _by_project("increase(swoosh_agent_attempts_total{$job}[1h])"),
+                "{{project}}: no {{figure}} reported": _by_project(
+                    "delta(swoosh_agent_attempts_unreported{$job}[1h])", "figure"
+                ),
+            },
+        ),
+        Panel(
+            "Tasks that are not merged or dropped",
+            "short",
+            {"{{project}} {{state}}": _by_project('swoosh_tasks{$job, state!~"MERGED|DROPPED"}', "state")},
+        ),
+        Panel(
+            "Merge queue",
+            "short",
+            {
+                "{{project}}": _by_project("swoosh_merge_queue_length{$job}"),
+                "{{project}}: a check runs": _by_project("swoosh_check_running{$job}"),
+            },
+        ),
+        Panel(
+            "What holds up the work",
+            "short",
+            {
+                "{{project}}: paused": _by_project("swoosh_agents_paused{$job}"),
+                "{{project}}: budget spent": _by_project("swoosh_day_budget_spent{$job}"),
+                "{{project}}: broken target": _by_project("swoosh_target_broken{$job}"),
+            },
+        ),
+    ),
     "Promises": (
         Panel("Steps that could not be taken; 0.1 % are allowed", "percentunit", _over("swoosh:unavailable:ratio5m")),
         Panel("Steps that took longer than 250 ms; 1 % are allowed", "percentunit", _over("swoosh:slow:ratio5m")),

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from cluster.config import packaged_chart
-from cluster.telemetry.metrics import Gauges, Metrics
+from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -63,7 +63,7 @@ def test_names_and_types_of_metrics_are_as_prometheus_expects() -> None:
     }
     exposed.observe(lambda: Gauges(**values))
     done = subprocess.run(
-        ["promtool", "check", "metrics"], input=exposed.exposition(), capture_output=True, check=False
+        ["promtool", "check", "metrics"], input=exposed.exposition(EXAMPLE_BOARDS), capture_output=True, check=False
     )
     assert (done.returncode, done.stdout + done.stderr) == (0, b"")
 

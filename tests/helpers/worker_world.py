@@ -17,9 +17,10 @@ import msgspec
 
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
+from cluster.agents.policy.views.slices import at_once
 from cluster.http import board, responses
 from cluster.http.windows import outlook
-from cluster.node.boards import BoardVersions, TaskLists
+from cluster.node.boards import BoardVersions, IndexedBoards
 from cluster.runtime.clock import SystemClock
 from cluster.worker.common import Decider, Done, work
 from swoosh import state
@@ -59,7 +60,7 @@ class World(SystemClock):
         self.sent: list[dict[str, Any]] = []
         self.busy = True
         self.forbidden = "\0"
-        self.versions, self._lists = BoardVersions(), TaskLists()
+        self.versions, self._indexed = BoardVersions(), IndexedBoards()
         self._beats = cycle(BEATS)
         self._slept = 0.0
 
@@ -138,8 +139,8 @@ class World(SystemClock):
         if path == "/board":
             pieces = board.changes(self.versions, project, query.get("since", ""), {})
         else:
-            list(self._lists.update(self.regions.tasks.entries))
-            pieces = board.excerpt(self._lists, project, query.get("tasks", "").split(","), int(query["each"]), {})
+            snapshot = at_once(self._indexed.snapshot(project))
+            pieces = board.excerpt(snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {})
         return 200, json.loads(b"".join(pieces))
 
     def _state(self, project: str, asked: str) -> dict[str, Any]:

@@ -31,7 +31,7 @@ from cluster import config
 from cluster.cli import guests
 from cluster.http.responses import STATUS
 from cluster.runtime.exits import ExitCode
-from cluster.telemetry.metrics import Gauges, Metrics
+from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
 from swoosh import client
 from swoosh.outcome import ADVICE, Code
 from swoosh.settings import SETTINGS
@@ -318,7 +318,7 @@ def metrics() -> Part:
     for guest in guests.modules():
         exposed.add(guest.example_metrics)
     found: Part = defaultdict(list)
-    for family in text_string_to_metric_families(exposed.exposition().decode()):
+    for family in text_string_to_metric_families(exposed.exposition(EXAMPLE_BOARDS).decode()):
         for sample in family.samples:
             labels = ", ".join(sorted(sample.labels))
             found[sample.name] += [f"{family.type}({labels})", *("=".join(label) for label in sample.labels.items())]

@@ -15,7 +15,8 @@ from chaos.live.nemesis import HOUR_MS
 from chaos.live.outside import DEPLOY, Prometheus
 from chaos.live.plan import Do, Plan, Step, To
 from chaos.live.run import world
-from swoosh.client import Accepted, Refused
+from swoosh.client import Accepted, Board, Refused
+from swoosh.state import Budget, Usage
 from tests.helpers.needs import needs
 from tests.system.conftest import Start
 
@@ -36,6 +37,18 @@ async def until(holds: Callable[[], Awaitable[bool]]) -> None:
             await asyncio.sleep(0.5)
 
 
+async def use_a_board(cluster: LiveCluster) -> None:
+    async with cluster.client("operator") as client:
+        board = Board(client, "default")
+        steps = [
+            await board.add([{"id": "parser", "title": "Write the parser"}]),
+            await board.set_budgets(day=Budget(1_000_000, 5_000_000)),
+            await board.claim("parser", agent="ada", seconds=600),
+            await board.renew("parser", seconds=600, usage=Usage(1_000, 100, 500, 20_000)),
+        ]
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def test_every_panel_has_data_and_lost_nodes_alarm(cluster: LiveCluster, start: Start, tmp_path: Path) -> None:
     prometheus, empty = start(Prometheus(tmp_path, cluster.endpoints)), expressions()
 
@@ -46,6 +59,7 @@ async def test_every_panel_has_data_and_lost_nodes_alarm(cluster: LiveCluster, s
         empty = [each for each, data in answers if not data or not data["result"]]
         return not empty
 
+    await use_a_board(cluster)
     traffic = asyncio.create_task(propose_for_ever(cluster))
     try:
         await until(all_have_data)

@@ -34,6 +34,8 @@ from swoosh.state import (
 )
 
 SENTENCE_CHARS = 400
+DELAY_MS = 60_000
+"""Mergers try again by themselves. A delay within this time after the approval may be a remote that is briefly away."""
 _NAMED_MAX = 5
 
 
@@ -52,6 +54,8 @@ class Kind(StrEnum):
     TASK_BUDGET = "task_budget"
     DAY_BUDGET = "day_budget"
     TARGET = "target"
+    COMMITS = "commits"
+    """The merger leaves the user's newest commits out of the target."""
     MERGE = "merge"
     LOGIN = "login"
     AGENT = "agent"
@@ -70,6 +74,7 @@ _LABELS = {
     Kind.TASK_BUDGET: "Over budget",
     Kind.DAY_BUDGET: "Budget",
     Kind.TARGET: "Broken target",
+    Kind.COMMITS: "Your commits",
     Kind.MERGE: "Merge waits",
     Kind.LOGIN: "Not logged in",
     Kind.AGENT: "Agent stopped",
@@ -134,7 +139,8 @@ class Needs:
                 self._tasks[kind].append(name)
         for names in self._tasks.values():
             names.sort(key=lambda name: tasks[name].since_ms)
-        self._others = [*_day_budget(source), *_target(source), *_merges(source), *_logins(source), *_halted(source)]
+        finders = (_day_budget, _target, _commits, _merges, _logins, _halted)
+        self._others = [need for find in finders for need in find(source)]
 
     def __len__(self) -> int:
         return sum(map(len, self._tasks.values())) + len(self._others)
@@ -289,20 +295,27 @@ def _target(source: Source) -> Iterator[Need]:
     )
 
 
+def _commits(source: Source) -> Iterator[Need]:
+    if source.left_out:
+        why, _, rest = source.left_out.partition("\n")
+        title, detail = "Your newest commits are left out", visible(rest) or None
+        yield _need(Kind.COMMITS, _short_hash(why), title, status.capitalized(why), detail=detail)
+
+
 def _merges(source: Source) -> Iterator[Need]:
-    """One need for all accepted tasks that wait for the same reason."""
+    """One need for all accepted tasks that wait for the same reason, and have waited too long for a passing fault."""
     if source.snapshot.queue.target_failure:  # that is their reason, and a need already
         return
     delayed: dict[str, list[str]] = {}
     for name, task in source.in_state(TaskState.ACCEPTED).items():
-        if task.delay:
+        if task.delay and source.now_ms - task.since_ms >= DELAY_MS:
             delayed.setdefault(task.delay, []).append(name)
     for why, names in delayed.items():
         name = min(names, key=lambda each: source.board.tasks[each].since_ms)
         task = source.board.tasks[name]
         yield _need(
             Kind.MERGE,
-            f"{name}:{task.since_ms}:{_short_hash(why)}",
+            f"{name}:{task.since_ms}",
             task.title if len(names) == 1 else f"{counted(len(names), 'task')} cannot be merged",
             why,
             task=name,

@@ -54,6 +54,8 @@ class Source:
     Attributes:
         agents: the agents of this process. A node has none.
         names: the registered name of each principal, as ``Board.names`` gives them.
+        left_out: why the merger of this process leaves out the user's newest commits. Its first line says why, and its
+            last what to do.
     """
 
     project: str
@@ -61,6 +63,7 @@ class Source:
     now_ms: int
     agents: Sequence[LocalAgent] = ()
     names: Mapping[str, str] = field(default_factory=dict)
+    left_out: str | None = None
 
     @property
     def board(self) -> Seen:
