@@ -14,7 +14,7 @@ from cluster.agents.policy import listing, status
 from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
 from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.text import one_line
-from cluster.cli import steering, verdicts
+from cluster.cli import steering, task_diff, task_logs, verdicts
 from cluster.cli.board import accepted, ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
@@ -215,6 +215,8 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
         print_json({"task": task, "revert": result.task, "state": result.state})
 
 
+task.add_command(task_diff.diff)
+task.add_command(task_logs.logs)
 task.add_command(verdicts.approve)
 task.add_command(verdicts.reject)
 task.add_command(steering.answer)

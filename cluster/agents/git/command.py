@@ -112,13 +112,14 @@ class Git:
         """
         words = ("cat-file", "--batch")
         code, printed, said = await _run(self, words, "".join(f"{each}\n" for each in objects))
-        rest, found = printed.encode(errors="surrogateescape"), []
-        while code or rest:
-            header, _, rest = rest.partition(b"\n")
+        output, start, found = printed.encode(errors="surrogateescape"), 0, []
+        while code or start < len(output):
+            end = output.find(b"\n", start)
+            header = output[start:end]
             if code or not (size := header.rpartition(b" ")[2]).isdigit():
                 raise _failure(words, code, said or header.decode(errors="replace"))
-            found.append(rest[: int(size)])
-            rest = rest[int(size) + 1 :]
+            start = end + 1 + int(size) + 1
+            found.append(output[end + 1 : start - 1])
         return found
 
     async def succeeds(self, *words: str) -> bool:

@@ -14,9 +14,11 @@ from cluster.agents.page import (
     access,
     actions,
     checks,
+    diffs,
     files,
     node_reads,
     receipts,
+    transcripts,
     views,
 )
 from cluster.agents.page.context import PAGE, Page
@@ -29,7 +31,9 @@ ROUTES = (
     node_reads.routes,
     actions.routes,
     checks.routes,
+    diffs.routes,
     receipts.routes,
+    transcripts.routes,
     views.routes,
 )
 _HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer"}
@@ -39,6 +43,7 @@ def application(page: Page) -> web.Application:
     """The page server, not yet listening."""
     app = web.Application(middlewares=[_answer_errors, access.guard(page.home)])
     app[PAGE] = page
+    app[diffs.LISTINGS] = {}
     app.cleanup_ctx.append(_connect_to_nodes)
     app.on_response_prepare.append(_add_headers)
     for routes in ROUTES:

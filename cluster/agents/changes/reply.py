@@ -1,0 +1,88 @@
+"""A review that is written in an editor, like the reply to a mail: the comments go between quoted lines of the diff.
+
+    It lacks a test.                        the reason
+    > src/parser.py
+    Split this file.                        a comment on the file
+    >    11    11   def parse(text):
+    >          12 +     return text[0]
+    The text may be empty.                  a comment on line 12
+
+Quoted lines may be deleted. Those that remain are recognized by their text, which includes their numbers.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from cluster.agents.changes.edits import sources
+from cluster.agents.changes.files import ChangedFile
+from cluster.agents.changes.lines import Source
+from cluster.agents.changes.rows import sections, sides
+from cluster.agents.git.command import Git
+from swoosh.state import LineComment
+
+_HELP = (
+    "> Say what is wrong above this line. To comment on a line of code or on a",
+    '> file, write below it. Do not change lines that begin with ">".',
+    "> If you write nothing, no verdict is given.",
+)
+Quoted = tuple[str, LineComment | None]
+"""A quoted line, and the comment without text that belongs there. None for a line that is part of the one before."""
+
+
+class Reply:
+    """The text that is given to the editor, and the reader of what comes back."""
+
+    def __init__(self, quoted: Sequence[Quoted]) -> None:
+        self._quoted = quoted
+
+    @classmethod
+    async def to(cls, git: Git, files: Sequence[ChangedFile]) -> Reply:
+        """A reply to the change of these files. Of a folded file, only the name is quoted."""
+        shown = [each for each in files if each.has_lines and not each.fold]
+        lines = dict(zip(shown, await sources(git, shown), strict=True))
+        quoted: list[Quoted] = []
+        for file in files:
+            quoted += [(">", None), (f"> {file.name}", LineComment(file.name, 0, ""))]
+            quoted += [(f">   ({note})", None) for note in (*filter(None, [file.fold]), *file.notes)]
+            if file in lines:
+                quoted += _quoted_rows(lines[file])
+        return cls(quoted)
+
+    @property
+    def blank(self) -> str:
+        """The text before the reviewer has written anything."""
+        return "\n".join(["", "", *_HELP, *(line for line, _ in self._quoted), ""])
+
+    def read(self, text: str) -> tuple[str, list[LineComment]]:
+        """The reason and the comments. A line that was not in the blank text counts as the reviewer's."""
+        positions = defaultdict(list)
+        for position, (line, _) in enumerate(self._quoted):
+            positions[line.rstrip()].append(position)  # editors strip spaces at the end
+        written: dict[LineComment | None, list[str]] = defaultdict(list)
+        place, start = None, 0
+        for line in (each.rstrip() for each in text.split("\n")):
+            if candidates := positions.get(line):
+                position = candidates[min(bisect_left(candidates, start), len(candidates) - 1)]
+                if here := self._quoted[position][1]:
+                    place, start = here, position + 1
+            elif line not in _HELP:
+                written[place].append(line)
+        texts = {place: "\n".join(lines).strip() for place, lines in written.items()}
+        comments = [msgspec.structs.replace(place, text=said) for place, said in texts.items() if place and said]
+        return texts.get(None, ""), comments
+
+
+def _quoted_rows(source: Source) -> Iterator[Quoted]:
+    for section in sections(*sides(source.old, source.new), source.edits):
+        if section.is_hidden:
+            yield f">{'...':>12}   {section.heading}".rstrip(), None
+            continue
+        for row in section.rows:
+            sign = " " if row.old and row.new else "+" if row.new else "-"
+            comment = LineComment(source.name, row.new or row.old, "", row.text, removed=not row.new)
+            yield f"> {row.old or '':>5} {row.new or '':>5} {sign} {row.text}", comment

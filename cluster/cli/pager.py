@@ -1,0 +1,64 @@
+"""The pager, the colours and the editor that the user has chosen for git."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cluster.agents.git.command import inherited
+
+_NOT_FOUND = 127
+"""The exit code of a shell that does not find a command."""
+
+
+def wants_colour() -> bool:
+    """Whether a diff gets colours: on a terminal, unless ``NO_COLOR`` or git's ``color.diff`` says otherwise."""
+    is_wanted = sys.stdout.isatty() and not inherited().get("NO_COLOR")
+    return is_wanted and _ask_git("config", "--get-colorbool", "color.diff", "true") == "true"
+
+
+def show_paged(text: str) -> None:
+    """Print a text, on a terminal through git's pager. It must have no escape sequences but our colours."""
+    data = text.encode(errors="surrogateescape")
+    pager = _ask_git("var", "GIT_PAGER") if sys.stdout.isatty() else ""
+    sys.stdout.flush()
+    if not pager or _run(pager, data) == _NOT_FOUND:
+        sys.stdout.buffer.write(data)
+        sys.stdout.flush()
+
+
+def edited(text: str) -> str:
+    """The text after the user has changed it in git's editor.
+
+    Raises:
+        OSError: there is no editor, or it failed.
+    """
+    editor = _ask_git("var", "GIT_EDITOR")
+    with TemporaryDirectory() as folder:
+        file = Path(folder, "review.txt")
+        file.write_text(text, encoding="utf-8")
+        if not editor or _run(f'{editor} "$@"', None, str(file)):
+            raise OSError(f"the editor {editor or 'of git'} failed; choose one with `git config --global core.editor`")
+        return file.read_text(encoding="utf-8", errors="replace")
+
+
+def _ask_git(*words: str) -> str:
+    return subprocess.run(["git", *words], capture_output=True, text=True, check=False).stdout.strip()
+
+
+def _run(command: str, data: bytes | None, *arguments: str) -> int:
+    """Run a shell command as git runs pagers and editors. Ctrl-C is for that program while it runs."""
+    variables = {"LESS": "FRX", "LV": "-c", **inherited()}
+    stdin = None if data is None else subprocess.PIPE
+    with subprocess.Popen(["/bin/sh", "-c", command, command, *arguments], stdin=stdin, env=variables) as program:
+        usual = signal.signal(signal.SIGINT, signal.SIG_IGN)
+        try:
+            with suppress(BrokenPipeError):
+                program.communicate(data)
+        finally:
+            signal.signal(signal.SIGINT, usual)
+    return program.returncode

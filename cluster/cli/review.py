@@ -1,0 +1,250 @@
+"""``swoosh review``: goes through the questions and the submissions that wait for a person."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
+
+import click
+
+from cluster.agents import steering
+from cluster.agents.changes.comments import COMMENTS_REASON, for_board
+from cluster.agents.changes.comparison import TaskWork, earlier_reviews
+from cluster.agents.changes.isolated import isolated
+from cluster.agents.changes.patch import for_terminal, summary
+from cluster.agents.changes.reply import Reply
+from cluster.agents.home import Home
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy import status
+from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.text import SHORT, one_line, scanner
+from cluster.cli.board import ask, users_home, your_key
+from cluster.cli.pager import edited, show_paged, wants_colour
+from cluster.cli.shared import Connection, connected, fail, project_option, run, say
+from cluster.cli.task_diff import Change, read_change
+from swoosh.client import Accepted, Board, Key, Outcome
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, LineComment, TaskState
+from swoosh.text import legible
+
+_NO_TERMINAL = (
+    "`swoosh review` asks you questions, so it needs a terminal. In a script, use `swoosh tasks`, "
+    "`swoosh task diff ID`, and then `swoosh task approve`, `swoosh task reject` or `swoosh task answer`"
+)
+
+
+class _Choice(Enum):
+    """What the user can do, as the prompt shows it. The letter in brackets chooses it."""
+
+    APPROVE = "[a]pprove"
+    REJECT = "[r]equest changes"
+    ANSWER = "[a]nswer"
+    SEND = "[y]es, send"
+    EDIT = "[e]dit"
+    BACK = "[b]ack"
+    DIFF = "[d]iff"
+    NEW = "[n]ew since the last review"
+    SKIP = "[s]kip"
+    QUIT = "[q]uit"
+
+    @property
+    def letter(self) -> str:
+        return self.value[1]
+
+
+@click.command(epilog="Example: swoosh review")
+@project_option
+@your_key
+@connected
+def review(connection: Connection, project: str, key: Key) -> None:
+    """Go through the questions and the work that wait for you.
+
+    Each submission is shown in git's pager, with the task and what the submission gate has pointed out. You then
+    approve it, skip it, or request changes in git's editor, where you can write comments below lines of the diff. A
+    verdict counts only for the commit that was shown.
+    """
+    if not (sys.stdin.isatty() and sys.stdout.isatty()):
+        fail(_NO_TERMINAL)
+    _Session(connection, project, key, users_home("review")).go_through()
+
+
+@dataclass(frozen=True, slots=True)
+class _Session:
+    """One run of the command. The board is read again for each task, since the agents go on meanwhile."""
+
+    connection: Connection
+    project: str
+    key: Key
+    home: Home
+
+    def go_through(self) -> None:
+        offered: set[tuple[str, int, int]] = set()
+        while True:
+            board = ask(self.connection, lambda client: Board(client, self.project).read())
+            waiting = _waiting(board, self.key.principal)
+            new = [name for name in waiting if _occasion(name, board.tasks[name]) not in offered]
+            if not new:
+                say(f"You have skipped {', '.join(waiting)}." if waiting else "No question and no work waits for you.")
+                return
+            name, task = new[0], board.tasks[new[0]]
+            offered.add(_occasion(name, task))
+            click.secho(f"\n{name}: {one_line(task.title)} ({len(new) - 1} more waiting)", bold=True)
+            if task.state == TaskState.DONE:
+                self._judge(TaskWork(self.home, board.rules, name, task))
+            else:
+                self._answer(name, task)
+
+    def _judge(self, work: TaskWork) -> None:
+        task = work.task
+        change = _show(work) if task.commit else None
+        if not task.commit:
+            click.echo(_introduction(task))
+        reviews = earlier_reviews(task, task.commit, self.key.principal) if change else []
+        choices = [
+            *[_Choice.APPROVE] * bool(change or not task.commit),
+            _Choice.REJECT,
+            *[_Choice.DIFF] * bool(task.commit),
+            *[_Choice.NEW] * bool(reviews),
+        ]
+        draft = None
+        while (choice := _choose(work.name, *choices, _Choice.SKIP, _Choice.QUIT)) != _Choice.SKIP:
+            if choice == _Choice.APPROVE:
+                if self._give_verdict(work, "approve", ""):
+                    say(f"Approved {_submission(work)}.")
+                return
+            if choice == _Choice.REJECT:
+                draft = self._request_changes(work, change, draft)
+                if draft is None:
+                    return
+            else:
+                _show(work, reviews[0].commit if choice == _Choice.NEW else None)
+
+    def _request_changes(self, work: TaskWork, change: Change | None, draft: str | None) -> str | None:
+        """Let the user write a rejection, and send it. Returns what they have written if it was not sent."""
+        reply = run(_reply_to(work, change)) if change else Reply([])
+        draft = draft or reply.blank
+        while True:
+            try:
+                draft = edited(draft)
+            except OSError as error:
+                say(str(error))
+                return draft
+            reason, written = reply.read(draft)
+            reason, comments = scanner().redact_text(reason), for_board(written)
+            if not reason and not comments:
+                say("You have written nothing, so no verdict was given.")
+                return draft
+            click.echo(legible("\n".join(filter(None, [reason, *map(_comment_line, comments)]))))
+            choice = _choose("Request these changes?", _Choice.SEND, _Choice.EDIT, _Choice.BACK)
+            if choice == _Choice.SEND and self._give_verdict(work, "reject", reason or COMMENTS_REASON, comments):
+                say(f"Requested changes to {_submission(work)}.")
+                return None
+            if choice != _Choice.EDIT:
+                return draft
+
+    def _give_verdict(self, work: TaskWork, verdict: str, reason: str, comments: Sequence[LineComment] = ()) -> bool:
+        shown = work.task.commit or work.task.evidence
+        return self._step(lambda board: board.judge(work.name, shown, verdict, reason, comments=comments))
+
+    def _answer(self, name: str, task: BoardTask) -> None:
+        click.echo(legible("\n".join(_question(task))))
+        while _choose(name, _Choice.ANSWER, _Choice.SKIP, _Choice.QUIT) == _Choice.ANSWER:
+            typed = click.prompt("Your answer", default="", show_default=False).strip()
+            if typed and self._send_answer(name, task, scanner().redact_text(typed)):
+                say(f"Answered {name}.")
+                return
+
+    def _send_answer(self, name: str, task: BoardTask, typed: str) -> bool:
+        if (request := task.open_request) is None:
+            return self._step(lambda board: board.answer(name, typed))
+        try:
+            answer = steering.answer_to(request, typed)
+        except ValueError as error:
+            say(str(error))
+            return False
+        return self._step(lambda board: board.answer_request(name, task.claims, request.number, answer))
+
+    def _step(self, take: Callable[[Board], Coroutine[Any, Any, Outcome]]) -> bool:
+        """Whether the cluster has accepted a step. If not, the user is told why."""
+        outcome = ask(self.connection, lambda client: take(Board(client, self.project)), self.key)
+        if not isinstance(outcome, Accepted):
+            say(f"That was not recorded: {why_not(outcome)}")
+        return isinstance(outcome, Accepted)
+
+
+def _waiting(board: Seen, user: str) -> list[str]:
+    """What waits for the user. Running agents come first, since they stand still until they have their answer."""
+    tasks = board.tasks
+    return [
+        *(name for name in board.in_state(TaskState.CLAIMED) if tasks[name].open_request),
+        *(name for name in board.in_state(TaskState.STUCK) if status.question(tasks[name])),
+        *(name for name in board.in_state(TaskState.DONE) if user not in tasks[name].verdicts),
+    ]
+
+
+def _occasion(name: str, task: BoardTask) -> tuple[str, int, int]:
+    """Tells a task's questions and submissions apart, so that each is offered once."""
+    return name, task.claims, task.open_request.number if task.open_request else 0
+
+
+def _choose(subject: str, *choices: _Choice) -> _Choice:
+    """Ask until the user has typed the letter of a choice. Quitting ends the command."""
+    by_letter = {each.letter: each for each in choices}
+    while (typed := click.prompt(f"{subject} - {', '.join(each.value for each in choices)}").lower()) not in by_letter:
+        say(f"Type one of {', '.join(by_letter)}, and then Enter.")
+    if by_letter[typed] == _Choice.QUIT:
+        raise click.exceptions.Exit
+    return by_letter[typed]
+
+
+def _show(work: TaskWork, since: str | None = None) -> Change | None:
+    """Show the task and its submission in the pager. Returns None if the submission cannot be read."""
+    try:
+        change = run(read_change(work, since))
+    except (RepositoryError, OSError) as error:
+        say(f"The work cannot be shown: {error}")
+        return None
+    colour = wants_colour()
+    head = "\n".join([_introduction(work.task), *change.notices, "", summary(change.files, colour=colour)])
+    show_paged(f"{head}\n{for_terminal(change.patch, colour=colour)}")
+    return change
+
+
+def _introduction(task: BoardTask) -> str:
+    result = f"commit {task.commit[:SHORT]}" if task.commit else one_line(task.evidence)
+    lines = [
+        *([task.text.strip(), ""] if task.text.strip() else []),
+        f"Submitted by {one_line(task.agent)}: {result}",
+        *([f"Its note: {task.note}"] if task.note else []),
+        *(f"Needs your approval: {one_line(each)}" for each in task.holds or ()),
+        *(f"Look at this: {one_line(each)}" for each in task.remarks or ()),
+    ]
+    for last in [each for each in task.past_verdicts or () if each.verdict == "reject"][-1:]:
+        lines += [f"Changes requested on {last.commit[:SHORT]}: {last.reason}", *map(_comment_line, last.comments)]
+    return legible("\n".join(lines))
+
+
+def _question(task: BoardTask) -> Iterator[str]:
+    if (request := task.open_request) is None:
+        yield f"An agent asks: {status.question(task)}"
+        return
+    yield f"{one_line(task.agent)} waits for your answer: {request.text}"
+    yield from filter(None, [request.detail])
+    yield from (f"  {one_line(each.id)}: {one_line(each.label)}" for each in request.choices)
+
+
+def _comment_line(comment: LineComment) -> str:
+    line = f":{'-' * comment.removed}{comment.line}" if comment.line else ""
+    return f"  {one_line(comment.file)}{line}: {one_line(comment.text)}"
+
+
+def _submission(work: TaskWork) -> str:
+    return f"{work.name}, commit {work.task.commit[:SHORT]}" if work.task.commit else work.name
+
+
+async def _reply_to(work: TaskWork, change: Change) -> Reply:
+    with isolated(work.home, change.comparison.commit) as git:
+        return await Reply.to(git, change.files)
