@@ -9,6 +9,7 @@ const PATHS = {
   "arrow-down": "M8 3v10M4 9l4 4 4-4",
   "arrow-left": "M13 8H3M7 4L3 8l4 4",
   "arrow-right": "M3 8h10M9 4l4 4-4 4",
+  "arrow-up": "M8 13V3M4 7l4-4 4 4",
   bell: "M4 6.5a4 4 0 0 1 8 0c0 3 1.25 4.75 1.25 4.75H2.75S4 9.5 4 6.5M6.75 13.75h2.5",
   "bell-off": "M4 6.5a4 4 0 0 1 8 0c0 3 1.25 4.75 1.25 4.75H2.75S4 9.5 4 6.5M6.75 13.75h2.5M2 2l12 12",
   board: "M2.5 2.5h4v11h-4zM9.5 2.5h4v7h-4z",
