@@ -12,7 +12,7 @@ from swoosh.state import AgentRequest, AttemptCause, Usage
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """The agent says something. A ``fragment`` continues the message before it."""
+    """The agent says something. A ``fragment`` is a piece of a message, which other fragments may continue."""
 
     text: str
     fragment: bool = False
@@ -20,7 +20,7 @@ class Message:
 
 @dataclass(frozen=True, slots=True)
 class Thinking:
-    """The model's reasoning, if the agent tells it. A ``fragment`` continues the reasoning before it."""
+    """The model's reasoning, if the agent tells it. It may come in fragments, as a message does."""
 
     text: str
     fragment: bool = False

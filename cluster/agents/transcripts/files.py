@@ -12,12 +12,23 @@ from pathlib import Path
 from swoosh.hashing import digest_file
 
 BYTES_KEPT = 1 << 30
-_BLOCK_BYTES, _CHUNK_BYTES = 4 << 10, 1 << 20
+_BLOCK_BYTES, _CHUNK_BYTES, _NAME_BYTES_MAX = 4 << 10, 1 << 20, 240
 
 
 def name_of(task: str, attempt: int, reviewer: str | None = None) -> str:
     """The name of the transcript of an attempt, or of a reviewer's review of what that attempt has submitted."""
     return f"{task}.{attempt}.{reviewer}" if reviewer else f"{task}.{attempt}"
+
+
+def is_valid(name: str) -> bool:
+    """Whether a name from a request can be that of a transcript. Its files are then inside the folder."""
+    return "/" not in name and name.isprintable() and len(name.encode()) <= _NAME_BYTES_MAX
+
+
+def latest_attempt(logs: Path, task: str) -> int:
+    """The highest number of an attempt at this task that has a transcript here; 0 if none has."""
+    names = (path.stem.rpartition(".") for path in logs.glob("*.log"))
+    return max((int(number) for name, _, number in names if name == task and number.isdecimal()), default=0)
 
 
 def path_of(logs: Path, name: str) -> Path:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -42,6 +42,7 @@ _FORMS = tuple(
     )
 )
 """Forms of secrets that the log's scanner lets pass. The first group stays, and the rest of a match is replaced."""
+_ESCAPE = re.compile(r"\\[nrt]")
 _UNFINISHED_WORD = re.compile(r"(?<!\S)(?![^\W\d_]{1,20}[.!?…]\Z)\S++\Z")
 """The last word of a text, unless it is an ordinary word that ends a sentence."""
 
@@ -55,12 +56,17 @@ class Scrubber:
 
     def scrub(self, text: str) -> str:
         """The text as a terminal would show it, with ``[REDACTED]`` in place of each secret."""
-        text = as_shown(f"{text}|").removesuffix("|")  # the mark keeps the spaces at the end of a fragment
+        text = as_shown(f"{text}|".replace("\0", "")).removesuffix(
+            "|"
+        )  # the mark keeps the spaces at the end of a fragment
         for value in self._values:
             text = text.replace(value, REDACTED)
         for form in _FORMS:
             text = form.sub(rf"\1{REDACTED}", text)
-        lines = scanner().redact_text(text).split("\n")
+        text = scanner().redact_text(text)
+        if _ESCAPE.search(text):  # the scanner finds a token only at the start of a word, and `\n` ends with a letter
+            text = scanner().redact_text(_ESCAPE.sub("\\g<0>\0", text)).replace("\0", "")
+        lines = text.split("\n")
         return "\n".join(line if line.isprintable() else legible(line) for line in lines)
 
     def scrub_after(self, before: str, text: str) -> str:
@@ -80,15 +86,15 @@ class Scrubber:
         return length
 
 
-def scrubber_for(logs: Path, environment: Mapping[str, str] | None = None) -> Scrubber:
+def scrubber_for(logs: Path) -> Scrubber:
     """A scrubber that knows the tokens of the repository with this folder of transcripts, and the secrets among the
-    variables of this process and of an agent's ``environment``."""
-    return Scrubber([*_variables(os.environ), *_variables(environment or {}), *_tokens(logs.parent)])
+    variables of this process, which its agents inherit."""
+    return Scrubber([*_variables(), *_tokens(logs.parent)])
 
 
-def _variables(environment: Mapping[str, str]) -> Iterator[str]:
-    for name, value in environment.items():
-        is_path = value.startswith(("/", "~/")) and os.path.lexists(Path(value).expanduser())
+def _variables() -> Iterator[str]:
+    for name, value in os.environ.items():
+        is_path = value.startswith("/") and os.path.lexists(value)
         if _SECRET_VARIABLE.search(name) and not _ABOUT_A_SECRET.search(name) and not is_path:
             yield value
         yield from (password for _, password in re.findall(_URL_PASSWORD, value))

@@ -36,8 +36,8 @@ _SHORTENED = "SWOOSH has left out the middle of this transcript, because it was 
 class TranscriptWriter:
     """Writes the entries beside the raw output ``output``. With ``append``, it continues those of an earlier run.
 
-    ``show`` receives each line about what the agent does. If the disk is full, entries are lost and nothing is raised:
-    the raw output notices that too, and ends the run.
+    ``show`` receives each line about what the agent does. A tool's file in ``workspace`` is named by its relative path.
+    If the disk is full, entries are lost and nothing is raised: the raw output notices that too, and ends the run.
     """
 
     def __init__(
@@ -48,8 +48,10 @@ class TranscriptWriter:
         *,
         append: bool = False,
         show: Callable[[str], None] | None = None,
+        workspace: Path | None = None,
     ) -> None:
         self._path, self._scrubber, self._clock, self._show = entries_beside(output), scrubber, clock, show
+        self._workspace = f"{workspace}/" if workspace else ""
         self.activity = ""
         """What the agent is doing now, in one scrubbed line."""
         self._kind: Kind | None = None
@@ -72,11 +74,11 @@ class TranscriptWriter:
         self._last = event
         match event:
             case events.Message(text=text, fragment=fragment):
-                self._gather(Kind.MESSAGE, text, continues=fragment)
+                self._gather(Kind.MESSAGE, text, is_piece=fragment)
             case events.Thinking(text=text, fragment=fragment):
-                self._gather(Kind.THINKING, text, continues=fragment)
+                self._gather(Kind.THINKING, text, is_piece=fragment)
             case events.Printed(text=text):
-                self._gather(Kind.OUTPUT, f"{text}\n", continues=True)
+                self._gather(Kind.OUTPUT, f"{text}\n", is_piece=True)
             case _:
                 if entry := self._entry(event):
                     self.close()
@@ -98,12 +100,15 @@ class TranscriptWriter:
             case _:
                 return False
 
-    def _gather(self, kind: Kind, text: str, *, continues: bool) -> None:
-        if kind is not self._kind or not continues:
+    def _gather(self, kind: Kind, text: str, *, is_piece: bool) -> None:
+        if kind is not self._kind or not is_piece:
             self.close()
         self._kind = kind
         self._waiting.append(text)
-        self._timer = self._timer or self._clock.call_later(GATHER_SECONDS, self._flush)
+        if is_piece:
+            self._timer = self._timer or self._clock.call_later(GATHER_SECONDS, self._flush)
+        else:
+            self.close()
 
     def _flush(self, *, is_complete: bool = False) -> None:
         if self._timer:
@@ -133,7 +138,7 @@ class TranscriptWriter:
                 return Entry(
                     Kind.CALL,
                     now,
-                    scrubbed(event.subject, _SUBJECT_CHARS),
+                    scrubbed(event.subject.removeprefix(self._workspace), _SUBJECT_CHARS),
                     tool=scrubbed(event.tool, _NAME_CHARS),
                     call=scrubbed(event.id, _NAME_CHARS),
                     detail=scrubbed(event.detail),

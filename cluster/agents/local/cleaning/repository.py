@@ -120,7 +120,7 @@ def _logs(home: Home, finished: set[str]) -> Iterator[Item]:
         is_setup_of_review = log.name.endswith(".setup.log") and task.removeprefix("review-") in finished
         return task in finished or is_setup_of_review
 
-    logs = {*(home.folder / "logs").glob("*.log")}
+    logs = {path for pattern in ("*.log", "*.jsonl") for path in (home.folder / "logs").glob(pattern)}
     old = set(filter(is_finished, logs))
     yield files("transcripts of finished tasks", Use.UNNEEDED, old)
     yield files("other transcripts", Use.KEPT, logs - old)
