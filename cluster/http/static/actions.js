@@ -7,24 +7,10 @@ import { button, dialog, field, stateIcon, toast } from "./ui.js";
 
 const SUGGESTIONS = 6;
 
-/** The label and the icon of each action's button. */
-export const LOOKS = {
-  add: ["Add task", "plus"],
-  edit: ["Edit", "edit"],
-  answer: ["Answer", "question"],
-  message: ["Message", "comment"],
-  stop: ["Stop", "stop"],
-  retry: ["Retry", "retry"],
-  drop: ["Drop", "trash"],
-  pause: ["Pause agents", "pause"],
-  resume: ["Resume agents", "play"],
-  budgets: ["Change budgets", "coin"],
-};
-
 const ACTIONS = { add, edit, answer, message, stop, retry, drop, pause, resume, budgets };
 let isStarting = false;
 
-/** Begins one of the actions in `LOOKS`. `task` is the id of the task that it is about, if any. */
+/** Begins one of the `ACTIONS`. `task` is the id of the task that it is about, if any. */
 export async function run(name, { project, task = null }) {
   if (isStarting) return; // some actions read first, and a second click must not open a second dialog
   isStarting = true;

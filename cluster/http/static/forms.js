@@ -50,12 +50,8 @@ export class Draft {
     form.addEventListener("input", () => {
       const changed = fields.filter((field) => field.value !== field.defaultValue);
       if (changed.length === 0) return this.clear();
-      this.store(Object.fromEntries(changed.map((field) => [field.name, field.value])));
+      localStorage.setItem(this.key, JSON.stringify(Object.fromEntries(changed.map((field) => [field.name, field.value]))));
     });
-  }
-
-  store(values) {
-    localStorage.setItem(this.key, JSON.stringify(values));
   }
 
   clear() {

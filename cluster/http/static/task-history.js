@@ -29,7 +29,7 @@ function verdictCard({ attempt, commit, current, by, status, given_ms, reason, c
 }
 
 /** Where a comment is, such as "parser.py:12". */
-export function placeOf({ file, line, removed }) {
+function placeOf({ file, line, removed }) {
   return line ? `${file}:${line}${removed ? " (before the change)" : ""}` : file;
 }
 

@@ -9,7 +9,7 @@ import { plural, shortCommit } from "./format.js";
 import { Draft, formDialog, send } from "./forms.js";
 import { shortcuts } from "./keys.js";
 import { taskHref } from "./routes.js";
-import { commentList, placeOf } from "./task-history.js";
+import { commentList } from "./task-history.js";
 import { button, field, icon, notice, toast } from "./ui.js";
 
 const OUTDATED = "A newer submission has arrived, so this verdict was not recorded. Close this dialog and load the new one. Your text is kept.";
@@ -23,7 +23,7 @@ export class Review {
     const moves = [
       ["]", "Next work to review", () => this.#go(this.#neighbour(1))],
       ["[", "Previous work to review", () => this.#go(this.#neighbour(-1))],
-      ["L", "Load a newer submission", () => this.#load()],
+      ["L", "Load a newer submission", () => page.loadNewSubmission()],
     ];
     const verdicts = [
       ["a", "Approve…", () => this.#approve()],
@@ -43,7 +43,7 @@ export class Review {
     const bar = (tone, ...children) => element("section", { class: `row task-review tone-${tone}`, key: "review", "aria-label": "Review" }, children);
     if (page.isStale) {
       const news = [element("strong", {}, "A new submission has arrived."), submission && ` You still see ${name(submission)}.`];
-      const load = button("Load the new submission", { key: "load", kind: "primary push", shortcut: "L", onclick: () => this.#load() });
+      const load = button("Load the new submission", { key: "load", kind: "primary push", shortcut: "L", onclick: () => page.loadNewSubmission() });
       return bar("warn", icon("alert", "warn"), element("p", { role: "alert", key: "news" }, news), load);
     }
     if (!page.can("approve")) return null;
@@ -117,21 +117,6 @@ export class Review {
     }
     if (submission.commit) clearComments(page.project, page.task, submission.commit);
     if (page.root.isConnected) this.#go(next);
-  }
-
-  /** Shows the newer submission. Comments on the lines of the old one may no longer fit, so they become text. */
-  #load() {
-    const page = this.#page;
-    if (!page.view || !page.isStale) return;
-    const comments = this.#comments();
-    if (comments.length > 0) {
-      const draft = this.#draft("reject");
-      const lines = comments.map((comment) => `${placeOf(comment)} in ${name(page.submission)}: ${comment.text}`);
-      draft.store({ reason: [draft.values.reason, ...lines].filter(Boolean).join("\n") });
-      clearComments(page.project, page.task, page.submission.commit);
-      toast("Your comments on the earlier submission are now in the summary of Request changes.", "neutral");
-    }
-    page.loadNewSubmission();
   }
 
   /** The task that waits for a review after this one (1) or before it (-1). The list goes round. */

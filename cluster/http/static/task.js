@@ -3,22 +3,29 @@
 // Everything follows the log, except the submission. Once the user may have begun to review one, it stays on the screen
 // until they load the next, and a verdict names the one on the screen.
 
-import { LOOKS, run } from "./actions.js";
-import { get, live, session } from "./api.js";
+import { run } from "./actions.js";
+import { canAct, get, live } from "./api.js";
 import { mount as mountDiff } from "./diff.js";
 import { element, render } from "./dom.js";
 import { ago, shortCommit } from "./format.js";
 import { answerForm, requestForm } from "./forms.js";
 import { shortcuts } from "./keys.js";
+import { local } from "./node.js";
 import { projectHref, taskHref } from "./routes.js";
 import { attempts } from "./task-attempts.js";
 import { checks, receipt, verdicts } from "./task-history.js";
 import { overview } from "./task-overview.js";
 import { Slots, card, cardBody, output, written } from "./task-parts.js";
 import { Review } from "./task-review.js";
-import { button, command, empty, icon, notice, stateBadge, statusBadge } from "./ui.js";
+import { button, command, empty, icon, notice, statusBadge } from "./ui.js";
 
-const HEADER_ACTIONS = ["retry", "message", "edit", "stop", "drop"];
+const BUTTONS = {
+  retry: ["Retry", "retry"],
+  message: ["Message", "comment"],
+  edit: ["Edit", "edit"],
+  stop: ["Stop", "stop"],
+  drop: ["Drop", "trash"],
+};
 const TABS = {
   overview: { title: "Overview", draw: overview },
   changes: { title: "Changes", draw: changes },
@@ -44,12 +51,12 @@ class TaskPage {
 
   constructor(root, route) {
     Object.assign(this, { root, route, project: route.project, task: route.task });
-    this.canAct = session.can_act && session.project === route.project;
+    this.canAct = canAct(route.project);
     this.review = new Review(this);
     this.removeShortcuts = shortcuts("Task", this.#shortcuts());
     root.classList.add("task-page");
     render(root, element("h1", { class: "visually-hidden", tabindex: -1 }, this.task));
-    const read = () => get("view/task", { project: this.project, task: this.task });
+    const read = () => get("view/task", { project: this.project, task: this.task, ...local() });
     this.reading = live(read, (view) => this.#receive(view), { fail: (failure) => this.#fail(failure) });
   }
 
@@ -87,7 +94,7 @@ class TaskPage {
   }
 
   loadNewSubmission() {
-    this.submission = this.view.submission;
+    this.submission = this.view?.submission ?? null;
     this.draw();
   }
 
@@ -125,13 +132,10 @@ class TaskPage {
   }
 
   #receive(view) {
-    const isFirst = this.view === null;
     this.view = view;
     if (!this.#isPinned || !this.isStale) this.submission = view.submission;
     this.#firstTab ??= firstTab(view, this.canAct);
-    const hadFocus = isFirst && this.root.contains(document.activeElement);
     this.draw();
-    if (hadFocus) this.root.querySelector("h1").focus({ preventScroll: true });
   }
 
   #fail(failure) {
@@ -153,15 +157,15 @@ class TaskPage {
 }
 
 /** The tab that a task's state calls for, if the address names none. */
-function firstTab({ card: { state }, submission }, canAct) {
-  if (state === "DONE" && submission.commit && canAct) return "changes";
-  return state === "CLAIMED" && canAct ? "attempts" : "overview";
+function firstTab({ card: { state }, submission }, isLocal) {
+  if (state === "DONE" && submission.commit && isLocal) return "changes";
+  return state === "CLAIMED" && isLocal ? "attempts" : "overview";
 }
 
 function header(page) {
   const { card: task, cause, actions, need } = page.view;
   const action = (name) => {
-    const [label, iconName] = LOOKS[name];
+    const [label, iconName] = BUTTONS[name];
     return button(label, { key: name, icon: iconName, kind: name === need?.actions[0] ? "primary" : "", onclick: () => page.act(name) });
   };
   const trail = [element("a", { href: projectHref(page.project) }, "Board"), icon("chevron-right"), element("span", { class: "mono truncate" }, task.id)];
@@ -171,11 +175,11 @@ function header(page) {
     { class: "task-header" },
     element("nav", { class: "task-trail", "aria-label": "Breadcrumb" }, trail),
     element("h1", { tabindex: -1 }, task.title),
-    page.canAct && element("div", { class: "row task-actions" }, HEADER_ACTIONS.filter((name) => actions.includes(name)).map(action)),
+    page.canAct && element("div", { class: "row task-actions" }, Object.keys(BUTTONS).filter((name) => actions.includes(name)).map(action)),
     element(
       "div",
       { class: "row task-status" },
-      statusBadge(task.status, task.state),
+      statusBadge(task.status),
       task.badges.map((each) => statusBadge(each)),
       task.agent && element("span", { class: "task-fact" }, icon("agent"), task.agent),
       element("span", { class: "task-fact" }, icon("clock"), ago(task.since_ms)),
@@ -208,14 +212,14 @@ function keyed(key, content) {
   return element("div", { key }, content);
 }
 
-function asked({ view, canAct }, verb, { text, detail }, form) {
-  const title = element("h2", {}, icon("question", "warn"), ` ${view.card.agent ?? "The agent"} ${verb}`);
-  return element("section", { class: "card task-question", key: "question" }, cardBody(title, written(text), detail && output(detail), canAct && form()));
+function asked(page, verb, { text, detail }, form) {
+  const title = element("h2", {}, icon("question", "warn"), ` ${page.view.card.agent ?? "The agent"} ${verb}`);
+  return element("section", { class: "card task-question", key: "question" }, cardBody(title, written(text), detail && output(detail), page.canAct && form()));
 }
 
 function readOnly(view) {
   const where = ["This page is read-only. For the diff, the transcripts and the actions, run ", element("code", {}, "swoosh open"), " in the repository."];
-  return notice("neutral", element("div", { class: "row" }, element("span", {}, where), view.need?.command && command(view.need.command)));
+  return notice("neutral", element("p", {}, where), view.need?.command && element("p", {}, "In a terminal: ", element("code", {}, view.need.command)));
 }
 
 function tabBar(page) {

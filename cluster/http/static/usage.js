@@ -1,9 +1,10 @@
 // What the agents of a project have used: totals, budgets, a chart of the days, and tables by day, agent and task.
 
 import { run } from "./actions.js";
-import { get, live, session } from "./api.js";
+import { canAct, get, live } from "./api.js";
 import { element, render } from "./dom.js";
 import { count, duration, money, plural, tokens } from "./format.js";
+import { local } from "./node.js";
 import { budgetUse, card, cardBody, taskLink } from "./task-parts.js";
 import { button, empty, notice } from "./ui.js";
 
@@ -20,7 +21,6 @@ const MEASURES = {
 };
 
 export function mount(root, { project }) {
-  const canAct = session.can_act && session.project === project;
   let [view, measure, limit] = [null, null, TASKS_AT_FIRST];
   const choose = (name) => {
     measure = name;
@@ -31,7 +31,7 @@ export function mount(root, { project }) {
     reading.refresh();
   };
   const frame = (...content) => {
-    const change = canAct && button("Change budgets", { icon: "coin", kind: "push", onclick: () => run("budgets", { project }) });
+    const change = canAct(project) && button("Change budgets", { icon: "coin", kind: "push", onclick: () => run("budgets", { project }) });
     render(root, element("div", { class: "stack usage" }, element("header", { class: "row" }, element("h1", { tabindex: -1 }, "Usage"), change), content));
   };
   const draw = () => {
@@ -46,7 +46,7 @@ export function mount(root, { project }) {
     draw();
   };
   frame();
-  const reading = live(() => get("view/usage", { project, limit }), receive, { fail: (failure) => failure.isOutage || frame(notice("bad", failure.message)), gapMs: 400 });
+  const reading = live(() => get("view/usage", { project, limit, ...local() }), receive, { fail: (failure) => failure.isOutage || frame(notice("bad", failure.message)), gapMs: 400 });
   return { unmount: reading.stop };
 }
 
