@@ -10,6 +10,8 @@ code path still calls it, the process ends instead of running code from outside.
 
 from __future__ import annotations
 
+import _socket
+import socket
 from collections.abc import Callable
 
 import pysyncobj.serializer as serializer
@@ -28,6 +30,8 @@ if VERSION != PINNED:
         f"SWOOSH relies on private names of PySyncObj {PINNED}, and found {VERSION}: install pysyncobj=={PINNED} "
         "(`uv sync --locked`)"
     )
+
+socket.inet_ntop = _socket.inet_ntop  # importing the library replaces it by one that works only on Windows
 
 
 def install(clock: Clock) -> None:
