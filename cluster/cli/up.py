@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, RuleOptions, is_inside_repository
+from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, address, fail, key_option, read_text, run
 from cluster.runtime.clock import SystemClock
@@ -20,8 +20,18 @@ from swoosh.client import Invalid, Key
 
 if TYPE_CHECKING:
     from cluster.agents.local.up import Request
+    from swoosh.state import Budget
 
 _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
+
+
+def _budget(_: click.Context, __: click.Parameter, text: str | None) -> Budget | None:
+    from cluster.agents.policy.usage import parse_budget
+
+    try:
+        return None if text is None else parse_budget(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
 
 
 @click.command(epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude")
@@ -36,7 +46,8 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
 @click.option(
     "--agent",
     metavar="NAME",
-    help="Start workers and a reviewer: claude, codex, gemini or opencode. Flags may follow: 'claude --model opus'.",
+    help="Start workers and a reviewer: claude, codex, gemini or opencode. Flags may follow: 'claude --model opus'. "
+    "Any agent that speaks ACP: 'acp gemini --acp'.",
 )
 @click.option("--reviewer", metavar="NAME", help="Another agent for the reviews. Default: that of --agent.")
 @click.option(
@@ -80,6 +91,21 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
 @click.option(
     "--tries", type=click.IntRange(1, 1_000), help="How often a task may fail before it needs you. Default: 3."
 )
+@click.option(
+    "--task-budget",
+    metavar="AMOUNT",
+    callback=_budget,
+    help="What each task may use: money such as 5usd, tokens such as 2M, both as 5usd,2M, or none.",
+)
+@click.option("--day-budget", metavar="AMOUNT", callback=_budget, help="What all tasks may use in a day (UTC).")
+@click.option(
+    "--notify",
+    multiple=True,
+    metavar="URL",
+    envvar=NOTIFY_VARIABLE,
+    help="Where to tell you that something needs you or all is done, such as ntfys://ntfy.sh/TOPIC: "
+    f"docs/notifications.md. May be repeated. {NOTIFY_VARIABLE} keeps the URLs out of the command line.",
+)
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
 @click.option("--port", type=click.IntRange(1, 65_000), help="Of the first node. Default: a free one from 8101.")
 @click.option("--page-port", type=click.IntRange(1, 65_535), help="Of the page. Default: the last one, or a free one.")
@@ -114,6 +140,9 @@ def up(
     base: str | None,
     approvals: int | None,
     tries: int | None,
+    task_budget: Budget | None,
+    day_budget: Budget | None,
+    notify: tuple[str, ...],
     nodes: str | None,
     port: int | None,
     page_port: int | None,
@@ -126,7 +155,7 @@ def up(
     """Let agents work on the tasks of a git REPOSITORY, by default the one you are in.
 
     Ctrl-C stops it, and the next `swoosh up` goes on from there. The board keeps --check, --setup, --protect, --cache,
-    --base, --approvals and --tries.
+    --base, --approvals, --tries and the budgets.
     """
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
@@ -161,7 +190,11 @@ def up(
     plans = {path: read_text(path) for path in lists}
     rules = RuleOptions(base, check, approvals, tries, setup, protect or None, cache or None)
     mode = SandboxMode(sandbox) if sandbox else None
-    _run(Request(repository, plans, rules, cluster, agents, mode, detach, page_port, sys.stderr.isatty()))
+    request = Request(
+        repository, plans, rules, cluster, agents, mode, detach, page_port,
+        on_terminal=sys.stderr.isatty(), task_budget=task_budget, day_budget=day_budget, notify=notify,
+    )  # fmt: skip
+    _run(request)
 
 
 def _run(request: Request) -> None:

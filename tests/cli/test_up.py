@@ -24,8 +24,8 @@ from cluster.cli.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import end_in_order
 from swoosh.client import Board, Key, Unavailable
-from swoosh.client.tasks import Seen
-from swoosh.state import BoardTask, MergeQueue, TaskRules
+from swoosh.client.tasks import Seen, Snapshot
+from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -60,11 +60,11 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) ->
                 yield
                 await asyncio.sleep(0)
 
-        async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
+        async def snapshot(self) -> Snapshot:
             answer = answers.pop(0)
             if isinstance(answer, Unavailable):
                 raise answer
-            return answer, MergeQueue()
+            return Snapshot(answer, MergeQueue(), ProjectUsage())
 
     home, clock = Home(tmp_path, tmp_path / "gone"), ManualClock()  # neither log nor record can be written
     record = RunRecord(project=PROJECT, as_of_ms=0, rules=TaskRules(), tasks={})

@@ -172,7 +172,8 @@ class Watch:
         self._expected += texts
 
     def check(self):
-        assert [each for each in self.problems if not any(text in each for text in self._expected)] == []
+        unexpected = [each for each in self.problems if not any(text in each for text in self._expected)]
+        assert not unexpected, "\n".join(unexpected)
 
     def _on_console(self, message):
         if message.type == "error":

@@ -10,6 +10,7 @@ from cluster.agents.local.files import log_file
 from cluster.agents.local.teams import Agents
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.rules import reviewers_for
+from cluster.agents.policy.usage import budget_text
 from swoosh.client.tasks import Seen
 
 
@@ -32,6 +33,11 @@ async def greeting(
         lines.append(f"Start agents: swoosh agent --agent {next(iter(installed()), 'claude')} --count 3")
         if rules.approvals:
             lines.append("Review work:  swoosh task approve TASK, or start agents that do it with --review")
+    if rules.task_budget or rules.day_budget:
+        task, day = budget_text(rules.task_budget), budget_text(rules.day_budget)
+        lines.append(f"Budgets:      {task} for each task, {day} for each day")
+    if rules.paused:
+        lines.append("Paused:       no attempt begins until you type swoosh resume")
     waiting = await takeover(home, rules)
     lines.append(
         f"Take over:    {waiting.command}" + (f"   ({waiting.commits} commits wait)" if waiting.commits else "")

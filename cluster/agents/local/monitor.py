@@ -22,9 +22,8 @@ from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.runtime.clock import Clock, within
 from cluster.runtime.together import until_one_ends
 from swoosh.client import Board, ClientError, Unavailable
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import Snapshot
 from swoosh.hlc import time_text
-from swoosh.state import MergeQueue
 from swoosh.text import legible
 
 REFRESH_SECONDS = 1.0
@@ -99,7 +98,7 @@ class Monitor:
             while await changed.wait():  # one read serves all changes that have come meanwhile
                 changed.clear()
                 with suppress(Unavailable):  # the next change tells of this one, too
-                    self._update(*await self._board.read_with_queue())
+                    self._update(await self._board.snapshot())
 
         await until_one_ends(listen(), read())
 
@@ -113,16 +112,15 @@ class Monitor:
     async def finish(self, state: RunState, error: str | None) -> RunRecord:
         """Record the end of the run, with the board as the agents have left it."""
         with suppress(ClientError, TimeoutError):
-            self._update(*await within(self._clock, records.ASK_SECONDS, self._board.read_with_queue()))
+            self._update(await within(self._clock, records.ASK_SECONDS, self._board.snapshot()))
         self._record = replace(self._record, state=state, error=error)
         self._store()
         return self._record
 
-    def _update(self, board: Seen, queue: MergeQueue) -> None:
-        for line in news_beyond(self._agents, self._record.tasks, board.tasks):
+    def _update(self, snapshot: Snapshot) -> None:
+        for line in news_beyond(self._agents, self._record.tasks, snapshot.board.tasks):
             self._log.say(line)
-        now_ms = self._clock.wall_us() // 1000
-        self._record = replace(self._record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks, queue=queue)
+        self._record = records.updated(self._record, snapshot, self._clock.wall_us() // 1000)
 
     def _store(self) -> None:
         with suppress(OSError):

@@ -21,7 +21,7 @@ from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import TaskRules
+from swoosh.state import Budget, TaskRules
 
 
 async def default_base(home: Home, wanted: str | None) -> str:
@@ -122,6 +122,18 @@ async def store_rules(board: Board, stored: TaskRules, rules: TaskRules) -> None
         _require(outcome)
     if replace(rules, setup=stored.setup, protected=stored.protected, caches=stored.caches) != stored:
         _require(await board.configure(rules))
+
+
+async def store_budgets(board: Board, stored: TaskRules, task: Budget | None, day: Budget | None) -> None:
+    """Set the budgets that are given, as far as they differ from the stored ones.
+
+    Raises:
+        ValueError: the cluster refused them.
+    """
+    task = None if task == (stored.task_budget or Budget()) else task
+    day = None if day == (stored.day_budget or Budget()) else day
+    if task or day:
+        _require(await board.set_budgets(task=task, day=day))
 
 
 async def accept_approved(client: Client, board: Board, say: Callable[[str], None]) -> None:

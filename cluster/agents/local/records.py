@@ -16,9 +16,9 @@ from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import changed_tasks
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import Snapshot
 from swoosh.errors import UNREADABLE
-from swoosh.state import BoardTask, MergeQueue
+from swoosh.state import BoardTask
 
 ASK_SECONDS = 5.0
 """How long to wait for the cluster before the stored board is used."""
@@ -69,6 +69,12 @@ def load(home: Home) -> RunRecord | None:
     return None if record is None else replace(record, tasks=tasks)
 
 
+def updated(record: RunRecord, snapshot: Snapshot, now_ms: int) -> RunRecord:
+    """The record with the board as it is now."""
+    (rules, tasks), queue, usage = snapshot
+    return replace(record, as_of_ms=now_ms, rules=rules, tasks=tasks, queue=queue, usage=usage)
+
+
 async def current_report(home: Home, clock: Clock) -> Report:
     """The report on the latest run: with the cluster's board if it answers, and else with the stored one.
 
@@ -79,11 +85,8 @@ async def current_report(home: Home, clock: Clock) -> Report:
     answer = await _read_board(home) if is_up or not nodes_folder(home).exists() else None
     record, now_ms = load(home), clock.wall_us() // 1000
     if answer is not None:
-        board, queue = answer
-        record = record or RunRecord(
-            project=project, as_of_ms=now_ms, rules=board.rules, tasks={}, state=RunState.STOPPED
-        )
-        record = replace(record, as_of_ms=now_ms, rules=board.rules, tasks=board.tasks, queue=queue)
+        empty = RunRecord(project=project, as_of_ms=now_ms, rules=answer.board.rules, tasks={}, state=RunState.STOPPED)
+        record = updated(record or empty, answer, now_ms)
     if record is None:
         raise FileNotFoundError(f"no report is stored for {home.top}, and its cluster does not answer; run `swoosh up`")
     if is_up and record.state is not RunState.RUNNING:  # a new run is just starting
@@ -110,9 +113,9 @@ async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answe
     )
 
 
-async def _read_board(home: Home) -> tuple[Seen, MergeQueue] | None:
+async def _read_board(home: Home) -> Snapshot | None:
     membership = home.membership()
     with suppress(ClientError):
         async with membership.client(home.key(), Policy(budget=ASK_SECONDS)) as client:
-            return await Board(client, membership.project).read_with_queue()
+            return await Board(client, membership.project).snapshot()
     return None

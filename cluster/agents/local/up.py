@@ -7,9 +7,11 @@ are stopped in order: first the agents, which need the cluster to give their tas
 from __future__ import annotations
 
 import asyncio
+import os
 import traceback
 from collections.abc import Awaitable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from cluster.agents.home import Home, home_of
@@ -28,14 +30,18 @@ from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import TriedRules, missing_commit, try_rules
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.notifications.notifier import Notifier
+from cluster.agents.notifications.sending import check_urls
 from cluster.agents.page.address import page_url, token_of
 from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
 from cluster.agents.plans.checklist import Entry
 from cluster.agents.plans.files import entries_of
+from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
-from cluster.agents.policy.rules import RuleOptions, rules_with
+from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
 from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.usage import cost_warning
 from cluster.agents.runner.pool import Options
 from cluster.agents.runner.start import run_agents
 from cluster.agents.runner.status import AgentStatus
@@ -43,9 +49,10 @@ from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.sandbox import choose
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import stop_signal
-from cluster.runtime.together import end_all, end_in_order
+from cluster.runtime.together import end_all, end_in_order, until_one_ends
+from swoosh.budgets import day_of
 from swoosh.client import Board, Client, ClientError, Policy
-from swoosh.state import TaskRules
+from swoosh.state import Budget, TaskRules
 
 LOOK_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
@@ -57,6 +64,7 @@ class Request:
     """What the user has asked for. ``plans`` has the text of each file with tasks.
 
     ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
+    ``notify`` are the URLs for notifications, which hold secrets.
     """
 
     repository: Path
@@ -68,6 +76,9 @@ class Request:
     detached: bool = False
     page_port: int | None = None
     on_terminal: bool = False
+    task_budget: Budget | None = None
+    day_budget: Budget | None = None
+    notify: Sequence[str] = field(default=(), repr=False)
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -76,8 +87,11 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     Raises:
         One of ``EXPECTED_ERRORS``, or a ClientError: it could not start. A later error is in the report.
     """
+    os.environ.pop(NOTIFY_VARIABLE, None)  # no program that this one starts may inherit it
     home = await home_of(request.repository)
     refuse_agents(home, "up")
+    if request.notify:
+        await check_urls(request.notify, clock)
     on_plans, on_sandbox = list[str](), list[str]()
     entries = entries_of(request.plans, on_plans.append, first_start=not home.file.exists())
     base = await project.default_base(home, request.rules.base)
@@ -102,12 +116,18 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
                 home.membership().client(home.key(), Policy(budget=START_SECONDS)) as client,
                 serving(home, request.page_port, clock, log.say, log.write) as (page, port),
             ):
-                run = _Run(request, home, client, server, sandbox, display, log, clock, page, port)
+                notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)
+                run = _Run(request, home, client, server, sandbox, display, log, clock, page, port, notifier)
                 preparing = asyncio.ensure_future(run.prepare(nodes, base, entries, on_sandbox))
-                await end_in_order(preparing, *map(asyncio.shield, running))
+                try:
+                    await end_in_order(preparing, *map(asyncio.shield, running))
+                except (*EXPECTED_ERRORS, ClientError) as error:
+                    await run.notify_of_end(str(error), stopped)
+                    raise
                 if preparing.cancelled():
                     return None
                 record = await run.work(preparing.result(), stopped, running)
+                await run.notify_of_end(record.error, stopped)
         finally:
             await end_all(running)
     return await report_on(home, record, record.as_of_ms, cluster_answers=nodes is None)
@@ -127,6 +147,7 @@ class _Run:
     clock: Clock
     page: Page
     page_port: int
+    notifier: Notifier
     merger_has_spoken: bool = False
 
     @property
@@ -150,6 +171,9 @@ class _Run:
         if agents:
             tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, options, say)
         await project.store_rules(board, stored, tried.rules)
+        await project.store_budgets(board, stored, self.request.task_budget, self.request.day_budget)
+        if warning := cost_warning(self.request.task_budget, self.request.day_budget):
+            say(warning)
         if options.check == "":
             no_check_file(home).touch()
         await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
@@ -174,8 +198,10 @@ class _Run:
         """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
         home, board, agents = self.home, self.board, self.request.agents
         monitor = Monitor(home, board, record, self.log, self.clock)
+        merger = Merger(board, GitMergeRepository(home, self.clock, self.sandbox), self.clock, self._say_for_merger)
+        self.page.why_left_out = merger.why_left_out
         parts: list[Awaitable[object]] = [
-            Merger(board, GitMergeRepository(home, self.clock, self.sandbox), self.clock, self._say_for_merger).run(),
+            merger.run(),
             self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             monitor.follow_board(),
             monitor.refresh(self.display),
@@ -184,11 +210,34 @@ class _Run:
         if agents:
             parts.insert(0, self._run_agents(agents, record.rules, monitor))
             stopped.add_done_callback(self._say_stopping)
+        if self.request.notify:
+            parts.insert(0, self._notify(monitor))
         try:
             await end_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
             return await monitor.finish(RunState.FAILED, self._explain(error))
         return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
+
+    async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
+        """Send the last notification, unless the user has stopped the run or does so meanwhile."""
+        now_ms = self.page.now_ms
+        ending = partial(with_failure, error=error, day=day_of(now_ms)) if error else partial(with_end, now_ms=now_ms)
+        try:
+            if not stopped.done():
+                await until_one_ends(self.notifier.finish(ending), asyncio.shield(stopped))
+            await self.notifier.stop()
+        except Exception as failure:  # the report matters more
+            self.log.say(f"The last notification was not sent: {self._explain(failure)}")
+
+    async def _notify(self, monitor: Monitor) -> None:
+        """Notify while the agents run: without its reviewers, every submission would seem to need the user."""
+        if self.request.agents:
+            await monitor.agents_started.wait()
+        try:
+            await self.notifier.run()
+        except Exception as error:  # the agents matter more
+            self.log.say(f"Notifications have stopped: {self._explain(error)}")
+            await asyncio.Event().wait()
 
     async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor) -> None:
         """Run the agents, once the target has the user's newest commits or the merger has said why it does not."""
@@ -226,7 +275,7 @@ class _Run:
             await end_all(awake)
 
     def _explain(self, error: Exception) -> str:
-        """Log the error that ends the run, and return it in words for the user."""
+        """Log an error, and return it in words for the user."""
         if isinstance(error, (*EXPECTED_ERRORS, ClientError)):
             self.log.write(str(error))
             return str(error)

@@ -75,6 +75,10 @@ class Merger:
         self._idle_at: Target | None = None
         """The target when nothing was left to do; None while something waits."""
 
+    def why_left_out(self) -> str | None:
+        """Why the user's newest commits cannot be merged into the target, and what to do. None if they can."""
+        return self._target.why_left_out
+
     async def run(self) -> None:
         """Merge what is accepted, for ever. On one machine, only one merger works in a repository at a time.
 

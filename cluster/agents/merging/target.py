@@ -70,6 +70,8 @@ class TargetKeeper:
         self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
         self._left_out: Target | None = None
         """The target when the newest commits of the base branch could not be merged into it."""
+        self.why_left_out: str | None = None
+        """What the user was told about those commits, for as long as the target lacks them."""
         self._up_to_date: Target | None = None
         """The target when it last had all commits of the base branch."""
         self._last_run: _Run | None = None
@@ -219,11 +221,14 @@ class TargetKeeper:
                 f"there is no branch {base} any more, so agents get no new commits of yours; "
                 f"name the new one: `swoosh up --base {now}`",
             )
-        if not target.base_tip or target == self._up_to_date or self._stays_out(snapshot, target):
+        if not target.base_tip or target == self._up_to_date:
+            self.why_left_out = None
+            return Progress.NOTHING
+        if self._stays_out(snapshot, target):
             return Progress.NOTHING
         is_older = await self._is_older(snapshot, target)
         if not is_older and await self._repository.contains(target.tip, target.base_tip):
-            self._up_to_date = target
+            self._up_to_date, self.why_left_out = target, None
             return Progress.NOTHING
         if not await self.can_move(target):
             return Progress.BLOCKED
@@ -237,11 +242,11 @@ class TargetKeeper:
                 )
         except _DoesNotFit as why:
             self._left_out = target
-            self._notes.warn_once(
-                (target.base_tip, target.rules.check_hash),
+            self.why_left_out = (
                 f"agents go on without the newest commits of {base}: {why}\n"
-                f"To bring them in, merge {target.branch} into {base}, and mend there what conflicts or fails",
+                f"To bring them in, merge {target.branch} into {base}, and mend there what conflicts or fails"
             )
+            self._notes.warn_once((target.base_tip, target.rules.check_hash), self.why_left_out)
             return Progress.NOTHING
         if commit:
             await self.move(snapshot, target, commit)

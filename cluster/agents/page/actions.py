@@ -13,23 +13,20 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents import steering
-from cluster.agents.changes.comments import for_board
+from cluster.agents.changes.comments import COMMENTS_REASON, for_board
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response
 from cluster.agents.plans.checklist import Entry, new_tasks
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import scanner
-from cluster.agents.policy.usage import parse_budget
+from cluster.agents.policy.usage import cost_warning, parse_budget
 from swoosh.client import Board, Invalid, Outcome, Refused, Unknown
 from swoosh.errors import UNREADABLE
 from swoosh.outcome import Code
-from swoosh.state import LineComment
+from swoosh.state import Budget, LineComment
 from swoosh.task_ids import task_id
 
 routes = web.RouteTableDef()
-
-COMMENTS_REASON = "see the comments on the lines"
-"""The reason of a rejection for which the user has written only comments."""
 
 NotEmpty = Annotated[str, msgspec.Meta(min_length=1)]
 
@@ -245,16 +242,12 @@ class Budgets(Action, frozen=True):
     day: str | None = None
 
     async def take(self, board: Board) -> Outcome:
-        try:
-            task, day = (
-                None if text is None else parse_budget(text.strip() or "none") for text in (self.task, self.day)
-            )
-        except ValueError as error:
-            raise PageError(HTTPStatus.BAD_REQUEST, as_sentence(str(error))) from None
+        task, day = map(_budget, (self.task, self.day))
         return await board.set_budgets(task=task, day=day, idem_key=self.idem_key)
 
     def done(self) -> Done:
-        return Done("The budgets are set.")
+        warning = cost_warning(_budget(self.task), _budget(self.day))
+        return Done("The budgets are set." + (f" {as_sentence(warning)}" if warning else ""))
 
 
 ACTIONS: dict[str, type[Action]] = {
@@ -298,6 +291,13 @@ def _required(text: str, what: str) -> str:
     if not text.strip():
         raise PageError(HTTPStatus.BAD_REQUEST, f"The {what} is empty.")
     return text.strip()
+
+
+def _budget(text: str | None) -> Budget | None:
+    try:
+        return None if text is None else parse_budget(text.strip() or "none")
+    except ValueError as error:
+        raise PageError(HTTPStatus.BAD_REQUEST, as_sentence(str(error))) from None
 
 
 def _refuse_secrets(action: Action) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 from aiohttp import web
 
 from cluster.agents.home import Home
-from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from cluster.agents.policy.views.source import LocalAgent, Source
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
@@ -30,6 +30,7 @@ class Page:
         log: writes a line to the log of `swoosh up`.
         agents: what each agent of this process is doing, by its name.
         agents_changed: is set at the next change of ``agents``, and then replaced by a new event.
+        why_left_out: asks the merger of this process why it leaves out the user's newest commits.
     """
 
     home: Home
@@ -38,6 +39,7 @@ class Page:
     log: Callable[[str], None]
     agents: dict[str, LocalAgent] = field(default_factory=dict)
     agents_changed: asyncio.Event = field(default_factory=asyncio.Event)
+    why_left_out: Callable[[], str | None] = lambda: None
     _names: Mapping[str, str] = field(default_factory=dict)
     _names_until: float = -math.inf
 
@@ -69,13 +71,15 @@ class Page:
         """What the views of this board, or of that of an ``other`` project, are made from."""
         board, names = other or self.board, await self.names()
         snapshot = await board.snapshot()
-        return Source(board.project, snapshot, self.now_ms, () if other else tuple(self.agents.values()), names)
+        if other:
+            return Source(board.project, snapshot, self.now_ms, names=names)
+        return Source(board.project, snapshot, self.now_ms, tuple(self.agents.values()), names, self.why_left_out())
 
     def observe(self, status: AgentStatus) -> None:
         """Note what an agent is doing, and tell the open tabs."""
         since_ms = self.now_ms - round((self.clock.monotonic() - status.since) * 1000)
         self.agents[status.agent] = LocalAgent(
-            status.agent, Activity(status.activity), since_ms, status.task, status.detail
+            status.agent, status.activity, since_ms, status.task, status.detail, status.reviews, status.cause
         )
         self.agents_changed.set()
         self.agents_changed = asyncio.Event()

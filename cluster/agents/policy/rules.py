@@ -13,6 +13,8 @@ from swoosh.state import TaskRules, TaskState
 WORKERS, WORKERS_PER_REVIEWER = 3, 4
 ATTEMPT_SECONDS, CHECK_SECONDS = 3_600.0, 1_800.0
 """How long an attempt and a check may take by default."""
+NOTIFY_VARIABLE = "SWOOSH_NOTIFY"
+"""Has the URLs for notifications. They hold secrets, so no agent and no check inherits it."""
 LOWERED = "fewer approvals are needed now"
 """The reason with which `swoosh up` approves waiting submissions after the number of approvals was lowered."""
 

@@ -17,6 +17,7 @@ from cluster.agents.git.command import Git, inherited, signing_as
 from cluster.agents.git.settings import Setting
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Command, Identity, RepositoryError, Resumed, SandboxMode, Saved, SetupFailed
+from cluster.agents.policy.rules import NOTIFY_VARIABLE
 from cluster.agents.process import Output, run
 from cluster.agents.workspace import includes, ports, private
 from cluster.agents.workspace.folders import delete
@@ -77,7 +78,7 @@ class GitWorkspace:
 
     def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
         """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist."""
-        removed = self._sandbox.removed_variables
+        removed = (*self._sandbox.removed_variables, NOTIFY_VARIABLE)
         environment = {
             **{name: value for name, value in inherited().items() if name not in removed},
             **signing_as(self.record.author),

@@ -1,0 +1,324 @@
+"""The page server in this process, on the real statechart: who may use it, its actions, and what it passes on."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from itertools import count
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestClient, TestServer
+
+from cluster.agents.changes.comments import COMMENTS_REASON
+from cluster.agents.home import Home, Membership
+from cluster.agents.merging.check_output import output_file
+from cluster.agents.page import checks, node_reads
+from cluster.agents.page.address import store_port, stored_port, token_file, token_of
+from cluster.agents.page.app import application
+from cluster.agents.page.context import Page
+from cluster.agents.page.server import serving
+from cluster.agents.policy.page_files import HEADERS
+from cluster.agents.policy.views.source import Activity
+from cluster.agents.runner.status import AgentStatus
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.randomness import SeededEntropy
+from swoosh.client import Accepted, Board, Key
+from swoosh.client.transport import Lost
+from swoosh.state import Budget, Choice
+from tests.helpers.secrets import A20
+from tests.helpers.users import as_ordinary_user, needs_root
+from tests.helpers.worker_world import PROJECT, World, sdk
+
+COMMIT, SECRET = "a" * 40, f"ghp_{A20}{A20[:16]}"
+
+
+class Site:
+    """A page server, a client with its token, and an agent on the same board."""
+
+    def __init__(self, folder):
+        self.world, self.home, self.logged, self._keys = World(), Home(folder, folder / "swoosh"), [], count()
+        while self.world.regions.lifecycle.phase == "BOOT":
+            self.world.others_act()
+        self.world.busy = False
+        self.home.join(Membership(("http://solo",), PROJECT), Key.generate())
+        board = Board(sdk(self.world, "op", SeededEntropy(1)), PROJECT)
+        self.page = Page(self.home, board, SystemClock(), self.logged.append)
+        self.agent = Board(sdk(self.world, "alice", SeededEntropy(2)), PROJECT)
+
+    def client(self):
+        return TestClient(
+            TestServer(application(self.page)), headers={"Authorization": f"Bearer {token_of(self.home)}"}
+        )
+
+    async def act(self, name, **body):
+        answer = await self.http.post(f"/local/actions/{name}", json={"idem_key": f"key-{next(self._keys)}", **body})
+        return answer.status, await answer.json()
+
+    async def does(self, name, **body):
+        status, answer = await self.act(name, **body)
+        assert status == 200, answer
+        return answer
+
+    async def claimed(self):
+        await self.does("add", title="Parser")
+        assert isinstance(await self.agent.claim("parser", agent="ada", seconds=600), Accepted)
+
+    async def submitted(self):
+        await self.claimed()
+        assert isinstance(await self.agent.done("parser", commit=COMMIT, branch="work"), Accepted)
+
+    @property
+    def tasks(self):
+        return self.world.regions.tasks.entries
+
+
+@pytest.fixture
+async def site(tmp_path):
+    made = Site(tmp_path)
+    async with made.client() as made.http:
+        yield made
+
+
+# --- access -----------------------------------------------------------------------------------------------------------
+
+
+async def test_without_the_token_only_the_files_of_the_page_are_served(site):
+    for route in site.http.app.router.routes():
+        path = route.resource.canonical.replace("{route}", "state").replace("{name}", "board")
+        if route.method != "HEAD" and path != "/" and not path.startswith("/page/"):
+            for shown in ("", "Bearer ", "Bearer é", f"Bearer {token_of(site.home)[:-1]}"):
+                answer = await site.http.request(route.method, path, headers={"Authorization": shown})
+                assert answer.status == 401 and "swoosh open" in (await answer.json())["error"], path
+    for path, status in (("/", 200), ("/page/main.js", 200), ("/page/none.js", 404), ("/page/..%2Fpage.py", 401)):
+        answer = await site.http.get(path, headers={"Authorization": ""})
+        assert answer.status == status
+        assert status != 200 or answer.headers["Content-Security-Policy"] == HEADERS["Content-Security-Policy"]
+
+
+@pytest.mark.parametrize(
+    ("headers", "status"),
+    [
+        ({"Host": "localhost:9000", "Origin": "http://localhost:9000"}, 200),
+        ({"Host": "example.org"}, 403),
+        ({"Host": "localhost.example.org"}, 403),
+        ({"Host": "localhost:9000", "Origin": "http://localhost:3000"}, 403),
+        ({"Origin": "null"}, 403),
+    ],
+)
+async def test_foreign_hosts_and_origins_are_refused_even_with_the_token(site, headers, status):
+    assert (await site.http.get("/view/session", headers=headers)).status == status
+
+
+@needs_root
+async def test_another_user_is_refused_even_with_the_token(site):
+    with as_ordinary_user():
+        theirs = socket.socket()
+    theirs.connect((site.http.host, site.http.port))
+    reader, writer = await asyncio.open_connection(sock=theirs)
+    writer.write(f"GET / HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {token_of(site.home)}\r\n\r\n".encode())
+    answer = await reader.read()
+    writer.close()
+    assert b" 403 " in answer and b"Only the user who started" in answer
+
+
+async def test_deleting_the_file_of_the_token_replaces_it_at_once(site):
+    old, file = token_of(site.home), token_file(site.home)
+    assert file.stat().st_mode & 0o777 == 0o600
+    for spoil in (file.unlink, lambda: file.write_text("")):
+        spoil()
+        assert (await site.http.get("/view/session")).status == 401
+        assert len(token_of(site.home)) == len(old) and token_of(site.home) != old
+
+
+async def test_port_and_token_stay_until_another_program_has_the_port(tmp_path):
+    home, said = Site(tmp_path).home, []
+
+    async def start(wanted=None):
+        async with serving(home, wanted, SystemClock(), said.append, said.append) as (_, port):
+            assert stored_port(home) == port
+            return port, token_of(home)
+
+    first = await start()
+    assert await start() == first and not said
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        store_port(home, taken := other.getsockname()[1])
+        with pytest.raises(OSError, match=f"cannot listen on port {taken}"):
+            await start(taken)
+        port, token = await start()
+    assert port != taken and token != first[1]
+    assert said == [f"Another program uses port {taken}, so the page has moved to port {port}, with a new token."]
+
+
+async def test_a_fault_in_a_request_is_answered_and_logged(site, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(site.page.board, "snapshot", lambda: 1 / 0)
+        answer = await site.http.get("/view/board")
+    assert answer.status == 500 and "ZeroDivisionError" in (await answer.json())["error"]
+    assert "Traceback" in site.logged[0]
+    assert (await site.http.get("/view/board")).status == 200
+    assert (await site.http.get("/view/task?task=none")).status == 404
+    assert (await site.http.get("/view/board?limit=many")).status == 400
+
+
+# --- actions ----------------------------------------------------------------------------------------------------------
+
+
+async def test_a_task_is_added_and_steered_in_the_name_of_the_user(site):
+    await site.claimed()
+    assert (await site.does("add", title=" Write the docs ", text="All", after=["parser"]))["task"] == "write-the-docs"
+    await site.does("edit", task="write-the-docs", title="Describe it")
+    docs = site.tasks["write-the-docs"]
+    assert (docs.title, docs.text, docs.after) == ("Describe it", "All", ("parser",))
+    await site.does("message", task="parser", text="Keep the format")
+    assert [(each.text, each.by) for each in site.tasks["parser"].messages] == [
+        ("Keep the format", site.page.board.client.principal)
+    ]
+    await site.agent.request("parser", "permission", "Run make?", choices=[Choice("yes", "Allow")])
+    await site.does("answer-request", task="parser", attempt=1, number=1, answer="yes")
+    assert site.tasks["parser"].request.answer == "yes"
+    for name, state in (("stop", "STUCK"), ("retry", "OPEN"), ("drop", "DROPPED")):
+        await site.does(name, task="parser", reason="")
+        assert site.tasks["parser"].state == state
+
+
+async def test_the_agents_are_paused_and_get_budgets(site):
+    await site.does("pause", now=True)
+    assert site.world.regions.tasks.rules.paused.now
+    await site.does("resume")
+    assert "report no cost" in (await site.does("budgets", task="5usd", day="2M"))["message"]
+    await site.does("budgets", task="")
+    rules = site.world.regions.tasks.rules
+    assert not rules.paused and not rules.task_budget and rules.day_budget == Budget(tokens=2_000_000)
+
+
+async def test_a_verdict_counts_only_for_the_commit_on_the_screen_and_loses_no_comment(site):
+    await site.submitted()
+    status, answer = await site.act("approve", task="parser", commit="b" * 40)
+    assert status == 409 and "the verdict is about bbbb" in answer["error"].lower()
+    assert (await site.act("approve", task="parser", commit=""))[0] == 400
+    comments = [{"file": "a.py", "line": 1, "text": "Why?"}]
+    status, answer = await site.act("approve", task="parser", commit=COMMIT, comments=comments)
+    assert status == 409 and "would be lost" in answer["error"]
+    assert site.tasks["parser"].state == "DONE"
+    await site.does("approve", task="parser", commit=COMMIT, reason="", comments=[])
+    assert site.tasks["parser"].state == "ACCEPTED"
+
+
+async def test_comments_need_no_reason_and_quote_no_secret(site):
+    await site.submitted()
+    assert await site.act("reject", task="parser", commit=COMMIT, reason=" ") == (
+        400,
+        {"error": "The reason is empty.", "code": "BAD_REQUEST"},
+    )
+    comment = {"file": "a.py", "line": 3, "text": "Remove this", "quote": f"key = '{SECRET}'", "removed": False}
+    await site.does("reject", task="parser", commit=COMMIT, comments=[comment])
+    (verdict,) = site.tasks["parser"].past_verdicts
+    assert verdict.reason == COMMENTS_REASON
+    assert [(each.file, each.line, each.quote) for each in verdict.comments] == [("a.py", 3, "key = '[REDACTED]'")]
+
+
+async def test_a_lost_answer_is_unknown_and_the_repetition_takes_no_second_step(site, monkeypatch):
+    await site.claimed()
+    answer_of = site.world.answer
+
+    def lose(method, url, body):
+        answer = answer_of(method, url, body)
+        if method == "POST":
+            raise Lost("no answer")
+        return answer
+
+    with monkeypatch.context() as patch:
+        patch.setattr(site.world, "answer", lose)
+        status, answer = await site.act("message", task="parser", text="Hurry", idem_key="click")
+    assert (status, answer["code"]) == (504, "OUTCOME_UNKNOWN")
+    await site.does("message", task="parser", text="Hurry", idem_key="click")
+    status, answer = await site.act("message", task="parser", text="Hurry up", idem_key="click")
+    assert status == 409 and "earlier version" in answer["error"]
+    assert len(site.tasks["parser"].messages) == 1
+
+
+async def test_a_wrong_request_is_explained_and_takes_no_step(site):
+    await site.does("add", title="Parser")
+    for name, body, status, said in (
+        ("add", {"title": "Parser"}, 409, "There already is a task parser"),
+        ("add", {"title": " "}, 400, "The title is empty."),
+        ("add", {"title": "Deploy", "text": f"Use {SECRET}"}, 400, "seems to contain a secret"),
+        ("add", {"title": "Deploy", "after": ["none"]}, 409, "none"),
+        ("add", {"title": "Deploy", "text": "x" * 500_000}, 409, "text"),
+        ("add", {"title": "Deploy", "notes": "x"}, 400, "unknown field `notes`"),
+        ("add", {"title": "Deploy", "idem_key": ""}, 400, "idem_key"),
+        ("answer", {"task": "parser", "text": "Yes"}, 409, "parser"),
+        ("answer-request", {"task": "parser", "attempt": 10**18, "number": 1, "answer": "a"}, 400, "not valid"),
+        ("budgets", {"day": "5"}, 400, "needs a unit"),
+        ("merge", {}, 404, "no such action"),
+    ):
+        found, answer = await site.act(name, **body)
+        assert found == status and said in answer["error"], (name, found, answer)
+    assert list(site.tasks) == ["parser"] and not site.logged
+
+
+# --- the output of checks ---------------------------------------------------------------------------------------------
+
+
+async def test_the_output_of_a_check_is_scrubbed_and_limited(site):
+    output = "sha256-" + "0" * 64
+
+    async def get(output):
+        answer = await site.http.get("/local/check-output", params={"output": output})
+        return answer.status, await answer.json()
+
+    assert (await get(output))[0] == 404 and (await get("../key"))[0] == 400
+    (file := output_file(site.home, output)).parent.mkdir()
+    file.write_text(f"$ make\n\x1b[31m{SECRET}\x1b[0m {token_of(site.home)}\n" + f"{'.' * 999}\n" * 600 + "FAILED\n")
+    _, shown = await get(output)
+    assert shown["text"].startswith("$ make\n[REDACTED] [REDACTED]\n") and shown["text"].endswith(".\nFAILED\n")
+    assert f"{shown['left_out']:,} bytes are left out" in shown["text"]
+    assert len(shown["text"]) < checks.START_BYTES + checks.END_BYTES + 500
+
+
+# --- reads of a node --------------------------------------------------------------------------------------------------
+
+
+async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp_path):
+    site, rest, asked = Site(tmp_path), asyncio.Event(), []
+
+    async def away(request):
+        asked.append(request.path)
+        return web.json_response({}, status=503)
+
+    async def serve(request):
+        if request.path != "/watch":
+            return web.json_response([request.path_qs, request.headers["Authorization"]])
+        stream = web.StreamResponse()
+        await stream.prepare(request)
+        await stream.write(b"data: 1\n\ndata: ")
+        await rest.wait()
+        await stream.write(b"2\n\n")
+        return stream
+
+    def node(handler):
+        app = web.Application()
+        app.router.add_get("/{path}", handler)
+        return TestServer(app)
+
+    (tmp_path / "read-token").write_text("of-the-cluster\n")
+    async with node(away) as first, node(serve) as second:
+        endpoints = tuple(f"http://127.0.0.1:{each.port}" for each in (first, second))
+        site.home.join(Membership(endpoints, PROJECT, token_file=str(tmp_path / "read-token")), Key.generate())
+        async with site.client() as http:
+            assert await (await http.get("/state?project=a%26b")).json() == [
+                "/state?project=a%26b",
+                "Bearer of-the-cluster",
+            ]
+            assert (await http.get("/metrics")).status == 404 and (await http.post("/state")).status == 405
+            stream = (await http.get("/watch")).content
+            assert await stream.readuntil(b"\n\n") == b"data: 1\n\n"
+            site.page.observe(AgentStatus("ada", Activity.REVIEWING, 0.0))
+            assert await stream.readuntil(b"\n\n") == node_reads.AGENTS_EVENT
+            rest.set()
+            assert await stream.read() == b"data: 2\n\n"
+            assert asked == ["/state"], "the node that has answered is asked first"
+            assert [each["name"] for each in (await (await http.get("/view/board")).json())["agents"]] == ["ada"]
+            await second.close()
+            assert (await http.get("/state")).status == 503
