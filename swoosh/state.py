@@ -449,7 +449,7 @@ class AgentRequest(Item, frozen=True):
     """Something for which a running agent waits. The requests of an attempt are numbered from 1.
 
     ``kind`` is a value of ``RequestKind``, and ``detail`` the command or change that it is about. ``answer`` is the id
-    of a choice, or any text if there are no choices; None until a person has given it.
+    of a choice, or any text if there are no choices; None until a person has given it. A ``withdrawn`` one needs none.
     """
 
     number: int
@@ -459,6 +459,7 @@ class AgentRequest(Item, frozen=True):
     choices: tuple[Choice, ...] = ()
     asked_ms: int = 0
     answer: str | None = None
+    withdrawn: bool = False
 
 
 class LineComment(Item, frozen=True):
@@ -641,7 +642,7 @@ class BoardTask(Item, frozen=True):
     @property
     def open_request(self) -> AgentRequest | None:
         """The request for whose answer its agent waits now."""
-        return self.request if self.request and self.request.answer is None else None
+        return self.request if self.request and self.request.answer is None and not self.request.withdrawn else None
 
     def is_written_by(self, principal: str) -> bool:
         """Whether this principal may have written part of the work."""

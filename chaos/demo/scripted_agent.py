@@ -64,8 +64,9 @@ class Run:
 
     def _listen(self) -> None:
         """Confirm each message that comes on standard input, as Claude Code does. The first one is the prompt."""
-        for number, line in enumerate(open(0, closefd=False)):  # noqa: SIM115 - sys.stdin would be locked at the exit
-            self._print(**json.loads(line), isReplay=True)
+        lines = map(json.loads, open(0, closefd=False))  # noqa: SIM115 - sys.stdin would be locked at the exit
+        for number, line in enumerate(each for each in lines if each["type"] == "user"):
+            self._print(**line, isReplay=True)
             if number:
                 self._assistant({"type": "text", "text": "I have your message. As a script, I cannot act on it."})
 

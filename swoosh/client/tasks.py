@@ -311,13 +311,15 @@ class Board:
         note: str = "",
         usage: Usage | None = None,
         messages: int = 0,
+        withdraws: bool = False,
         idem_key: str | None = None,
     ) -> Outcome:
         """Keep the task, and say how it goes.
 
         With statechart 5, also say what the attempt has used since its start, and how many ``messages`` it has had.
+        ``withdraws`` takes back an open ``request``.
         """
-        more = _given(usage=usage and _figures(usage), messages=messages)
+        more = _given(usage=usage and _figures(usage), messages=messages, withdraws=withdraws)
         return await self._step("TASK_RENEWED", idem_key, task=task, lease_ms=int(seconds * 1000), note=note, **more)
 
     async def done(

@@ -104,10 +104,14 @@ class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 @inputs
 class Heartbeat(tasks.TaskLease, frozen=True):
-    """Extends a claim. It may say how the work goes, what the attempt has used, and how many messages it has had."""
+    """Extends a claim. It may say how the work goes, what the attempt has used, and how many messages it has had.
+
+    ``withdraws`` says that the agent no longer waits for an answer to its request.
+    """
 
     usage: UsageReport = UsageReport()
     messages: Count = 0
+    withdraws: bool = False
 
 
 @inputs
@@ -316,6 +320,8 @@ def extend_claim_v2(c: Context) -> Mapping[str, Any]:
     before = task.so_far or Usage()
     so_far = budgets.larger(before, c.inputs.usage.usage)
     renewed = amended(c, tasks.extend_claim(c), messages_read=_messages_read(task, c.inputs.messages))
+    if c.inputs.withdraws and task.open_request:
+        renewed = amended(c, renewed, request=replace(task.open_request, withdrawn=True))
     if so_far == before:
         return renewed
     return _charged(c, amended(c, renewed, so_far=so_far), UsageTotal(budgets.growth(before, so_far)))

@@ -54,6 +54,16 @@ def test_an_answer_for_an_earlier_attempt_grants_nothing():
     assert story.tries("op", "TASK_REQUEST_ANSWERED", attempt=1, number=1, answer="yes").failing_guard == "request_open"
 
 
+def test_a_withdrawn_request_takes_no_answer_and_its_number_is_not_used_again():
+    story = Story(the_chart())
+    story.claims("alice")
+    story.does("alice", "TASK_REQUEST_MADE", kind="permission", text="Run")
+    story.does("alice", "TASK_RENEWED", lease_ms=1_000, withdraws=True)
+    assert story.tries("op", "TASK_REQUEST_ANSWERED", attempt=1, number=1, answer="yes").failing_guard == "request_open"
+    story.does("alice", "TASK_REQUEST_MADE", kind="permission", text="Run another")
+    assert story.tasks["parser"].open_request.number == 2
+
+
 def random_step(rng, task):
     """A step that may fit the task's state, as (signer, transition, inputs)."""
     usage = {name: rng.randrange(400) for name in ("input_tokens", "cost_micros") if rng.random() < 0.6}
