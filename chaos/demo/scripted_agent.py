@@ -63,12 +63,17 @@ class Run:
                 pass
 
     def _listen(self) -> None:
-        """Confirm each message that comes on standard input, as Claude Code does. The first one is the prompt."""
-        lines = map(json.loads, open(0, closefd=False))  # noqa: SIM115 - sys.stdin would be locked at the exit
-        for number, line in enumerate(each for each in lines if each["type"] == "user"):
+        """Answer on standard input as Claude Code does: tell the cost so far, and confirm each message."""
+        has_prompt = False
+        for line in map(json.loads, open(0, closefd=False)):  # noqa: SIM115 - sys.stdin would be locked at the exit
+            if line["type"] == "control_request":
+                told = {"text": f"Total cost: ${self._tokens * DOLLARS_PER_TOKEN:.4f}"}
+                self._print(type="control_response", response={"request_id": line["request_id"], "response": told})
+                continue
             self._print(**line, isReplay=True)
-            if number:
+            if has_prompt:
                 self._assistant({"type": "text", "text": "I have your message. As a script, I cannot act on it."})
+            has_prompt = True
 
     def _use(self, tool: str, arguments: dict[str, str], output: str, *, failed: bool = False) -> None:
         call = f"call-{self._requests}"
