@@ -14,14 +14,16 @@ from rich.rule import Rule
 from rich.text import Text
 
 from cluster.agents.policy.report import RunRecord, counts_of, counts_text, needs_of
+from cluster.agents.policy.status import today_text
 from cluster.agents.policy.text import one_line
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.cli.shared import plain
+from cluster.runtime.clock import SystemClock
 from swoosh.hlc import duration_text
 from swoosh.text import legible
 
 NEEDS_SHOWN = 3
-_COLORS = {Activity.WORKING: "green", Activity.REVIEWING: "cyan", Activity.PAUSED: "yellow"}
+_COLORS = {Activity.WORKING: "green", Activity.REVIEWING: "cyan", Activity.WAITING: "yellow", Activity.PAUSED: "yellow"}
 
 
 class Terminal:
@@ -50,7 +52,8 @@ class Terminal:
         if self._live is None:
             return
         try:
-            self._live.update(summary(record, agents, now, self._live.console.height))
+            now_ms = SystemClock().wall_us() // 1000
+            self._live.update(summary(record, agents, now, self._live.console.height, now_ms))
             self._live.start()
             self._live.refresh()
         except Exception as error:  # the agents matter more than the picture of them
@@ -70,8 +73,11 @@ class Terminal:
                 live.stop()
 
 
-def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height: int) -> Group:
-    """Who does what, how many tasks are in each state, and what needs the user. It takes about half of the height."""
+def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height: int, now_ms: int) -> Group:
+    """Who does what, the numbers of tasks, today's usage, and what needs the user. It takes about half of the height.
+
+    ``now`` is a reading of the monotonic clock, and ``now_ms`` of the wall clock.
+    """
     busy_first = sorted(agents, key=lambda each: each.activity not in _COLORS)
     shown = {each.agent for each in busy_first[: max(2, height // 2 - NEEDS_SHOWN)]}
     rows = [_cells(each, now) for each in agents if each.agent in shown]
@@ -85,9 +91,11 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
         doing = ", ".join(f"{count} {activity}" for activity, count in others.items())
         lines.append(Text(f"and {others.total()} more agents: {doing}", "dim"))
     lines.append(Text(f"Tasks: {counts_text(counts_of(record.tasks))}", "bold"))
+    if today := today_text(record.board, record.usage, now_ms):
+        lines.append(Text(f"Today: {today}"))
     if not record.rules.check:
         lines.append(Text("Work is merged without a check.", "yellow"))
-    needs = list(needs_of(record))
+    needs = list(needs_of(record, now_ms))
     lines += [Text(one_line(f"Needs you: {need.subject}: {need.why}"), "yellow") for need in needs[:NEEDS_SHOWN]]
     if needs:
         more = f"{len(needs) - NEEDS_SHOWN} more, and " if len(needs) > NEEDS_SHOWN else ""

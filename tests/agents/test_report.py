@@ -1,27 +1,30 @@
 """The report says what was merged, what needs the user, and which commands help."""
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import record_file
 from cluster.agents.policy.report import RunRecord, RunState, news_beyond, report_lines, report_of
-from swoosh.state import Attempt, BoardTask, Check, MergeQueue, TaskRules, Usage, Wait
+from swoosh.state import (
+    AgentPause,
+    AgentRequest,
+    BoardTask,
+    Check,
+    MergeQueue,
+    ProjectUsage,
+    TaskRules,
+    Usage,
+    UsageTotal,
+    Wait,
+)
 
 COMMIT = "c" * 40
 
 
-def attempt(usage):
-    return Attempt(1, "work", "claude-1", "key", "submitted", 0, 1, usage=usage)
-
-
 TASKS = {
-    "parser": BoardTask(
-        "Write it\nNeeds you:",
-        state="MERGED",
-        merged=COMMIT,
-        attempts=(attempt(Usage(1000, 10, None, 500_000)), attempt(Usage(500, 5)), attempt(Usage())),
-    ),
+    "parser": BoardTask("Write it\nNeeds you:", state="MERGED", merged=COMMIT),
     "asked": BoardTask("", state="STUCK", wait=Wait("question", "Which \x1b[2Jlanguage?")),
     "failed": BoardTask("", state="STUCK", failures=3, reasons=("the check fails",)),
     "held": BoardTask("", state="DONE", commit=COMMIT, holds=("it changes deploy",)),
@@ -81,8 +84,37 @@ def test_what_the_agents_of_this_run_say_themselves_is_not_said_twice():
 
 
 def test_usage_is_summed_as_far_as_it_is_known():
-    assert (report().usage, report().attempts_without_usage) == (Usage(1500, 15, None, 500_000), 1)
-    assert not any(line.startswith("Used:") for line in report_lines(report(tasks={})))
+    usage = ProjectUsage(UsageTotal(Usage(1500, 15, None, 500_000), 3, without_tokens=1, without_cost=2))
+    assert "Used:      at least 1.51k tokens, at least $0.50" in "\n".join(report_lines(report(usage=usage)))
+    assert not any(line.startswith("Used:") for line in report_lines(report()))
+
+
+def test_it_names_a_pause_a_stop_a_spent_budget_and_a_running_agent_that_asks():
+    tasks = {
+        "stopped": BoardTask("", state="STUCK", wait=Wait("stopped", "wrong approach")),
+        "dear": BoardTask("", state="STUCK", wait=Wait("budget", "the task has used $6.00 of a budget of $5.00")),
+        "asks": BoardTask("", state="CLAIMED", agent="ada", request=AgentRequest(1, "permission", "Run rm?")),
+    }
+    needs = report(tasks=tasks, rules=TaskRules(paused=AgentPause(0, now=True)), halted={}).needs_you
+    assert [(need.why, need.commands[-1].split(",")[0]) for need in needs] == [
+        ("the agents are paused", "swoosh resume"),
+        ("stopped: wrong approach", "swoosh task retry stopped"),
+        ("over budget: the task has used $6.00 of a budget of $5.00", "swoosh task retry dear gives it a new budget"),
+        ("the agent asks for permission: Run rm?", "swoosh task answer asks 'your answer'"),
+    ]
+    before = {"asks": replace(tasks["asks"], request=UNSET)}
+    assert news_beyond(["ada"], before, {"asks": tasks["asks"]})[0].startswith("asks needs you, the agent asks for")
+
+
+def test_a_reverted_task_is_not_listed_as_merged_unless_its_revert_was_reverted():
+    def revert(name, number):
+        return BoardTask("", number, state="MERGED", merged=COMMIT, source=f"revert:{name}:{COMMIT}")
+
+    tasks = {"parser": TASKS["parser"], "revert-parser": revert("parser", 1)}
+    assert [each.task for each in report(tasks=tasks).merged] == ["revert-parser"]
+    assert "\nMerged, and then reverted: parser" in list(report_lines(report(tasks=tasks)))
+    again = report(tasks=tasks | {"revert-revert-parser": revert("revert-parser", 2)})
+    assert [each.task for each in again.reverted] == ["revert-parser"]
 
 
 def test_an_error_is_the_first_thing_that_it_says():

@@ -3,12 +3,13 @@
 import io
 import sys
 
+from msgspec.structs import replace
 from rich.console import Console
 
 from cluster.agents.policy.report import RunRecord
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.cli.summary import Terminal, summary
-from swoosh.state import BoardTask, TaskRules, Wait
+from swoosh.state import BoardTask, Budget, ProjectUsage, TaskRules, Usage, UsageTotal, Wait
 
 ASKED = BoardTask("", state="STUCK", wait=Wait("question", "[/bold] which\x1b[2J one?"))
 RECORD = RunRecord(project="atlas", as_of_ms=0, rules=TaskRules(check="make test"), tasks={"docs": ASKED})
@@ -19,9 +20,9 @@ class Tty(io.StringIO):
         return True
 
 
-def drawn(agents):
+def drawn(agents, record=RECORD):
     console = Console(file=io.StringIO(), width=70)
-    console.print(summary(RECORD, agents, 90.0, 24))
+    console.print(summary(record, agents, 90.0, 24, 0))
     return console.file.getvalue().splitlines()[1:]
 
 
@@ -32,6 +33,13 @@ def test_it_shows_who_does_what_as_plain_text():
     assert lines[1].split() == ["claude-review-1", "idle", "10", "s"]
     assert lines[2:4] == ["Tasks: 1 stuck", "Needs you: docs: the agent asks: [/bold] which one?"]
     assert "\x07" not in "".join(lines)
+
+
+def test_it_shows_the_usage_and_a_spent_budget():
+    usage = ProjectUsage(days={"1970-01-01": UsageTotal(Usage(2_000, 500), 1, without_cost=1)})
+    lines = drawn([], replace(RECORD, usage=usage, rules=replace(RECORD.rules, day_budget=Budget(2_000))))
+    assert lines[1] == "Today: 2.5k tokens, cost unknown; the budget is 2k tokens"
+    assert lines[2].startswith("Needs you: all tasks: today the agents have used 2,500 tokens")
 
 
 def test_of_many_agents_it_shows_the_busy_ones():

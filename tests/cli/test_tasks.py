@@ -100,7 +100,8 @@ async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
         ("Only a person can approve it: a likely secret", ""),
         ("Cause: the reviewer bo asks: Is it real?", ""),
         ("For the reviewer: a test is deleted", ""),
-        ("Look at the work: git diff ", "...1111111111"),
+        ("Used: at least 1.28k tokens, cost unknown", ""),
+        ("Look at the work: swoosh task diff parser, or git diff ", "...1111111111"),
         ("You can: swoosh task approve parser --commit 1111111111, or", "'what is wrong'"),
     ]
     for line, (beginning, end) in zip(lines[-len(expected) :], expected, strict=True):

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.agents.policy.scheduling import needs_a_person
+from cluster.agents.policy.status import waits_for_person
 from swoosh.client.task_index import LISTED_STATES
 from swoosh.state import TaskState
 
@@ -28,7 +28,7 @@ def in_order(board: Seen, names: Iterable[str]) -> list[str]:
         task = board.tasks[name]
         waits = task.state == TaskState.OPEN and bool(task.waits_for(board.tasks))
         state = LISTED_STATES.index(task.state)
-        return task.is_finished, not needs_a_person(task, board.rules), state, waits, task.number
+        return task.is_finished, not waits_for_person(task, board.rules), state, waits, task.number
 
     return sorted(names, key=rank)
 
@@ -40,7 +40,7 @@ def most_urgent(board: Seen, names: Iterable[str]) -> list[str]:
         return unfinished
     shown, taken = [], Counter[str | None]()
     for name in unfinished:
-        kind = None if needs_a_person(board.tasks[name], board.rules) else board.tasks[name].state
+        kind = None if waits_for_person(board.tasks[name], board.rules) else board.tasks[name].state
         taken[kind] += 1
         if taken[kind] <= (ROWS_EACH if kind else ROWS_FOR_USER):
             shown.append(name)

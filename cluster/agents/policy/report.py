@@ -8,14 +8,24 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.scheduling import needs_a_person
-from cluster.agents.policy.status import cause, diff_command, news, next_step, question, usage_text
-from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.policy.revert import is_reverted
+from cluster.agents.policy.status import (
+    cause,
+    diff_command,
+    news,
+    next_step,
+    question,
+    standstill,
+    today_text,
+    waits_for_person,
+)
+from cluster.agents.policy.text import SHORT, listed, one_line
+from cluster.agents.policy.usage import Used, used
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.client.task_index import IndexedTasks, changed_tasks, totals_of
 from swoosh.client.tasks import Seen
 from swoosh.hlc import duration_text
-from swoosh.state import BoardTask, MergeQueue, TaskRules, TaskState, Usage
+from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules, TaskState
 
 LISTED_MAX = 20
 """How many merged tasks, and how many waiting ones, the report lists for a person."""
@@ -59,6 +69,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     rules: TaskRules
     tasks: dict[str, BoardTask]
     queue: MergeQueue = MergeQueue()
+    usage: ProjectUsage = ProjectUsage()
     state: RunState = RunState.RUNNING
     error: str | None = None
     options: tuple[str, ...] = ()
@@ -94,11 +105,12 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         age_ms: how old the facts about the board are. 0 if they were just read from the cluster.
         counts: how many tasks are in each state.
-        merged: oldest first.
+        merged: oldest first. Tasks whose work a revert has taken back are in ``reverted`` instead.
         waiting: why open tasks have not been done, by their ids. Those that only await their turn are left out.
         flaky_checks: how often the check has failed and then passed on the same tree.
         foreign_commits: the latest commits that others have put on the target, without check or approval.
-        usage: the sum over all attempts on the board, as far as their agents have reported it.
+        usage: what all attempts and reviews of the project have used.
+        today: what was used today in UTC, and the day's budget, in words.
         commits: how many commits of the target the base branch lacks; None if git could not tell.
         take_over: the command that brings them there.
         start_first: the command that starts the cluster, if the commands in ``needs_you`` need that first.
@@ -111,13 +123,14 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     finished: bool
     counts: dict[str, int]
     merged: tuple[MergedTask, ...]
+    reverted: tuple[MergedTask, ...]
     needs_you: tuple[Need, ...]
     waiting: dict[str, str]
     warnings: tuple[str, ...]
     flaky_checks: int
     foreign_commits: tuple[str, ...]
-    usage: Usage
-    attempts_without_usage: int
+    usage: Used
+    today: str | None
     commits: int | None
     take_over: str | None
     start_first: str | None
@@ -130,8 +143,9 @@ def report_of(
     """The report on a run."""
     record = msgspec.structs.replace(record, tasks=IndexedTasks.of(record.tasks))  # a stored one has no index
     merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
-    usages = [attempt.usage for task in record.tasks.values() for attempt in task.attempts or ()]
+    reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
     is_running = record.state is RunState.RUNNING
+    needs = needs_of(record, now_ms, unattended=not (is_running and record.options))
     return Report(
         project=record.project,
         state=record.state,
@@ -139,14 +153,15 @@ def report_of(
         age_ms=max(0, now_ms - record.as_of_ms),
         finished=not record.board.unfinished,
         counts=counts_of(record.tasks),
-        merged=tuple(_merged(name, record.board) for name in merged),
-        needs_you=(*needs_of(record, unattended=not (is_running and record.options)), *_halted(record.halted)),
+        merged=tuple(_merged(name, record.board) for name in merged if name not in reverted),
+        reverted=tuple(_merged(name, record.board) for name in reverted),
+        needs_you=(*needs, *_halted(record.halted)),
         waiting={name: why for name in record.board.in_state(TaskState.OPEN) if (why := cause(name, record.board))},
         warnings=record.warnings,
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,
-        usage=_total(usages),
-        attempts_without_usage=usages.count(Usage()),
+        usage=used(record.usage.total, (record.tasks[name] for name in record.board.in_state(TaskState.CLAIMED))),
+        today=today_text(record.board, record.usage, now_ms),
         commits=commits,
         take_over=take_over,
         start_first=None if cluster_answers or is_running else shlex.join(("swoosh", "up", *record.options)),
@@ -164,7 +179,7 @@ def news_beyond(agents: Collection[str], before: Mapping[str, BoardTask], after:
 
     def is_told(name: str, task: BoardTask) -> bool:
         old = before.get(name)
-        if old is None:
+        if old is None or task.open_request:
             return False
         if task.state == TaskState.OPEN:
             return old.state == TaskState.CLAIMED and old.agent in agents
@@ -186,8 +201,10 @@ def counts_text(counts: Mapping[str, int]) -> str:
     return ", ".join(f"{count} {_STATE_WORDS[TaskState(state)]}" for state, count in counts.items()) or "none"
 
 
-def needs_of(record: RunRecord, *, unattended: bool = False) -> Iterator[Need]:
-    """The tasks that wait for the user. ``unattended``: no agents of this run are there to review a submission."""
+def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Iterator[Need]:
+    """What waits for the user. ``unattended``: no agents of this run are there to review a submission."""
+    if (why := standstill(record.board, record.usage, now_ms)) and record.board.totals.finished < len(record.tasks):
+        yield Need("all tasks", why, ("swoosh resume" if record.rules.paused else "swoosh budget --day AMOUNT",))
     for name in record.board.active:
         task = record.tasks[name]
         why, step = cause(name, record.board), next_step(name, task)
@@ -196,13 +213,13 @@ def needs_of(record: RunRecord, *, unattended: bool = False) -> Iterator[Need]:
                 why = f"waits to be merged: {why}" if why else "is merged when `swoosh up` runs again"
                 yield Need(name, why, (f"swoosh task show {name}",) if task.delay else ())
         elif task.state == TaskState.DONE:
-            if unattended or needs_a_person(task, record.rules):
-                look = diff_command(task, record.rules.target) if task.commit else None
+            if unattended or waits_for_person(task, record.rules):
+                look = diff_command(name) if task.commit else None
                 yield Need(name, why or "awaits a review", tuple(filter(None, (look, step))))
         elif (asked := question(task)) is not None:
             yield Need(name, f"the agent asks: {one_line(asked)}", tuple(filter(None, [step])))
-        elif needs_a_person(task, record.rules):
-            why = f"has no tries left: {why}" if task.state == TaskState.STUCK else why or "needs you"
+        elif waits_for_person(task, record.rules):
+            why = f"has no tries left: {why}" if task.state == TaskState.STUCK and not task.wait else why or "needs you"
             yield Need(name, why, tuple(filter(None, (f"swoosh task show {name}", step))))
 
 
@@ -210,14 +227,6 @@ def _halted(halted: Mapping[str, str]) -> Iterator[Need]:
     """One need for all agents that cannot work for the same reason. The reason says what to do."""
     for why in dict.fromkeys(halted.values()):
         yield Need(", ".join(agent for agent, each in halted.items() if each == why), why)
-
-
-def _total(usages: list[Usage]) -> Usage:
-    def known(field: str) -> int | None:
-        counts = [count for usage in usages if (count := getattr(usage, field)) is not None]
-        return sum(counts) if counts else None
-
-    return Usage(**{field: known(field) for field in Usage.__struct_fields__})
 
 
 def report_lines(report: Report) -> Iterator[str]:
@@ -229,6 +238,8 @@ def report_lines(report: Report) -> Iterator[str]:
         earlier = len(report.merged) - LISTED_MAX
         yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
         yield from (f"  {each.task}: {one_line(each.title)} ({each.check})" for each in report.merged[-LISTED_MAX:])
+    if report.reverted:
+        yield f"\nMerged, and then reverted: {listed([each.task for each in report.reverted], LISTED_MAX)}"
     if report.needs_you:
         yield "\nNeeds you:"
         for need in report.needs_you:
@@ -243,9 +254,10 @@ def report_lines(report: Report) -> Iterator[str]:
         yield "\nWarnings at the start:"
         yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
     yield ""
-    if report.usage != Usage():
-        unknown = report.attempts_without_usage
-        yield f"Used:      {usage_text(report.usage)}" + (f"; attempts not counted: {unknown}" if unknown else "")
+    if report.usage.tokens is not None or report.usage.cost_micros is not None:
+        yield f"Used:      {report.usage.text}   (`swoosh usage` says more)"
+    if report.today and report.today != report.usage.text:
+        yield f"Today:     {report.today}"
     if report.commits == 0:
         yield "Take over: nothing waits"
     elif report.take_over:

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 
 from cluster.agents.policy import scheduling
 from cluster.agents.policy.queue_status import counted, why_not_merged
-from cluster.agents.policy.revert import revert_note
+from cluster.agents.policy.revert import is_reverted, revert_note
 from cluster.agents.policy.text import SHORT, one_line, short_line
+from cluster.agents.policy.usage import budget_text, task_budget_use, used, used_by
 from swoosh import budgets, limits
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text, time_text
@@ -28,6 +29,7 @@ from swoosh.state import (
     ProjectUsage,
     RequestKind,
     RunningCheck,
+    TaskRules,
     TaskState,
     Usage,
     WaitCause,
@@ -77,6 +79,11 @@ def cause(name: str, board: Seen, running: RunningCheck | None = None) -> str | 
             return None
 
 
+def waits_for_person(task: BoardTask, rules: TaskRules) -> bool:
+    """Whether only a person can move the task on, or its running agent waits for one."""
+    return task.open_request is not None or scheduling.needs_a_person(task, rules)
+
+
 def question(task: BoardTask) -> str | None:
     """The whole question that a stuck task waits to have answered."""
     if task.state == TaskState.STUCK and task.wait and task.wait.outcome == AttemptOutcome.QUESTION:
@@ -98,6 +105,11 @@ def standstill(board: Seen, usage: ProjectUsage, now_ms: int) -> str | None:
         return pause_text(board.rules.paused)
     spent = budgets.day_spent(board.rules, usage, now_ms)
     return spent and f"{spent}, and go on at 00:00 UTC"
+
+
+def standstill_step(rules: TaskRules) -> str:
+    """What a person can do about a standstill."""
+    return "`swoosh resume` lets them go on" if rules.paused else "`swoosh budget --day` raises the budget"
 
 
 def pause_text(pause: AgentPause) -> str:
@@ -217,6 +229,8 @@ def next_step(name: str, task: BoardTask) -> str | None:
     match task.state:
         case TaskState.STUCK if question(task) is not None:
             return f"swoosh task answer {name} 'your answer'"
+        case TaskState.STUCK if task.wait and task.wait.outcome == WaitCause.BUDGET:
+            return f"swoosh task retry {name} gives it a new budget, or raise all with swoosh budget --task AMOUNT"
         case TaskState.STUCK:
             return f"swoosh task retry {name}, or swoosh task drop {name}"
         case TaskState.DONE:
@@ -231,8 +245,12 @@ def next_step(name: str, task: BoardTask) -> str | None:
             return None
 
 
-def diff_command(task: BoardTask, target: str) -> str:
-    """The git command that shows what was changed for a task that has a commit."""
+def diff_command(name: str) -> str:
+    """The command that shows what was changed for a task that has a commit."""
+    return f"swoosh task diff {name}"
+
+
+def _git_command(task: BoardTask, target: str) -> str:
     if task.state == TaskState.MERGED:
         return f"git show --first-parent {task.merged[:SHORT]}"
     return f"git diff {shlex.quote(one_line(target))}...{task.commit[:SHORT]}"
@@ -245,15 +263,17 @@ def summary(name: str, board: Seen, running: RunningCheck | None = None) -> str:
     """The title of a task and what to know about its state, for a row of a table."""
     task = board.tasks[name]
     notes = [cause(name, board, running)]
-    if question(task) is not None:
+    if question(task) is not None or task.open_request:
         notes.append(next_step(name, task))
     elif task.state in (TaskState.CLAIMED, TaskState.DROPPED):
         notes.append(short_line(task.note))
     elif task.state == TaskState.DONE and task.commit:
-        notes.append(f"look: {diff_command(task, board.rules.target)}")
+        notes.append(f"look: {diff_command(name)}")
+    elif task.state == TaskState.MERGED and is_reverted(name, board.tasks):
+        notes.append("reverted")
     elif task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
         notes.append(checked)
-    told = "; ".join(filter(None, notes))
+    told = "; ".join(filter(None, (*notes, unread_messages(task))))
     return one_line(task.title) + (f" ({told})" if told else "")
 
 
@@ -264,6 +284,10 @@ def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iter
         yield one_line(task.delay or task.note)
     if (asked := question(task)) is not None:
         yield f"The agent asks: {one_line(asked)}"
+    elif request := task.open_request:
+        yield f"{capitalized(_asks(request))}: {one_line(request.text)}"
+        yield from (f"    {one_line(line)}" for line in request.detail.splitlines())
+        yield from (f"  {one_line(choice.id)}: {one_line(choice.label)}" for choice in request.choices)
     elif task.state in (TaskState.OPEN, TaskState.STUCK) and (why := cause(name, board)):
         yield f"Cause: {why}"
     elif running and name in running.tasks and task.state == TaskState.ACCEPTED:
@@ -273,14 +297,41 @@ def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iter
     if task.state == TaskState.DONE:
         yield from (f"Only a person can approve it: {one_line(hold)}" for hold in task.holds or ())
         yield from (f"Cause: {_review_trouble(review)}" for review in reviews_without_verdict(task))
+        if spent := budgets.task_spent(board.rules, task):
+            yield f"No agent reviews it, because {spent}"
     if task.state in (TaskState.DONE, TaskState.ACCEPTED):
         yield from (f"For the reviewer: {one_line(remark)}" for remark in task.remarks or ())
     for verdict in task.verdicts.values():
         yield f"{verdict.verdict}: {one_line(verdict.reason)}".removesuffix(": ")
+    for message in task.messages or ():
+        state = "read" if message.number <= (task.messages_read or 0) else "not read yet"
+        yield f"Message {message.number} ({state}): {one_line(message.text)}"
+    budget = task_budget_use(board.rules.task_budget, task)
+    if task.used and (budget or task.used.usage != Usage()):
+        yield f"Used: {used_by(task).text}" + (f"; of its budget: {budget.text}" if budget else "")
     if task.commit:
-        yield f"Look at the work: {diff_command(task, board.rules.target)}"
+        yield f"Look at the work: {diff_command(name)}, or {_git_command(task, board.rules.target)}"
     if step := next_step(name, task):
         yield f"You can: {step}"
+
+
+def overview(board: Seen, usage: ProjectUsage, now_ms: int) -> Iterator[str]:
+    """What to know beside a list of tasks: today's usage, what keeps all agents from working, and work to review."""
+    if today := today_text(board, usage, now_ms):
+        yield f"Today: {today}."
+    if why := standstill(board, usage, now_ms):
+        yield f"{capitalized(why)}; {standstill_step(board.rules)}."
+    if count := board.count_in(TaskState.DONE):
+        yield f"{counted(count, 'task')} in review; `swoosh review` goes through {'it' if count == 1 else 'them'}."
+
+
+def today_text(board: Seen, usage: ProjectUsage, now_ms: int) -> str | None:
+    """What was used today, and of which budget. None if there is no budget, and no agent has reported anything."""
+    running = (board.tasks[name] for name in board.in_state(TaskState.CLAIMED))
+    today, budget = used(budgets.used_on(usage, now_ms), running), board.rules.day_budget
+    if budget:
+        return f"{today.text}; the budget is {budget_text(budget)}"
+    return None if today.tokens is None and today.cost_micros is None else today.text
 
 
 def attempt_line(attempt: Attempt) -> str:
@@ -320,7 +371,7 @@ def _cost(micros: int | None) -> str:
 
 
 def news(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> Iterator[str]:
-    """One sentence for each task that is new or has changed its state, or whose review has run into trouble."""
+    """One sentence for each task that is new or has changed its state, asks something, or has trouble in review."""
     new = after.keys() - before.keys()
     if len(new) > MANY:
         yield f"{len(new)} new tasks"
@@ -337,6 +388,8 @@ def _is_news(old: BoardTask | None, task: BoardTask) -> bool:
         return task.state != TaskState.OPEN
     if (old.state, old.claims, old.failures) != (task.state, task.claims, task.failures):
         return True
+    if task.open_request:
+        return task.request != old.request
     return task.state == TaskState.DONE and _why_unapproved(task) not in (None, _why_unapproved(old))
 
 
@@ -344,6 +397,8 @@ def sentence(name: str, task: BoardTask) -> str:
     """Where a task stands."""
     agent = one_line(task.agent)
     match task.state:
+        case TaskState.CLAIMED if request := task.open_request:
+            return f"{name} needs you, {_asks(request)}: {short_line(request.text)} (`{next_step(name, task)}`)"
         case TaskState.CLAIMED:
             return f"{agent} works on {name}"
         case TaskState.DONE if trouble := _why_unapproved(task):

@@ -88,7 +88,8 @@ def used(total: UsageTotal, running: Iterable[BoardTask] = ()) -> Used:
 
 def used_by(task: BoardTask) -> Used:
     """What all attempts and reviews of a task have used."""
-    return used(task.used or budgets.summed(map(budgets.total_of, task.attempts or ())), [task])
+    unrecorded = task.claims - (task.state == TaskState.CLAIMED)  # before statechart 5, attempts left no record
+    return used(task.used or UsageTotal(Usage(), unrecorded, 0, unrecorded, unrecorded), [task])
 
 
 def _figure(known: str | None, missing: int, has_run: bool) -> str:

@@ -16,12 +16,12 @@ from cluster.agents.policy import status
 from cluster.agents.policy.usage import BudgetUse, Used
 from cluster.agents.policy.views.agents import Agent, agents_of
 from cluster.agents.policy.views.cards import Action, Card, card
-from cluster.agents.policy.views.needs import Need, Needs, all_done
+from cluster.agents.policy.views.needs import Need, all_done, needs_of
 from cluster.agents.policy.views.queue import QueueView, queue_view
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Source
 from cluster.agents.policy.views.usage import today
-from swoosh.state import BoardTask, TaskState
+from swoosh.state import AgentPause, BoardTask, TaskState
 
 SHOWN, SHOWN_MAX = 20, 500
 AGENTS_SHOWN = 200
@@ -124,7 +124,7 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
             cards = [card(name, source) for name in _first(names, state, end, source)[selection.offset :]]
             columns.append(Column(state, title, len(names), cards))
             yield
-    needs = Needs(source)
+    needs = yield from needs_of(source)
     yield
     agents, (used_today, day_budget) = agents_of(source), today(source)
     return BoardView(
@@ -140,11 +140,13 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
         queue=queue_view(source),
         today=used_today,
         day_budget=day_budget,
-        pause=Pause(paused.since_ms, paused.now, f"{status.capitalized(status.pause_text(paused))}.")
-        if paused
-        else None,
+        pause=_pause(paused) if paused else None,
         actions=[Action.ADD, Action.RESUME if paused else Action.PAUSE, Action.BUDGETS],
     )
+
+
+def _pause(pause: AgentPause) -> Pause:
+    return Pause(pause.since_ms, pause.now, f"{status.capitalized(status.pause_text(pause))}.")
 
 
 def _matching(names: list[str], tasks: Mapping[str, BoardTask], selection: Selection) -> Sliced[list[str]]:

@@ -19,16 +19,25 @@ from cluster.agents.policy.views.highlight import Token, highlight, visible
 from cluster.agents.policy.views.slices import Sliced
 
 DEPTH_MAX = 12
-LINES_MAX = 2_000
+LINES_MAX = 1_000
+BLOCK_TOKENS_MAX = 6_000
+"""A table cell takes three. The parser fills up short rows, so a small text can make a huge table."""
 PARAGRAPH_CHARS_MAX = 4_096
-CODE_CHARS_MAX = 4_096
-"""A longer block of code has no colours."""
+BRACKETS_MAX = 1_000
+"""Of the whole text. At each opening bracket, the parser searches for the end of a link."""
+LINK_CHARS_MAX = 65_536
+"""Of all addresses together. A reference can repeat a long one many times."""
+COLOURED_CHARS_MAX, COLOURED_BLOCK_CHARS_MAX, COLOURED_LINES_MAX, COLOURED_LINE_CHARS_MAX = 16_384, 2_048, 100, 200
+"""How much code gets colours: in the whole text, and in one block."""
+_NESTING_MAX = 20
+"""The parser drops what is nested more deeply."""
 _LANGUAGES = (
     "bash c console cpp c++ cs csharp css diff docker dockerfile go golang html ini java javascript js json jsx kotlin "
-    "make makefile php py python rb ruby rs rust sh shell sql swift toml ts tsx typescript xml yaml yml zsh"
+    "php py python rb ruby rs rust sh shell sql swift toml ts tsx typescript xml yaml yml zsh"
 )
 """Code in other languages has no colours. Whoever writes a task must not get to choose among all of Pygments' lexers,
 since some take very long on unusual text."""
+_ADDRESS_CHARS_MAX = 2_048
 _ADDRESS = re.compile(r"(?:https?://[^\s/]|mailto:)\S+", re.IGNORECASE)
 _BARE_ADDRESS = re.compile(r"\b(https?://[\w-][^\s<>\"'`\ufffd]*[\w/=#-])")
 _BOX = re.compile(r"\[([ xX])\] +")
@@ -60,33 +69,51 @@ def markdown_tree(text: str) -> Sliced[list[Node | str]]:
     """The blocks of a text."""
     lines = visible(text).split("\n")
     definitions: dict[str, object] = {}
-    blocks: list[Parsed] = []
-    parser = _parser()
-    parser.block.parse("\n".join(lines[:LINES_MAX]) + "\n", parser, definitions, blocks)
+    parser, blocks, tree = _parser(), _Blocks(), _Tree()
+    try:
+        parser.block.parse("\n".join(lines[:LINES_MAX]) + "\n", parser, definitions, blocks)
+    except _TooComplex:
+        return [Node("pre", lines=highlight(text))]
     yield
-    tree = _Tree()
     for number, block in enumerate(blocks, 1):
         if block.type == "inline":
             _add_paragraph(tree, block.content, definitions)
         elif block.type in ("fence", "code_block"):
-            tree.add(_code(block.content.removesuffix("\n"), "".join(block.info.split()[:1])))
+            _add_code(tree, block.content.removesuffix("\n"), "".join(block.info.split()[:1]))
         elif not block.hidden:
             tree.add_markup(block)
         if len(block.content) > 200 or number % 20 == 0:
             yield
     if rest := lines[LINES_MAX:]:
-        tree.add(_code("\n".join(rest), ""))
+        _add_code(tree, "\n".join(rest), "")
     return tree.root.children
 
 
 def link_address(address: str) -> str | None:
     """The address, if the page may link to it."""
-    return address if address.isprintable() and _ADDRESS.fullmatch(address) else None
+    return (
+        address
+        if len(address) <= _ADDRESS_CHARS_MAX and address.isprintable() and _ADDRESS.fullmatch(address)
+        else None
+    )
 
 
 @cache
 def _parser() -> MarkdownIt:
-    return MarkdownIt("commonmark", {"html": False}).enable(["table", "strikethrough"])
+    return MarkdownIt("commonmark", {"html": False, "maxNesting": _NESTING_MAX}).enable(["table", "strikethrough"])
+
+
+class _TooComplex(Exception):
+    """The blocks of a text exceed a limit."""
+
+
+class _Blocks(list[Parsed]):
+    """Takes the parser's tokens, and stops it at a limit."""
+
+    def append(self, token: Parsed) -> None:
+        if len(self) >= BLOCK_TOKENS_MAX or token.level >= _NESTING_MAX - 1:
+            raise _TooComplex
+        super().append(token)
 
 
 class _Tree:
@@ -96,6 +123,12 @@ class _Tree:
         self.root = Node("")
         self.open = [self.root]
         """The open elements. For markup that is left out, the one around it is repeated."""
+        self.brackets = self.link_chars = self.coloured_chars = 0
+        """How much of each limit the text has asked for so far."""
+
+    def address(self, attribute: object) -> str | None:
+        self.link_chars += len(str(attribute))
+        return link_address(str(attribute)) if self.link_chars <= LINK_CHARS_MAX else None
 
     def add(self, child: Node | str) -> None:
         children = self.open[-1].children
@@ -108,7 +141,7 @@ class _Tree:
         if token.nesting < 0:
             self.open.pop()
             return
-        node = _element(token) if len(self.open) <= DEPTH_MAX else None
+        node = _element(self, token) if len(self.open) <= DEPTH_MAX else None
         if node:
             self.add(node)
         if token.nesting > 0:
@@ -125,21 +158,21 @@ class _Tree:
                 self.add(Node("a", [part], href=part) if number % 2 else part)
 
 
-def _element(token: Parsed) -> Node | None:
+def _element(tree: _Tree, token: Parsed) -> Node | None:
     if token.tag == "a":
-        address = link_address(str(token.attrs["href"]))
+        address = tree.address(token.attrs["href"])
         return Node("a", href=address) if address else None
     start, style = token.attrs.get("start"), token.attrs.get("style")
-    return Node(
-        token.tag, start=None if start is None else int(start), align=(style and str(style).partition(":")[2]) or None
-    )
+    align = str(style).removeprefix("text-align:") if style else None
+    return Node(token.tag, start=None if start is None else int(start), align=align)
 
 
 def _add_paragraph(tree: _Tree, text: str, definitions: dict[str, object]) -> None:
     item = next((node for node in tree.open[-2:] if node.tag == "li"), None)
     if item and item.children in ([], [Node("p")]) and (box := _BOX.match(text)):
         item.checked, text = box[1] != " ", text[box.end() :]
-    if len(text) > PARAGRAPH_CHARS_MAX:
+    tree.brackets += text.count("[")
+    if len(text) > PARAGRAPH_CHARS_MAX or ("[" in text and tree.brackets > BRACKETS_MAX):
         tree.add_text(text)
         return
     for token in _parser().parseInline(text, definitions)[0].children or ():
@@ -149,11 +182,17 @@ def _add_paragraph(tree: _Tree, text: str, definitions: dict[str, object]) -> No
             case "code_inline":
                 tree.add(Node("code", [token.content]))
             case "image":
-                tree.add_text(visible(token.content) or "image", link_address(str(token.attrs["src"])))
+                tree.add_text(visible(token.content) or "image", tree.address(token.attrs["src"]))
             case _:
                 tree.add_markup(token)
 
 
-def _code(code: str, language: str) -> Node:
-    is_coloured = language.lower() in _LANGUAGES.split() and len(code) <= CODE_CHARS_MAX
-    return Node("pre", language=language[:40] or None, lines=highlight(code, language=language if is_coloured else ""))
+def _add_code(tree: _Tree, code: str, language: str) -> None:
+    lines = code.split("\n")
+    is_small = len(lines) <= COLOURED_LINES_MAX and max(map(len, lines)) <= COLOURED_LINE_CHARS_MAX
+    lexer = ""
+    if is_small and len(code) <= COLOURED_BLOCK_CHARS_MAX and language.lower() in _LANGUAGES.split():
+        tree.coloured_chars += len(code)
+        if tree.coloured_chars <= COLOURED_CHARS_MAX:
+            lexer = "csharp" if language.lower() == "java" else language  # Java's lexer takes cubic time
+    tree.add(Node("pre", language=language[:40] or None, lines=highlight(code, language=lexer)))

@@ -6,7 +6,7 @@ after a restart. The next question or submission of the same task has another ke
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from itertools import chain, islice
 
@@ -19,6 +19,7 @@ from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import listed, one_line, short_line
 from cluster.agents.policy.views.cards import TITLE_CHARS, Action
 from cluster.agents.policy.views.highlight import visible
+from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, at_once
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
 from swoosh import budgets
 from swoosh.client.task_index import Group, index_of
@@ -130,15 +131,8 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
 class Needs:
     """The needs of a board. Counting them is cheap; each is put into words only when it is asked for."""
 
-    def __init__(self, source: Source) -> None:
-        self._source = source
-        self._tasks: dict[Kind, list[str]] = {kind: [] for kind in Kind}
-        tasks, reviewers = source.board.tasks, [agent for agent in source.agents if _can_review(agent)]
-        for name in source.board.active:
-            if kind := _kind(name, source, reviewers):
-                self._tasks[kind].append(name)
-        for names in self._tasks.values():
-            names.sort(key=lambda name: tasks[name].since_ms)
+    def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
+        self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
         finders = (_day_budget, _target, _commits, _merges, _logins, _halted)
         self._others = [need for find in finders for need in find(source)]
 
@@ -149,13 +143,13 @@ class Needs:
         return chain(self._of_tasks(), self._others)
 
     def first(self, count: int) -> list[Need]:
-        """The most urgent needs. Those of the whole project are always among them, however many tasks wait."""
-        others = self._others[:count]
-        return [*islice(self._of_tasks(), count - len(others)), *others]
+        """The most urgent needs. Those of the whole project get up to half of the places, however many tasks wait."""
+        of_tasks = list(islice(self._of_tasks(), count - min(len(self._others), count // 2)))
+        return [*of_tasks, *self._others[: count - len(of_tasks)]]
 
-    def tasks(self, *kinds: Kind) -> list[str]:
-        """The tasks with a need of one of these kinds, or of any kind, in order."""
-        return [name for kind in kinds or Kind for name in self._tasks[kind]]
+    def tasks(self, kind: Kind) -> list[str]:
+        """The tasks with a need of this kind, in order."""
+        return self._tasks[kind]
 
     def of(self, name: str) -> Need | None:
         """The need of one task."""
@@ -164,6 +158,11 @@ class Needs:
 
     def _of_tasks(self) -> Iterator[Need]:
         return (_of_task(kind, name, self._source) for kind, names in self._tasks.items() for name in names)
+
+
+def needs_of(source: Source) -> Sliced[Needs]:
+    """``Needs(source)`` in slices."""
+    return Needs(source, (yield from _waiting_tasks(source)))
 
 
 def all_done(source: Source) -> Need | None:
@@ -205,6 +204,18 @@ _STUCK_KINDS: dict[str, Kind] = {
     WaitCause.STOPPED: Kind.STOPPED,
     WaitCause.BUDGET: Kind.TASK_BUDGET,
 }
+
+
+def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
+    """The tasks with a need of each kind, the longest wait first."""
+    tasks, reviewers = source.board.tasks, [agent for agent in source.agents if _can_review(agent)]
+    found: dict[Kind, list[str]] = {kind: [] for kind in Kind}
+    for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
+        if kind := _kind(name, source, reviewers):
+            found[kind].append(name)
+        if number % TASKS_PER_SLICE == 0:
+            yield
+    return {kind: sorted(names, key=lambda name: tasks[name].since_ms) for kind, names in found.items()}
 
 
 def _kind(name: str, source: Source, reviewers: list[LocalAgent]) -> Kind | None:

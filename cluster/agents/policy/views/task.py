@@ -13,7 +13,7 @@ from cluster.agents.policy.usage import BudgetUse, Used, task_budget_use, used, 
 from cluster.agents.policy.views.cards import Action, Badge, Card, TaskLink, Tone, actions_for, card, link
 from cluster.agents.policy.views.highlight import visible
 from cluster.agents.policy.views.markdown import Node, link_address, markdown_tree
-from cluster.agents.policy.views.needs import Kind, Need, Needs, Request, request_of
+from cluster.agents.policy.views.needs import Kind, Need, Request, needs_of, request_of
 from cluster.agents.policy.views.queue import CheckRow, check_row
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Activity, Source
@@ -33,7 +33,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
     """The work that was handed in last. It stays when the task is opened again.
 
     Attributes:
-        reviewed: what a verdict must name: the ``commit``, or else the ``evidence``.
+        reviewed: what a verdict must name: the ``commit``, or else the evidence exactly. It is not for display.
         holds: why only a person may approve it.
         remarks: what the submission gate points out to the reviewer.
         approvals: how many it has, of ``approvals_needed``. That of an operator is enough by itself.
@@ -125,7 +125,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to ``GET view/task``. Lists are oldest first.
 
     Attributes:
-        title: as it is written, to be edited. The same holds for ``text``, and ``body`` is its Markdown tree.
+        title: in full, to be edited. So is ``text``, and ``body`` is its Markdown tree.
         source: where the task comes from. ``source_url`` is set if that is an address to which the page may link.
         outside: a stranger may have written its text.
         cause: why it waits, or what has become of it.
@@ -183,8 +183,8 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
     task = tasks[name]
     body = yield from markdown_tree(task.text)
     dependents = [other for other, each in tasks.items() if name in each.after]
-    yield
-    needs, asked, read = Needs(source), status.question(task), task.messages_read or 0
+    needs = yield from needs_of(source)
+    asked, read = status.question(task), task.messages_read or 0
     return TaskView(
         project=source.project,
         now_ms=source.now_ms,
@@ -203,7 +203,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         after=[link(each, source) for each in task.after],
         dependents=[link(each, source) for each in dependents[:LINKS_SHOWN]],
         dependents_total=len(dependents),
-        submission=_submission(task, source),
+        submission=_submission(name, source),
         attempts=[*map(_ended, task.attempts or ()), *_running(name, source)],
         earlier_attempts=max(0, task.used.attempts - len(task.attempts or ())) if task.used else 0,
         failures=task.failures,
@@ -241,7 +241,8 @@ def _cause(name: str, source: Source) -> str | None:
             return why
 
 
-def _submission(task: BoardTask, source: Source) -> Submission | None:
+def _submission(name: str, source: Source) -> Submission | None:
+    task = source.board.tasks[name]
     if not task.commit and not task.evidence:
         return None
     rules, is_handed_in = source.board.rules, task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED)
@@ -256,7 +257,7 @@ def _submission(task: BoardTask, source: Source) -> Submission | None:
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,
-        command=status.diff_command(task, rules.target) if task.commit else None,
+        command=status.diff_command(name) if task.commit else None,
     )
 
 

@@ -8,21 +8,23 @@ from __future__ import annotations
 
 import heapq
 from collections import defaultdict
+from collections.abc import Sequence
 
 import msgspec
+from msgspec.structs import astuple, replace
 
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import BudgetUse, Used, budget_setting, budget_text, budget_use, task_budget_use, used
 from cluster.agents.policy.usage import used_by as used_by_task
 from cluster.agents.policy.views.cards import TaskLink, link
-from cluster.agents.policy.views.slices import Sliced
+from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced
 from cluster.agents.policy.views.source import Source
 from swoosh import budgets
-from swoosh.state import BoardTask, TaskState, Usage, UsageTotal
+from swoosh.state import Attempt, BoardTask, TaskRules, TaskState, Usage, UsageTotal
 
 SHOWN, SHOWN_MAX = 20, 1_000
 AGENTS_SHOWN = 200
-_TASKS_PER_SLICE = 100
+_ATTEMPTS_PER_SLICE = 2_000
 
 
 class DayUsage(msgspec.Struct, frozen=True):
@@ -87,37 +89,48 @@ def today(source: Source) -> tuple[Used, BudgetUse | None]:
     return so_far, budget_use(source.board.rules.day_budget, so_far)
 
 
+def task_budget(rules: TaskRules) -> TaskBudget | None:
+    """The budget of each task, if there is one."""
+    budget = rules.task_budget
+    return (
+        TaskBudget(budget.tokens, budget.cost_micros, budget_text(budget), budget_setting(budget)) if budget else None
+    )
+
+
 def usage_view(source: Source, limit: int = SHOWN) -> Sliced[UsageView]:
     """The usage of a project, with its ``limit`` costliest tasks."""
     usage, tasks, budget = source.snapshot.usage, source.board.tasks, source.board.rules.task_budget
-    by_agent: defaultdict[str, UsageTotal] = defaultdict(UsageTotal)
+    attempts: defaultdict[str, list[Attempt]] = defaultdict(list)
     running: defaultdict[str, list[BoardTask]] = defaultdict(list)
     earlier, costs = UsageTotal(), {}
-    for name, task in tasks.items():
-        if not task.used and task.state != TaskState.CLAIMED:
-            continue
-        parts = [(each.agent, budgets.total_of(each)) for each in task.attempts or ()]
-        if task.state == TaskState.CLAIMED:
-            parts.append((task.agent, UsageTotal(task.so_far or Usage())))
-            running[task.agent].append(task)
-        for agent, part in parts:
-            by_agent[agent] = budgets.summed([by_agent[agent], part])
-        if task.used and task.used.attempts > len(task.attempts or ()):
-            earlier = budgets.summed([earlier, _rest(task.used, budgets.summed(part for _, part in parts))])
-        costs[name] = _cost(task.used or UsageTotal())
-        if len(costs) % _TASKS_PER_SLICE == 0:
+    for number, (name, task) in enumerate(tasks.items(), 1):
+        for attempt in task.attempts or ():
+            attempts[attempt.agent].append(attempt)
+        if task.used:
+            costs[name] = _cost(task.used)
+            if task.used.attempts > len(task.attempts or ()):
+                earlier = budgets.summed([earlier, _no_longer_kept(task, task.used)])
+        if number % TASKS_PER_SLICE == 0:
             yield
+    claimed = source.in_state(TaskState.CLAIMED).values()
+    for task in claimed:
+        running[task.agent].append(task)
+    by_agent = {}
+    for agent in {**attempts, **running}:
+        parts, ended = [UsageTotal(task.so_far or Usage()) for task in running[agent]], attempts[agent]
+        for start in range(0, len(ended), _ATTEMPTS_PER_SLICE):
+            parts.append(_total(ended[start : start + _ATTEMPTS_PER_SLICE]))
+            yield
+        by_agent[agent] = budgets.summed(parts)
     used_today, day_budget = today(source)
     agents = heapq.nlargest(AGENTS_SHOWN, sorted(by_agent), key=lambda agent: _cost(by_agent[agent]))
     return UsageView(
         project=source.project,
         now_ms=source.now_ms,
-        total=used(usage.total, source.in_state(TaskState.CLAIMED).values()),
+        total=used(usage.total, claimed),
         today=used_today,
         day_budget=day_budget,
-        task_budget=TaskBudget(budget.tokens, budget.cost_micros, budget_text(budget), budget_setting(budget))
-        if budget
-        else None,
+        task_budget=task_budget(source.board.rules),
         resets_ms=budgets.next_day_ms(source.now_ms),
         days=[
             DayUsage(day, used_today if day == budgets.day_of(source.now_ms) else used(usage.days[day]))
@@ -139,12 +152,26 @@ def _cost(total: UsageTotal) -> tuple[int, int, int]:
     return total.usage.cost_micros or 0, total.usage.tokens or 0, total.duration_ms
 
 
-def _rest(whole: UsageTotal, kept: UsageTotal) -> UsageTotal:
-    """What is left of a total without a part of it. A figure that only the part has reported is unknown."""
+def _total(attempts: Sequence[Attempt]) -> UsageTotal:
+    """The same as ``budgets.summed`` of their totals, but several times faster."""
+    usages = [each.usage for each in attempts]
+    figures = ([each for each in column if each is not None] for column in zip(*map(astuple, usages), strict=True))
+    return UsageTotal(
+        Usage(*(sum(known) if known else None for known in figures)),
+        len(attempts),
+        sum(max(0, each.ended_ms - each.started_ms) for each in attempts),
+        sum(each.tokens is None for each in usages),
+        sum(each.cost_micros is None for each in usages),
+    )
+
+
+def _no_longer_kept(task: BoardTask, whole: UsageTotal) -> UsageTotal:
+    """What a task has used besides its kept and running attempts. A figure that only those reported is unknown."""
+    kept = budgets.summed([_total(task.attempts or ()), UsageTotal(task.so_far or Usage())])
     attempts, left = whole.attempts - kept.attempts, budgets.growth(kept.usage, whole.usage)
     without_tokens, without_cost = whole.without_tokens - kept.without_tokens, whole.without_cost - kept.without_cost
     if without_tokens >= attempts:
         left = Usage(cost_micros=left.cost_micros)
     if without_cost >= attempts:
-        left = msgspec.structs.replace(left, cost_micros=None)
+        left = replace(left, cost_micros=None)
     return UsageTotal(left, attempts, max(0, whole.duration_ms - kept.duration_ms), without_tokens, without_cost)
