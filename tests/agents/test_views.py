@@ -246,6 +246,13 @@ def test_a_task_shows_its_history_and_the_running_attempt():
     assert view("task", source(tasks, **SPENT), task="docs").cause.endswith("at 00:00 UTC; after parser")
 
 
+def test_questions_and_notes_are_markdown_but_a_permission_is_not():
+    board = source(TROUBLED | {"noted": task("DONE", note="*Done*")})
+    found = {name: view("task", board, task=name) for name in ("asked", "asks", "wants", "noted")}
+    assert [len(each.question_body) for each in found.values()] == [1, 1, 0, 0]
+    assert found["noted"].note_body[0].children[0].tag == "em"
+
+
 def test_a_task_of_an_older_statechart_has_its_verdicts_and_an_unknown_usage():
     found = view("task", source({"old": task("MERGED", verdicts={"key": Verdict("approve", "Fine")})}), task="old")
     assert [(each.reason, each.given_ms) for each in found.verdicts] == [("Fine", None)]

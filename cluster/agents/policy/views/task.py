@@ -19,7 +19,17 @@ from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Activity, Source
 from swoosh import budgets
 from swoosh.client.check_status import CheckStatus, check_status
-from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, PastVerdict, TaskState, Usage, UsageTotal
+from swoosh.state import (
+    Attempt,
+    AttemptOutcome,
+    AttemptRole,
+    BoardTask,
+    PastVerdict,
+    RequestKind,
+    TaskState,
+    Usage,
+    UsageTotal,
+)
 
 LINKS_SHOWN = 100
 _TONES: dict[str, Tone] = {
@@ -132,6 +142,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
         need: what it needs from a person.
         question: the one with which its last attempt has ended, until it is answered.
         request: what its running agent waits for.
+        question_body: the Markdown tree of either kind of question. ``note_body`` is that of the submission's note.
         after: the tasks that come first. ``dependents`` are the first of the ``dependents_total`` that come after it.
         earlier_attempts: how many attempts and reviews are no longer kept. ``used`` includes them.
         checks: those that included its last submission.
@@ -154,10 +165,12 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     need: Need | None
     question: str | None
     request: Request | None
+    question_body: list[Node | str]
     after: list[TaskLink]
     dependents: list[TaskLink]
     dependents_total: int
     submission: Submission | None
+    note_body: list[Node | str]
     attempts: list[AttemptRow]
     earlier_attempts: int
     failures: int
@@ -185,6 +198,10 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
     dependents = [other for other, each in tasks.items() if name in each.after]
     needs = yield from needs_of(source)
     asked, read = status.question(task), task.messages_read or 0
+    request, submission = request_of(task), _submission(name, source)
+    asked_now = request.text if request and request.kind == RequestKind.QUESTION else None
+    question_body = yield from markdown_tree(asked or asked_now or "")
+    note_body = yield from markdown_tree((submission.note if submission else None) or "")
     return TaskView(
         project=source.project,
         now_ms=source.now_ms,
@@ -199,11 +216,13 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         cause=_cause(name, source),
         need=needs.of(name),
         question=asked and visible(asked),
-        request=request_of(task),
+        request=request,
+        question_body=question_body,
         after=[link(each, source) for each in task.after],
         dependents=[link(each, source) for each in dependents[:LINKS_SHOWN]],
         dependents_total=len(dependents),
-        submission=_submission(name, source),
+        submission=submission,
+        note_body=note_body,
         attempts=[*map(_ended, task.attempts or ()), *_running(name, source)],
         earlier_attempts=max(0, task.used.attempts - len(task.attempts or ())) if task.used else 0,
         failures=task.failures,
