@@ -81,6 +81,12 @@ def test_the_activity_is_the_latest_deed_and_is_scrubbed(tmp_path):
     ]
 
 
+def test_a_burst_of_lines_is_kept_whole(tmp_path):
+    lines = [f"line {number} of a long listing" for number in range(5_000)]
+    entries = entries_of(write(tmp_path, "a.1", *map(Printed, lines)))
+    assert "".join(entry.text for entry in entries).splitlines() == lines
+
+
 def test_a_long_text_keeps_its_ends_and_no_half_of_a_secret(tmp_path):
     for length in (1_000, 3_000):
         [entry] = entries_of(
@@ -158,17 +164,18 @@ def test_each_call_of_a_real_agent_has_its_result(tmp_path, name):
     assert [each.text for each in entries if each.kind is Kind.MESSAGE] == ["The note is written.\nIt has one line."]
 
 
-@pytest.mark.parametrize(
-    ("name", "record", "code"),
-    [
-        ("codex", {"type": "item.completed", "item": {"id": "7", "type": "command_execution", "aggregated_output": "no", "exit_code": 2}}, 2),
-        ("gemini", {"type": "tool_result", "tool_id": "7", "status": "error", "error": {"message": "no"}}, None),
-        ("opencode", {"type": "tool_use", "part": {"tool": "bash", "callID": "7", "state": {"output": "no", "metadata": {"exit": 2}}}}, 2),
-        ("opencode", {"type": "tool_use", "part": {"tool": "read", "callID": "7", "state": {"status": "error", "error": "no"}}}, None),
-    ],
-)  # fmt: skip
-def test_a_failed_tool_is_a_failed_result(name, record, code):
-    assert list(AGENTS[name](name).events(record, 0))[-1] == ToolResult("7", "no", True, code)
+def test_a_failed_tool_is_a_failed_result():
+    def result(name, **record):
+        return list(AGENTS[name](name).events(record, 0))[-1]
+
+    def opencode(**state):
+        return result("opencode", type="tool_use", part={"tool": "bash", "callID": "7", "state": state})
+
+    command = {"id": "7", "type": "command_execution", "aggregated_output": "no", "exit_code": 2}
+    exited, failed = ToolResult("7", "no", True, 2), ToolResult("7", "no", True)
+    assert result("codex", type="item.completed", item=command) == exited
+    assert result("gemini", type="tool_result", tool_id="7", status="error", error={"message": "no"}) == failed
+    assert (opencode(output="no", metadata={"exit": 2}), opencode(status="error", error="no")) == (exited, failed)
 
 
 def test_an_edit_becomes_a_diff():

@@ -12,7 +12,7 @@ from swoosh.state import AgentRequest, AttemptCause, Usage
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """The agent says something. A ``fragment`` is a piece of a message, which other fragments may continue."""
+    """The agent says something. Fragments in a row are one message; a whole message, also an empty one, ends it."""
 
     text: str
     fragment: bool = False

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.adapters import events
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.text import clean, one_line
 from cluster.agents.transcripts.entries import Entry, Kind
 from cluster.agents.transcripts.files import entries_beside
 from cluster.agents.transcripts.scrubbing import Scrubber
@@ -26,8 +26,8 @@ CONTINUED_BYTES_MAX = 32 << 10
 """When the pieces of a message have reached this size, the next piece begins a new entry."""
 FILE_BYTES_MAX, END_BYTES = 64 << 20, 8 << 20
 """Of a longer transcript, the file keeps the first entry and the last ``END_BYTES``."""
-GATHER_SECONDS = 0.05
-"""For so long, fragments and lines of output are gathered into one entry."""
+GATHER_SECONDS, GATHER_CHARS = 0.05, 16_000
+"""Fragments and lines of output are gathered into one entry for so long, or up to this length."""
 ACTIVITY_CHARS = 200
 _SUBJECT_CHARS, _NAME_CHARS, _CHOICES_MAX, _CUT_CHARS = 4_000, 200, 20, 4_000
 _SHORTENED = "SWOOSH has left out the middle of this transcript, because it was too long."
@@ -56,8 +56,8 @@ class TranscriptWriter:
         """What the agent is doing now, in one scrubbed line."""
         self._kind: Kind | None = None
         """The kind of the text that may still be continued."""
-        self._waiting: list[str] = []
-        """Its pieces that are not written yet."""
+        self._waiting = ""
+        """What is not written of it yet."""
         self._written, self._written_bytes = "", 0
         """The end of what is written of it, and the size of the entries that continue each other."""
         self._unshown = ""
@@ -103,8 +103,9 @@ class TranscriptWriter:
     def _gather(self, kind: Kind, text: str, *, is_piece: bool) -> None:
         if kind is not self._kind or not is_piece:
             self.close()
-        self._kind = kind
-        self._waiting.append(text)
+        if self._waiting and len(self._waiting) + len(text) > GATHER_CHARS:
+            self._flush(is_complete=len(self._waiting) > TEXT_CHARS_MAX)  # no secret is one word of that length
+        self._kind, self._waiting = kind, self._waiting + text
         if is_piece:
             self._timer = self._timer or self._clock.call_later(GATHER_SECONDS, self._flush)
         else:
@@ -113,9 +114,9 @@ class TranscriptWriter:
     def _flush(self, *, is_complete: bool = False) -> None:
         if self._timer:
             self._timer.cancel()
-        text, self._timer = "".join(self._waiting), None
+        text, self._timer = self._waiting, None
         length = len(text) if is_complete else self._scrubber.finished_length(text)
-        self._waiting = [text[length:]]
+        self._waiting = text[length:]
         if self._kind is None or not length:
             return
         text = self._scrubbed(text[:length], before=self._written)
@@ -126,10 +127,11 @@ class TranscriptWriter:
             self._written_bytes * continues + size,
         )
         if self._kind is not Kind.THINKING:
-            lines, _, self._unshown = (self._unshown + text).rpartition("\n")
+            lines, _, rest = (self._unshown + text).rpartition("\n")
             self._show_lines(lines)
+            self._unshown = rest[:_SUBJECT_CHARS]
             latest = self._written.rstrip().rpartition("\n")[2] if self._kind is Kind.OUTPUT else self._written
-            self.activity = one_line(latest[: 4 * ACTIVITY_CHARS])[:ACTIVITY_CHARS] or self.activity
+            self._note_activity(latest)
 
     def _entry(self, event: events.Event) -> Entry | None:
         now, scrubbed = self._now_ms(), self._scrubbed
@@ -187,8 +189,13 @@ class TranscriptWriter:
                 words = entry.text
             case _:
                 return
-        self.activity = one_line(words[: 4 * ACTIVITY_CHARS])[:ACTIVITY_CHARS] or self.activity
+        self._note_activity(words)
         self._show_lines(words)
+
+    def _note_activity(self, text: str) -> None:
+        """Joining lines and cutting can give a text the form of a secret, so it is cleaned once more for the log."""
+        line = one_line(text[: 4 * ACTIVITY_CHARS])[:ACTIVITY_CHARS]
+        self.activity = clean(line)[:ACTIVITY_CHARS] or self.activity
 
     def _show_lines(self, text: str) -> None:
         if self._show:

@@ -35,7 +35,7 @@ export class Rows {
     const drawn = new Map();
     for (const { first, result, isLast } of paired(entries)) {
       const key = `${first.at} ${first.entry.kind} ${first.entry.time_ms}`;
-      const row = this.#drawn.get(key) ?? { node: element("li", { class: `transcript-row transcript-${first.entry.kind}` }), isOpen: false };
+      const row = this.#drawn.get(key) ?? { node: element("li", { key, class: `transcript-row transcript-${first.entry.kind}` }), isOpen: false };
       const isPending = areLive && first.entry.kind === "call" && !result && (isLast || Boolean(first.entry.call));
       const state = [first.entry.text?.length, Boolean(result), isPending, row.isOpen].join();
       if (state !== row.state) {

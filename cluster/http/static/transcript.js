@@ -70,11 +70,12 @@ class Transcript {
     this.#wake();
   }
 
-  /** Reads on, for as long as there may be more and the page has room for it. */
+  /** Reads on, for as long as there may be more, and the reader is near it or the page has room for it. */
   async run() {
     for (await shown(); !this.#isStopped; await shown()) {
       const mayHaveMore = this.#isRunning || this.#isStale || this.#isBehind;
-      if (mayHaveMore && (this.#follows || !this.#isFull || this.#below < NEAR_PIXELS)) {
+      const isWanted = this.#follows || this.#below < NEAR_PIXELS || !(this.#isFull || this.#isBehind);
+      if (mayHaveMore && isWanted) {
         await this.#readLater();
         await sleep(this.#failure ? RETRY_MS : GAP_MS);
       } else await new Promise((done) => (this.#wake = done));

@@ -28,7 +28,10 @@ from tests.helpers.page import accepted, assert_accessible, visit
 from tests.helpers.transcripts import GITHUB_TOKEN, write
 
 pytestmark = [pytest.mark.system, pytest.mark.asyncio(loop_scope="module")]
-HOSTILE = "<img src=x onerror=alert(1)><script>alert(2)</script> [a](javascript:alert(3)) ![b](https://evil.example/b) \x1b[2J"
+HOSTILE = (
+    "<img src=x onerror=alert(1)><script>alert(2)</script> [a](javascript:alert(3)) ![b](https://evil.example/b) "
+    "\x1b[2J"
+)
 
 
 def adds(up, name, *events):
