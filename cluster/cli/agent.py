@@ -29,7 +29,8 @@ def _named(_: click.Context, __: click.Parameter, name: str) -> str:
     "--agent",
     "known",
     metavar="NAME",
-    help="claude, codex, gemini or opencode, instead of COMMAND. Flags may follow: 'claude --model opus'.",
+    help="claude, codex, gemini or opencode, instead of COMMAND. Flags may follow: 'claude --model opus'. "
+    "Any agent that speaks ACP: 'acp gemini --acp'.",
 )
 @click.option("--count", type=click.IntRange(1, 100), default=1, show_default=True, help="How many agents to run.")
 @click.option("--name", default="", callback=_named, help="Default: that of the program, with a number.")

@@ -12,8 +12,9 @@ from cluster.runtime.clock import SystemClock
 
 @click.command(epilog="Example: swoosh doctor ~/atlas")
 @click.argument("repository", type=FOLDER, default=Path())
+@click.option("--agent", metavar="NAME", help="Check only this agent, as `swoosh up` takes it: 'acp gemini --acp'.")
 @output_option
-def doctor(repository: Path, output: str) -> None:
+def doctor(repository: Path, agent: str | None, output: str) -> None:
     """Check whether agents can work here and say how to fix what is missing.
 
     It looks at git, the sandbox, agents, logins and ports. It spends no tokens, so it sees that an agent has a login,
@@ -22,7 +23,7 @@ def doctor(repository: Path, output: str) -> None:
     from cluster.agents.local.doctor import Level, examine
 
     try:
-        found = run(examine(repository.absolute(), SystemClock()))
+        found = run(examine(repository.absolute(), SystemClock(), agent))
     except OSError as error:
         fail(str(error))
     show(output, found, ("TOPIC", "RESULT", "DETAILS"), [(each.topic, each.level, each.text) for each in found])

@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from cluster.agents import process
 from cluster.agents.adapters.claude import Claude
 from cluster.agents.adapters.opencode import OpenCode
 from cluster.agents.adapters.plain import Plain
@@ -15,15 +16,16 @@ from cluster.agents.runner.launcher import ARGUMENT_BYTES_MAX, ProcessLauncher
 from cluster.agents.transcripts import files
 from cluster.runtime.clock import SystemClock
 from swoosh.hashing import digest_file
-from swoosh.state import AttemptCause, AttemptRole
+from swoosh.state import AttemptCause, AttemptRole, Usage
 from tests.helpers import recordings
-from tests.helpers.launching import Folder, job
+from tests.helpers.launching import Folder, entries, job, until
 
 
 @pytest.fixture
 def workspace(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("CLAUDE_CONFIG_DIR", raising=False)
+    monkeypatch.setattr(process, "LOOK_SECONDS", 0.01)
     return Folder(tmp_path)
 
 
@@ -151,3 +153,90 @@ async def test_only_the_newest_transcripts_are_kept(workspace, tmp_path, monkeyp
 
 def test_a_run_that_never_started_has_a_hash_too(workspace):
     assert prepare(workspace, sh("true")).transcript_hash == digest_file([])
+
+
+# --- messages and follow-ups ------------------------------------------------------------------------------------------
+
+TAKE = """take() { read -r line && printf '%s\\n' "$line" | tee -a taken | sed 's/^{/{"isReplay": true, /'; }\n"""
+
+
+def result(reply, tokens=100, **more):
+    """The command with which a stand-in for Claude Code ends a turn."""
+    used = {"modelUsage": {"m": {"inputTokens": tokens}}, "total_cost_usd": tokens / 1_000}
+    return f"echo '{json.dumps({'type': 'result', 'session_id': 's-1', 'result': reply, **used, **more})}'"
+
+
+def taken(workspace):
+    return [json.loads(line)["message"]["content"] for line in (workspace.folder / "taken").read_text().splitlines()]
+
+
+async def test_a_message_reaches_claude_while_it_runs_and_its_input_then_ends(workspace):
+    execution = prepare(workspace, claude(workspace, f"{TAKE} take; take; {result('Done.')}; cat"))
+    running = asyncio.ensure_future(execution.run())
+    await until(lambda: execution.tell("/clear"), running)
+    assert (await running).reply == "Done." and not execution.tell("Too late")
+    prompt, message = taken(workspace)
+    assert prompt == "# Write a note\n" and "\n/clear\n" in message and not message.startswith("/")
+    assert [each["kind"] for each in entries(execution)] == ["prompt", "person", "message"]
+
+
+async def test_a_message_that_claude_did_not_take_before_its_end_starts_it_again(workspace):
+    script = f"""{TAKE} take
+    case "$*" in *"--resume s-1"*) {result("Second.", 250)};; *) read -r dropped; {result("First.")};; esac"""
+    execution = prepare(workspace, claude(workspace, script))
+    running = asyncio.ensure_future(execution.run())
+    await until(lambda: execution.tell("In Frisian"), running)
+    assert (await running).reply == "Second." and execution.usage.input_tokens == 250
+    assert "In Frisian" in taken(workspace)[1] and "# Write a note" in taken(workspace)[1]
+
+
+async def test_the_cost_of_claude_is_known_before_its_end(workspace):
+    answer = {"type": "control_response", "response": {"response": {"text": "Estimated cost:   $1.25\nMore"}}}
+    (workspace.folder / "answer").write_text(json.dumps(answer) + "\n")
+    script = f"""{TAKE} take; echo '{{"type": "assistant"}}'; head -n 1 | grep -q get_session_cost && cat answer
+    take; {result("Done.", 1_251)}"""
+    execution = prepare(workspace, claude(workspace, script))
+    running = asyncio.ensure_future(execution.run())
+    await until(lambda: execution.usage.cost_micros == 1_250_000, running)
+    assert execution.tell("End") and (await running).reply == "Done." and execution.usage.cost_micros == 1_251_000
+
+
+@pytest.mark.parametrize(
+    ("resumed", "reply", "used"),
+    [
+        (result("Resumed.", 250), "Resumed.", 150),
+        (result("Resumed.", 70), "Resumed.", 70),
+        (result("No conversation found", 0, is_error=True), "New.", 100),
+    ],
+    ids=["usage of the session", "usage of the run", "lost session"],
+)
+async def test_a_follow_up_continues_the_session_and_the_transcript(workspace, resumed, reply, used):
+    adapter = claude(workspace, f'case "$*" in *"--resume s-1"*) {resumed};; *) {result("New.")};; esac')
+    launcher = ProcessLauncher(adapter, workspace.folder.parent / "logs", SystemClock())
+    await launcher.prepare(job(), workspace).run()
+    execution = launcher.prepare(job(prompt="Again", is_follow_up=True), workspace)
+    assert (await execution.run()).reply == reply
+    assert execution.usage == Usage(input_tokens=used, cost_micros=used * 1_000)
+    texts = [each["text"] for each in entries(execution)]
+    assert texts[:3] == ["# Write a note\n", "New.", "Again"] and texts[-1] == reply
+    assert json.loads(execution.transcript.read_text().splitlines()[0])["result"] == "New."
+
+
+async def test_the_reply_of_a_follow_up_has_nothing_of_the_run_before(workspace):
+    await prepare(workspace, sh("printf 'QUESTION: Why?'")).run()
+    execution = prepare(workspace, sh("echo Done."), job(is_follow_up=True))
+    assert not execution.tell("A command takes no messages")
+    assert (await execution.run()).reply == "Done.\n" and execution.transcript.read_text() == "QUESTION: Why?\nDone.\n"
+
+
+async def test_no_secret_of_the_environment_leaves_a_run(workspace, monkeypatch):
+    monkeypatch.setenv("SOME_TOKEN", "very-private-value")
+    execution = prepare(workspace, sh("echo it is $SOME_TOKEN"))
+    assert (await execution.run()).reply == "it is [REDACTED]\n" and execution.activity == "it is [REDACTED]"
+
+
+async def test_a_prompt_may_be_larger_than_a_pipe_whether_it_is_read_or_not(workspace):
+    about = job(prompt="é" * 100_000)
+    await prepare(workspace, claude(workspace, f"head -n 1 > taken; {result('Done.')}"), about).run()
+    assert taken(workspace) == [about.prompt]
+    assert (await prepare(workspace, claude(workspace, result("Done.")), about).run()).reply == "Done."

@@ -1,9 +1,12 @@
 """For tests of the launcher and the adapters: a job, and a workspace that is only a folder."""
 
+import asyncio
+import json
 import os
 from dataclasses import replace
 
 from cluster.agents.interfaces import Command, Identity, Job
+from cluster.agents.transcripts.files import entries_beside
 from swoosh.state import AttemptRole
 
 
@@ -23,3 +26,16 @@ class Folder:
     def command(self, words, *, writable=()):
         self.writable = writable
         return Command(tuple(words), self.folder, {**os.environ, "PWD": str(self.folder)})
+
+
+def entries(execution):
+    """The readable transcript of a run."""
+    return [json.loads(line) for line in entries_beside(execution.transcript).read_text().splitlines()]
+
+
+async def until(holds, running):
+    """What ``holds`` returns, once that is true. The run must not end before."""
+    while not (found := holds()):
+        assert not running.done(), running.result()
+        await asyncio.sleep(0.005)
+    return found

@@ -16,7 +16,7 @@ from typing import Any, ClassVar
 from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Event, Message, Progress, Thinking, ToolCall, ToolResult, Used
-from cluster.agents.adapters.structured import CodingAgent, LoginProbe, state_folder, total
+from cluster.agents.adapters.structured import CodingAgent, LoginProbe, Sessions, state_folder, total
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -54,6 +54,7 @@ class Codex(CodingAgent):
         r"|We['’]re currently experiencing high demand|Selected model is at capacity",
     }
     mcp = McpClient(name, (name,), ".codex/config.toml", servers="mcp_servers", entry=_mcp_entry)
+    sessions = Sessions("thread_id", "resume", counts_earlier_runs=True)
 
     @staticmethod
     def state() -> tuple[Path, ...]:
@@ -72,7 +73,7 @@ class Codex(CodingAgent):
             *(self.program, "exec", *self.flags),
             *(() if has_sandbox else ("--sandbox", "workspace-write")),
             *(() if self.has("--json") else ("--json",)),
-            "-",
+            *(*self.resume_words, "-"),
         )
         is_confined = not has_sandbox and not any("network_access" in each for each in settings)
         return Invocation(words, writable=self.state(), note=_NO_NETWORK if job.check and is_confined else None)

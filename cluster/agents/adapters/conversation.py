@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster.agents.adapters.base import Reader
 from cluster.agents.adapters.events import Event
 from cluster.agents.interfaces import Job
 from cluster.agents.process import Pipes
 from cluster.runtime.clock import Clock
+from cluster.runtime.together import end_all
 from swoosh.state import AgentRequest
 
 
@@ -62,6 +66,22 @@ class Conversation(ABC):
     def answer(self, number: int, answer: str) -> str | None:
         """Pass on the answer to a request. Returns it in words, or None if the program does not wait for it."""
         return None
+
+
+@asynccontextmanager
+async def talking(reader: Reader, context: Context) -> AsyncIterator[Pipes | None]:
+    """If the reader is a conversation, hold that while the block runs the program, and yield its pipes."""
+    if not isinstance(reader, Conversation):
+        yield None
+        return
+    talk = asyncio.ensure_future(reader.talk(context))
+    try:
+        yield reader.pipes
+        reader.hang_up()
+        await talk
+    finally:
+        reader.pipes.close()
+        await end_all([talk])
 
 
 def introduced(*messages: str) -> str:

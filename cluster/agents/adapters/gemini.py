@@ -15,7 +15,7 @@ from typing import ClassVar
 from cluster.agents.adapters.base import Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Error, Event, Message, Progress, ToolResult, Used
-from cluster.agents.adapters.structured import CodingAgent, LoginProbe, check_commands, state_folder, total
+from cluster.agents.adapters.structured import CodingAgent, LoginProbe, Sessions, check_commands, state_folder, total
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -52,6 +52,7 @@ class Gemini(CodingAgent):
         AttemptCause.OUTAGE: rf"{_FATAL}.*(?:\(Status: 5\d\d\)|fetch failed)",
     }
     mcp = McpClient(name, (name,), ".gemini/settings.json", instructions="GEMINI.md")
+    sessions = Sessions("session_id", "--resume")
 
     @staticmethod
     def state() -> tuple[Path, ...]:
@@ -84,7 +85,7 @@ class Gemini(CodingAgent):
                 words += ["--policy", str(state / "policies")]
         if not self.has("--approval-mode", "--yolo", "-y"):
             words += ["--approval-mode", "auto_edit" if job.role is AttemptRole.WORK else "default"]
-        return Invocation((*words, "--skip-trust", *self.flags), writable=(state,), note=note)
+        return Invocation((*words, "--skip-trust", *self.resume_words, *self.flags), writable=(state,), note=note)
 
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means."""

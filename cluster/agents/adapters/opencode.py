@@ -16,7 +16,15 @@ from typing import Any, ClassVar
 from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
 from cluster.agents.adapters.events import Error, Event, Message, Progress, Thinking, ToolResult, Used
-from cluster.agents.adapters.structured import CodingAgent, LoginProbe, check_commands, micros, state_folder, total
+from cluster.agents.adapters.structured import (
+    CodingAgent,
+    LoginProbe,
+    Sessions,
+    check_commands,
+    micros,
+    state_folder,
+    total,
+)
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -54,6 +62,7 @@ class OpenCode(CodingAgent):
         },
         edits_outside_its_folder=True,
     )
+    sessions = Sessions("sessionID", "--session")
 
     @staticmethod
     def state() -> tuple[Path, ...]:
@@ -76,7 +85,7 @@ class OpenCode(CodingAgent):
             *(() if self.has("--print-logs") else ("--print-logs",)),
             *(() if self.has("--log-level") else ("--log-level", "ERROR")),
             *(() if self.has("--title") else (f"--title=SWOOSH {job.log_name}",)),  # saves a request for a title
-            *self.flags,
+            *(*self.resume_words, *self.flags),
         )
         variables = {_SETTINGS: os.environ.get(_SETTINGS) or json.dumps(settings)}
         return Invocation(words, variables, self.state(), note, insertions=dict.fromkeys(_PROJECT_FILES, _SCHEMA))

@@ -17,11 +17,14 @@ from cluster.agents.policy.text import short_line
 
 AGENTS: dict[str, type[CodingAgent]] = {agent.name: agent for agent in (Claude, Codex, Gemini, OpenCode)}
 NAMES = tuple(AGENTS)
+ACP = "acp"
 MCP_CLIENTS = (*(agent.mcp for agent in AGENTS.values()), CURSOR, VSCODE)
 
 
 def adapter_for(spec: str) -> Adapter:
     """The adapter for a value of ``--agent``: a name, and any flags for the agent, as in ``claude --model opus``.
+
+    The name ``acp`` takes a whole command instead, as in ``acp gemini --acp``.
 
     Raises:
         ValueError: the agent is unknown or not installed, or the flags cannot be used.
@@ -30,9 +33,14 @@ def adapter_for(spec: str) -> Adapter:
         name, *flags = shlex.split(spec) or [""]
     except ValueError:
         raise ValueError(f"--agent {short_line(spec)}: a quotation mark is not closed") from None
+    if name == ACP:
+        from cluster.agents.adapters.acp.adapter import Acp
+
+        return Acp(flags, AGENTS)
     if name not in AGENTS:
         raise ValueError(
             f"there is no adapter for the agent {short_line(name)!r}; choose one of {', '.join(NAMES)}, "
+            "use 'acp COMMAND' for an agent that speaks the Agent Client Protocol, "
             "or run any other program with `swoosh agent -- COMMAND`"
         )
     agent, program = AGENTS[name], shutil.which(name)

@@ -95,7 +95,7 @@ class CodingAgent(ABC):
     messages: ClassVar[KnownMessages]
     """What it prints about logins, limits and outages when it prints no events."""
     mcp: ClassVar[McpClient]
-    sessions: ClassVar[Sessions | None] = None
+    sessions: ClassVar[Sessions]
 
     def __init__(self, program: str, flags: Sequence[str] = (), resumed: Session | None = None) -> None:
         self.program, self.flags, self.resumed = program, tuple(flags), resumed
@@ -134,7 +134,7 @@ class CodingAgent(ABC):
     @property
     def resume_words(self) -> tuple[str, ...]:
         """The arguments that make it continue the session ``resumed``, if there is one."""
-        return (self.sessions.word, self.resumed.id) if self.sessions and self.resumed else ()
+        return (self.sessions.word, self.resumed.id) if self.resumed else ()
 
     def has(self, *names: str) -> bool:
         """Whether the user has given one of these flags."""
@@ -196,7 +196,7 @@ class EventReader:
 
     def _notice(self, record: Mapping[str, object], now_ms: int) -> None:
         """Note what a line of JSON says besides its events."""
-        found = record.get(self._agent.sessions.key) if self._agent.sessions else None
+        found = record.get(self._agent.sessions.key)
         if self._session_id is None and isinstance(found, str) and _SESSION_ID.fullmatch(found):
             self._session_id = found
 
@@ -232,7 +232,7 @@ class EventReader:
     def _of_this_run(self, reported: Usage) -> Usage:
         """Take the earlier runs out of a session's usage, unless it is too low to include them."""
         agent = self._agent
-        if not (agent.resumed and agent.sessions and agent.sessions.counts_earlier_runs):
+        if not (agent.resumed and agent.sessions.counts_earlier_runs):
             return reported
         if (reported.input_tokens or 0) < (agent.resumed.usage.input_tokens or 0) + (self.usage.input_tokens or 0):
             return reported
@@ -240,7 +240,7 @@ class EventReader:
         return Usage(*(None if whole is None else max(whole - (earlier or 0), 0) for whole, earlier in both))
 
     def resuming(self) -> CodingAgent | None:
-        """An adapter that continues the session of this run, if the agent can do that."""
+        """An adapter that continues the session of this run, if the agent has named it."""
         if self._session_id is None:
             return None
         session = Session(self._session_id, self._session_usage or self.usage)

@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.agents import process
-from cluster.agents.adapters.registry import AGENTS
+from cluster.agents.adapters.registry import AGENTS, adapter_for
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, home_of
@@ -53,8 +53,11 @@ class Finding:
     text: str
 
 
-async def examine(folder: Path, clock: Clock) -> list[Finding]:
-    """All findings about this machine, and about the repository that contains ``folder``."""
+async def examine(folder: Path, clock: Clock, agent: str | None = None) -> list[Finding]:
+    """All findings about this machine, and about the repository that contains ``folder``.
+
+    With ``agent``, a value of ``--agent``, only that one is examined instead of all installed agents.
+    """
     found, home = [await _git(clock)], None
     if found[0].level is Level.OK:
         try:
@@ -62,7 +65,8 @@ async def examine(folder: Path, clock: Clock) -> list[Finding]:
             found.append(await _repository(home))
         except GitError as error:
             found.append(Finding("repository", Level.WARNING, str(error)))
-    found += [await _sandbox(), *await _agents(clock), await _cluster(home, clock), _workspace_ports()]
+    agents = await _agents(clock) if agent is None else [await _chosen_agent(agent, clock)]
+    found += [await _sandbox(), *agents, await _cluster(home, clock), _workspace_ports()]
     return [*found, *_machine(home.git_folder if home else folder)]
 
 
@@ -103,7 +107,26 @@ async def _agents(clock: Clock) -> list[Finding]:
     if found:
         return [*found, Finding("agents", Level.PROBLEM, "none of the installed agents is ready; fix one of them")]
     commands = ", ".join(map(_install_command, AGENTS.values()))
-    return [Finding("agents", Level.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}")]
+    other = "To check an agent that speaks ACP, use `swoosh doctor --agent 'acp COMMAND'`"
+    return [
+        Finding("agents", Level.PROBLEM, f"no coding agent is on the PATH; install one of them: {commands}. {other}")
+    ]
+
+
+async def _chosen_agent(spec: str, clock: Clock) -> Finding:
+    from cluster.agents.adapters.acp.adapter import Acp
+    from cluster.agents.adapters.acp.handshake import why_unusable
+
+    try:
+        adapter = adapter_for(spec)
+        if not isinstance(adapter, Acp):
+            found = await _agent(AGENTS[adapter.name], clock)
+            return found if found.level is Level.OK else Finding(found.topic, Level.PROBLEM, found.text)
+        if why := await why_unusable(adapter, clock):
+            return Finding(adapter.name, Level.PROBLEM, why)
+    except (OSError, ValueError) as error:
+        return Finding("agents", Level.PROBLEM, str(error))
+    return Finding(adapter.name, Level.OK, "it speaks the Agent Client Protocol, and has begun a session")
 
 
 async def _agent(agent: type[CodingAgent], clock: Clock) -> Finding:

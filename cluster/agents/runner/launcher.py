@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager, suppress
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
 from cluster.agents import process
-from cluster.agents.adapters.base import Adapter, Reader
-from cluster.agents.adapters.conversation import Context, Conversation, introduced
+from cluster.agents.adapters.base import Adapter
+from cluster.agents.adapters.conversation import Context, Conversation, introduced, talking
 from cluster.agents.adapters.events import Answered, Asked, Event, Note, PersonMessage, Prompt
 from cluster.agents.adapters.structured import EventReader, added
 from cluster.agents.interfaces import Job, Shell, Workspace
@@ -24,7 +23,6 @@ from cluster.agents.transcripts import files
 from cluster.agents.transcripts.scrubbing import scrubber_for
 from cluster.agents.transcripts.writer import TranscriptWriter
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import end_all
 from swoosh import limits
 from swoosh.state import AgentRequest, AttemptRole, Choice, RequestKind, Usage
 
@@ -135,7 +133,14 @@ class ProcessExecution:
         launcher, job = self._launcher, self._job
         files.delete_oldest(launcher.logs, self._now_ms() / 1_000 - launcher.seconds)
         show = partial(launcher.show, job.agent.public_name) if launcher.show else None
-        writer = TranscriptWriter(self.transcript, self._scrubber, launcher.clock, append=job.is_follow_up, show=show)
+        writer = TranscriptWriter(
+            self.transcript,
+            self._scrubber,
+            launcher.clock,
+            append=job.is_follow_up,
+            show=show,
+            workspace=self._workspace.folder,
+        )
         self._writer = writer
         for name, content in job.attachments.items():
             _attach(self._workspace.folder, name, content)
@@ -175,7 +180,7 @@ class ProcessExecution:
         environment = {**command.environment, **invocation.variables, **_variables(job, argument, file)}
         context = Context(job, prompt, workspace.folder, workspace.scratch, launcher.clock, self._emit)
         try:
-            async with _talking(reader, context) as pipes:
+            async with talking(reader, context) as pipes:
                 with _undoing(workspace.folder, invocation.insertions):
                     ended = await process.run(
                         replace(command, environment=environment),
@@ -241,22 +246,6 @@ class ProcessExecution:
 
     def _now_ms(self) -> int:
         return self._launcher.clock.wall_us() // 1_000
-
-
-@asynccontextmanager
-async def _talking(reader: Reader, context: Context) -> AsyncIterator[process.Pipes | None]:
-    """If the reader is a conversation, hold that while the block runs the program, and yield its pipes."""
-    if not isinstance(reader, Conversation):
-        yield None
-        return
-    talk = asyncio.ensure_future(reader.talk(context))
-    try:
-        yield reader.pipes
-        reader.hang_up()
-        await talk
-    finally:
-        reader.pipes.close()
-        await end_all([talk])
 
 
 def _succeeded(run: Run) -> bool:

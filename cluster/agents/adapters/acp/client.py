@@ -1,0 +1,170 @@
+"""SWOOSH as the protocol's client: it follows an agent's updates, and answers its requests.
+
+It offers neither files nor terminals. SWOOSH runs outside the sandbox, so the agent has to use its own tools.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from acp import RequestError, schema
+
+from cluster.agents.adapters.acp.calls import Call, Part
+from cluster.agents.adapters.acp.forms import fill_in
+from cluster.agents.adapters.acp.permissions import Permissions
+from cluster.agents.adapters.acp.requests import Requests
+from cluster.agents.adapters.acp.usage import Meter
+from cluster.agents.adapters.conversation import Context
+from cluster.agents.adapters.events import Message, Note, Thinking, ToolCall, ToolResult
+from cluster.agents.adapters.structured import REPLY_CHARS_MAX
+from cluster.agents.adapters.tools import text_of
+from swoosh.state import AttemptRole, RequestKind
+
+CAPABILITIES = schema.ClientCapabilities(
+    elicitation=schema.ElicitationCapabilities(form=schema.ElicitationFormCapabilities())
+)
+_CANCELLED = schema.RequestPermissionResponse(outcome=schema.DeniedOutcome(outcome="cancelled"))
+_ORDER = ("allow_once", "allow_always", "reject_once", "reject_always")
+_MARKS = {"pending": "[ ]", "in_progress": "[>]", "completed": "[x]"}
+_WISHES = {
+    "execute": "run this command",
+    "read": "read this",
+    "search": "search this",
+    "edit": "make this change",
+    "delete": "delete this",
+    "move": "move this",
+    "fetch": "fetch this",
+}
+
+
+class Turn:
+    """What an agent has done since it was last prompted."""
+
+    def __init__(self) -> None:
+        self.reply = ""
+        """What it has said since its last tool call."""
+        self.has_begun = self.used_tools = self.is_cancelled = False
+        self.was_refused = False
+        """Its latest request for permission was denied, and it has begun no tool call since."""
+        self.calls: dict[str, Call] = {}
+        """The tool calls that have no result yet."""
+        self.shown: set[str] = set()
+        """The ids of the tool calls that are in the transcript."""
+        self.speaking: tuple[type, str | None] | None = None
+        """The kind and id of the message or thought that the next chunk may continue."""
+
+
+class Client:
+    """The SDK calls these methods. ``is_gemini`` says that the title of a shell call is its command."""
+
+    def __init__(self, context: Context, *, allows_commands: bool, is_gemini: bool) -> None:
+        job = context.job
+        self.turn, self.requests, self.meter = Turn(), Requests(), Meter(reports_each_request=is_gemini)
+        self._emit, self._is_gemini, self._can_ask = context.emit, is_gemini, job.role is AttemptRole.WORK
+        self._permissions = Permissions(job.role, job.check, (context.folder, context.scratch), allows_commands)
+        self._plans = 0
+
+    async def session_update(self, session_id: str, update: object, **_: Any) -> None:
+        """Turn an update into events."""
+        match update:
+            case schema.AgentMessageChunk() | schema.AgentThoughtChunk():
+                self._say(update)
+            case schema.ToolCallStart() | schema.ToolCallProgress():
+                self._follow(update)
+            case schema.AgentPlanUpdate(entries=entries):
+                self._plans += 1
+                name, self.turn.speaking = f"swoosh-plan-{self._plans}", None
+                steps = "\n".join(f"{_MARKS[each.status]} {each.content}" for each in entries)
+                current = next((each.content for each in entries if each.status == "in_progress"), "")
+                self._emit(ToolCall("plan", current, name))
+                self._emit(ToolResult(name, steps))
+            case schema.UsageUpdate():
+                self.meter.update(update)
+            case _:
+                pass
+
+    async def request_permission(
+        self, session_id: str, tool_call: schema.ToolCallUpdate, options: list[schema.PermissionOption], **_: Any
+    ) -> schema.RequestPermissionResponse:
+        """Grant it once if it needs no question. Otherwise a person answers for a worker, and a reviewer is denied."""
+        turn = self.turn
+        if turn.is_cancelled:
+            return _CANCELLED
+        call = self._known(tool_call).updated(tool_call)
+        self._show(call)
+        offered = sorted(options, key=lambda each: _ORDER.index(each.kind))
+        once = {each.kind: each for each in reversed(offered)}
+        command = call.command or (call.title if self._is_gemini else None)
+        chosen = once.get("allow_once") if self._permissions.grants(call, command) else None
+        if chosen is None and self._can_ask and offered:
+            choices = [(each.name, each.kind.startswith("allow")) for each in offered]
+            text = f"May the agent {_WISHES.get(call.kind, 'do this')}?"
+            chosen = offered[await self.requests.choose(RequestKind.PERMISSION, text, _detail(call), choices)]
+        elif chosen is None:
+            self._emit(Note("SWOOSH has denied this, because it needs a person's permission and cannot ask for it."))
+            chosen = once.get("reject_once")
+        turn.was_refused = chosen is None or chosen.kind.startswith("reject")
+        if chosen is None:
+            return _CANCELLED
+        outcome = schema.AllowedOutcome(outcome="selected", option_id=chosen.option_id)
+        return schema.RequestPermissionResponse(outcome=outcome)
+
+    async def create_elicitation(
+        self, message: str, mode: object, **_: Any
+    ) -> schema.AcceptElicitationResponse | schema.DeclineElicitationResponse:
+        """Put a worker's questions to a person. A reviewer's are declined, and so is a request to open an address."""
+        values = None
+        if self._can_ask and isinstance(mode, schema.ElicitationFormSessionMode | schema.ElicitationFormRequestMode):
+            values = await fill_in(self.requests, message, mode.requested_schema)
+        else:
+            self._emit(Note(f"SWOOSH cannot pass this question on, and has declined it: {message}"))
+        if values is None:
+            return schema.DeclineElicitationResponse(action="decline")
+        return schema.AcceptElicitationResponse(action="accept", content=values)
+
+    async def create_terminal(self, **_: Any) -> None:
+        """Refuse. The SDK's default would answer as if a command had been started."""
+        raise RequestError.method_not_found("terminal/create")
+
+    def _say(self, chunk: schema.AgentMessageChunk | schema.AgentThoughtChunk) -> None:
+        turn, text = self.turn, text_of(chunk.content.model_dump())
+        speaking = (type(chunk), chunk.message_id)
+        continues, turn.speaking, turn.has_begun = turn.speaking == speaking, speaking, True
+        kind = Thinking if isinstance(chunk, schema.AgentThoughtChunk) else Message
+        if not continues:
+            self._emit(kind(""))  # ends the one before
+        self._emit(kind(text, fragment=True))
+        if kind is Message:
+            turn.reply = (turn.reply + ("" if continues or not turn.reply else "\n") + text)[-REPLY_CHARS_MAX:]
+
+    def _known(self, part: Part) -> Call:
+        return self.turn.calls.get(part.tool_call_id) or Call(part.tool_call_id)
+
+    def _follow(self, part: Part) -> None:
+        """A call is shown when it starts to run, because its arguments may still be missing while it is pending."""
+        turn = self.turn
+        if part.tool_call_id in turn.shown and part.tool_call_id not in turn.calls:
+            return  # a late word about a call that is over
+        call = turn.calls[part.tool_call_id] = self._known(part).updated(part)
+        turn.has_begun = True
+        if call.status != "pending" or call.command:
+            self._show(call)
+        if call.is_over:
+            del turn.calls[call.id]
+            turn.speaking = None
+            self._emit(call.ended())
+
+    def _show(self, call: Call) -> None:
+        turn = self.turn
+        if call.id not in turn.shown:
+            turn.shown.add(call.id)
+            turn.calls.setdefault(call.id, call)
+            turn.reply, turn.speaking, turn.was_refused, turn.has_begun, turn.used_tools = "", None, False, True, True
+            self._emit(call.started())
+
+
+def _detail(call: Call) -> str:
+    """All that a person needs to know about a call in order to permit it."""
+    event = call.started()
+    others = [path for path in call.paths if path not in event.subject and call.kind != "execute"]
+    return "\n".join(filter(None, (event.subject, *others, event.detail, event.diff)))

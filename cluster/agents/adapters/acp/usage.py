@@ -1,0 +1,66 @@
+"""Adds up what an agent reports about its usage. The protocol's messages for that are drafts, and agents differ."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from acp import schema
+from msgspec.structs import replace
+
+from cluster.agents.adapters.structured import added, micros, total
+from swoosh.state import Usage
+
+
+class Meter:
+    """The usage of one session.
+
+    With ``reports_each_request``, the agent tells the size of its context once after each request to the model. That is
+    what the request has used, and it counts as input until the turn's own report replaces it.
+    """
+
+    def __init__(self, *, reports_each_request: bool) -> None:
+        self._reports_each_request = reports_each_request
+        self._turns, self._running = Usage(), Usage()
+        """The tokens of the finished turns, and those of the running one."""
+        self._session: Usage | None = None
+        """The agent's own total, which wins."""
+        self._cost: int | None = None
+        self._context_tokens = 0
+
+    @property
+    def usage(self) -> Usage:
+        """What has been used so far."""
+        return replace(self._session or added(self._turns, self._running), cost_micros=self._cost)
+
+    def update(self, update: schema.UsageUpdate) -> None:
+        """Take a report that comes during a turn. A cost of 0 means that the agent does not know the model's price."""
+        self._context_tokens = update.used
+        if update.cost and update.cost.currency == "USD":
+            self._cost = micros(update.cost.amount) or self._cost
+        if update.cumulative_usage:
+            self._session = _tokens(update.cumulative_usage.model_dump(by_alias=True))
+        if self._reports_each_request:
+            self._running = added(self._running, Usage(input_tokens=update.used))
+
+    def end_turn(self, report: object, *, used_tools: bool) -> None:
+        """Take the ``usage`` of the answer to a prompt.
+
+        A turn with tool calls has several requests. If its report is no larger than the context, it has only the last
+        one, as OpenCode's does. That is left out, because an unknown figure is better than one that is far too low.
+        """
+        turn = _tokens(report) if isinstance(report, dict) else Usage()
+        is_whole = turn.tokens and not (used_tools and (turn.input_tokens or 0) <= self._context_tokens)
+        self._turns, self._running = added(self._turns, turn if is_whole else self._running), Usage()
+
+
+def _tokens(report: Mapping[str, Any]) -> Usage:
+    """The total decides, because some agents leave cached tokens out of the input, or thinking out of the output."""
+    both, read, written, thought, cached = (
+        total(report.get(f"{kind}Tokens")) for kind in ("total", "input", "output", "thought", "cachedRead")
+    )
+    if both is None:
+        return Usage(read, written, cached)
+    if thought and (read or 0) + (written or 0) + thought <= both:
+        written = (written or 0) + thought
+    return Usage(max(both - (written or 0), 0), written, cached)
