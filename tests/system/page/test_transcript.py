@@ -72,12 +72,13 @@ async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
     await up.claim("long")
     entries = files.entries_beside(adds(up, "long.1", Prompt("Begin")))
     with entries.open("a") as file:
-        file.writelines(f'{{"kind":"message","text":"step {number}. {"so " * 150}"}}\n' for number in range(105_000))
+        file.write(f'{{"kind":"result","text":"{"so " * 10_000}"}}\n' * 1_700)
+        file.writelines(f'{{"kind":"message","text":"step {number}."}}\n' for number in range(1_000))
     assert entries.stat().st_size > 50_000_000
     await visit(page, up, "/tasks/long/attempts")
     box = page.get_by_role("log")
-    await expect(box.get_by_text("step 104999.")).to_be_in_viewport()
-    for number in range(104_900, 104_400, -100):  # each time, the row that was the first stays in view
+    await expect(box.get_by_text("step 999.")).to_be_in_viewport()
+    for number in range(900, 400, -100):  # each time, the row that was the first stays in view
         await box.evaluate("(box) => box.scrollTo(0, 0)")
         await expect(box).to_contain_text(f"step {number - 100}.")
         await expect(box.get_by_text(f"step {number}.")).to_be_in_viewport()
@@ -85,7 +86,7 @@ async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
     await box.press("Home")
     await expect(box.get_by_role("button", name="Prompt")).to_be_in_viewport()
     await box.press("End")
-    await expect(box.get_by_text("step 104999.")).to_be_in_viewport()
+    await expect(box.get_by_text("step 999.")).to_be_in_viewport()
 
 
 async def test_every_kind_of_entry_is_inert_scrubbed_and_accessible(up, page):
