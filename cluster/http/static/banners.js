@@ -2,6 +2,7 @@
 
 import { live, session } from "./api.js";
 import { element, find, render } from "./dom.js";
+import { withCode } from "./format.js";
 import { askForToken, closeGate } from "./gate.js";
 import { read } from "./node.js";
 import { VERDICTS } from "./overview.js";
@@ -35,7 +36,7 @@ export function watchHealth(isWanted) {
 }
 
 function draw() {
-  render(find("#banners"), outage?.status === 0 ? awayBanner() : (healthBanner() ?? (outage && notice("bad", outage.message))));
+  render(find("#banners"), outage?.status === 0 ? awayBanner() : (healthBanner() ?? (outage && notice("bad", withCode(outage.message)))));
 }
 
 function awayBanner() {

@@ -5,13 +5,14 @@ import { canAct } from "./api.js";
 import { columnsSection } from "./columns.js";
 import { element, render } from "./dom.js";
 import { onBoard, selectCards } from "./feed.js";
+import { withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
 import { needsSection } from "./needs.js";
 import { CLUSTER, projectHref, taskHref } from "./routes.js";
 import { agentsSection, queueSection } from "./sidebar.js";
 import { button, command, empty, notice } from "./ui.js";
 
-const CARDS = 8; // of each column, at first
+const CARDS = matchMedia("(max-width: 40rem)").matches ? 3 : 8; // of each column, at first
 const CARDS_OF_ONE_COLUMN = 48;
 
 export function mount(place, { project, query }) {
@@ -21,9 +22,9 @@ export function mount(place, { project, query }) {
 
   const select = () => {
     const { q, state, agent } = query;
-    const wanted = { ...(!q && !state && { DROPPED: 0 }), ...limits };
+    const wanted = { ...(!q && { DROPPED: 0 }), ...(state && { [state]: CARDS_OF_ONE_COLUMN }), ...limits };
     const more = Object.entries(wanted).map((pair) => pair.join(":"));
-    selectCards({ q, state, agent, limit: state ? CARDS_OF_ONE_COLUMN : CARDS, more });
+    selectCards({ q, agent, limit: state ? 0 : CARDS, more });
   };
   const showMore = (state, limit) => {
     limits[state] = limit;
@@ -48,7 +49,7 @@ export function mount(place, { project, query }) {
   place.classList.add("board");
   const stopListening = onBoard((news) => {
     if (news.failure && !news.failure.isOutage) render(place, heading(), unreadable(project, news.failure));
-    if (!news.board || news.selection.limit === 0) return; // that answer was for the view before this one
+    if (!news.hasCards) return; // an answer without them was read for the view before this one
     board = news.board;
     draw();
   });
@@ -84,7 +85,7 @@ function moveFocus(place, step) {
 
 function pauseNotice({ project, pause }) {
   const resume = canAct(project) ? button("Resume", { icon: "play", kind: "small", onclick: () => run("resume", { project }) }) : command("swoosh resume");
-  const shown = notice("warn", pause.sentence);
+  const shown = notice("warn", withCode(pause.sentence));
   shown.append(element("span", { class: "push" }, resume));
   return element("div", { key: "pause" }, shown);
 }

@@ -11,12 +11,10 @@ const ALWAYS_SHOWN = ["OPEN", "CLAIMED", "DONE", "MERGED"];
 const MORE = 40;
 const CARDS_MAX = 500; // of one column; the server sends no more
 
-const titles = new Map(); // of the states, also of those that a filter leaves out
-
 /** `showMore(state, limit)` is called when somebody wants more cards of a column. */
 export function columnsSection(board, query, showMore) {
-  const { project, columns, progress } = board;
-  for (const { state, title } of columns) titles.set(state, title);
+  const { project, progress } = board;
+  const columns = board.columns.filter(({ state }) => !query.state || state === query.state);
   const isFiltered = Boolean(query.q || query.state || query.agent);
   const found = columns.reduce((sum, column) => sum + column.total, 0);
   const shown = columns.filter((column) => column.total || ALWAYS_SHOWN.includes(column.state));
@@ -48,11 +46,11 @@ function filters({ project, agents, columns }, query) {
   const names = [...agents.map((agent) => agent.name), ...columns.flatMap((each) => each.cards.map((card) => card.agent)), query.agent];
   const choice = (name, label, all, options) => {
     const onchange = (event) => location.replace(projectHref(project, "board", { ...query, [name]: event.currentTarget.value }));
-    const option = ([value, text]) => element("option", { key: `${value} ${value === (query[name] ?? "")}`, value, selected: value === (query[name] ?? "") }, text);
+    const option = ([value, text]) => element("option", { key: value, value, selected: value === (query[name] ?? "") }, text);
     return element("select", { key: name, "aria-label": label, onchange }, [["", all], ...options].map(option));
   };
   return [
-    choice("state", "Filter by state", "All states", [...titles]),
+    choice("state", "Filter by state", "All states", columns.map(({ state, title }) => [state, title])),
     choice("agent", "Filter by agent", "All agents", [...new Set(names.filter(Boolean))].sort().map((name) => [name, name])),
   ];
 }
@@ -79,7 +77,12 @@ function card({ id, title, state, status, since_ms: since, agent, line, badges, 
     element("div", { class: "board-card-line" }, element("span", { class: "truncate" }, id), state === "CLAIMED" ? elapsed(since) : ago(since)),
     element("a", { href: taskHref(project, id) }, title),
     line && element("p", {}, line),
-    shown.length > 0 && element("div", { class: "board-badges" }, shown.map(statusBadge)),
-    (agent || spent) && element("div", { class: "board-card-line" }, element("span", { class: "truncate" }, agent && [icon("agent"), " ", agent]), element("span", { class: "number" }, spent)),
+    element(
+      "div",
+      { class: "board-card-foot" },
+      shown.map(statusBadge),
+      agent && element("span", { class: "truncate" }, icon("agent"), " ", agent),
+      spent && element("span", { class: "number push" }, spent),
+    ),
   );
 }

@@ -77,6 +77,7 @@ function updated(old, fresh) {
     if (value === null) old.removeAttribute(name);
     else if (name === "style") old.style.cssText = fresh.style.cssText; // the Content-Security-Policy forbids the attribute
     else old.setAttribute(name, value);
+    if (name === "selected") old.selected = value !== null; // after a user's choice, the attribute alone changes nothing
   }
   for (const name of [...(old[HANDLERS] ?? []), ...(fresh[HANDLERS] ?? [])]) old[name] = fresh[name];
   old[HANDLERS] = fresh[HANDLERS];

@@ -1,7 +1,7 @@
 // Follows the project that is shown: one stream and one `view/board`, which the top bar, the notifications and the first
 // screen share. It goes on in a hidden tab, without the stream, so that the tab can still notify.
 
-import { announceChange, get, live, watch } from "./api.js";
+import { announceChange, get, live, session, watch } from "./api.js";
 import { local, note } from "./node.js";
 
 const NEEDS_READ = 100;
@@ -11,8 +11,13 @@ const listeners = new Set();
 let following = null;
 let selection = NO_CARDS;
 
+/** The project to follow on a route. `swoosh up` notifies of its own also while the cluster is shown. */
+export function followedProject(route) {
+  return route.project ?? (session.can_act ? session.project : null);
+}
+
 /** Follows a project, or none if it is null. With `isGlance` the stream tells of changes only every two seconds, which
- * costs a node little however busy the project is. */
+ * costs a node little however busy the project is. The views for operators do with that. */
 export function follow(project, isGlance) {
   if (following?.project === project && following.isGlance === isGlance) return;
   following?.stop();
@@ -21,7 +26,7 @@ export function follow(project, isGlance) {
   const read = async () => {
     const asked = selection;
     const more = [`needs:${NEEDS_READ}`, ...(asked.more ?? [])].join(",");
-    return { board: await get("view/board", { project, ...asked, more, ...local() }), selection: asked };
+    return { board: await get("view/board", { project, ...asked, more, ...local() }), hasCards: asked !== NO_CARDS };
   };
   const tell = (news) => [...listeners].forEach((listener) => listener(news));
   const reading = live(read, tell, { fail: (failure) => tell({ failure }), whileHidden: true });
@@ -42,7 +47,7 @@ export function selectCards(parameters = NO_CARDS) {
   if (parameters !== NO_CARDS) following?.refresh();
 }
 
-/** Calls back with `{board, selection}` or `{failure}` after each read. Returns a function that ends this. */
+/** Calls back with `{board, hasCards}` or `{failure}` after each read. Returns a function that ends this. */
 export function onBoard(listener) {
   listeners.add(listener);
   return () => listeners.delete(listener);

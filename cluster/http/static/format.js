@@ -90,3 +90,8 @@ export function words(phase) {
   const spoken = phase.toLowerCase().replaceAll("_", " ");
   return spoken === "reverb" ? "hand in" : spoken;
 }
+
+/** A sentence of the server, in which what stands between backticks is a <code>. */
+export function withCode(sentence) {
+  return sentence.split(/`([^`]+)`/).map((part, number) => (number % 2 ? element("code", {}, part) : part));
+}

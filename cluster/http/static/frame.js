@@ -4,7 +4,7 @@ import { run } from "./actions.js";
 import { canAct, session } from "./api.js";
 import { showFailure, watchHealth } from "./banners.js";
 import { element, find, render } from "./dom.js";
-import { onBoard } from "./feed.js";
+import { followedProject, onBoard } from "./feed.js";
 import { count } from "./format.js";
 import { shortcuts, showShortcuts } from "./keys.js";
 import { bell, notify } from "./notifications.js";
@@ -20,19 +20,20 @@ const SECTIONS = [
 ];
 
 let route = null;
-let project = null; // that of the route, or else the last one, so that the cluster view has a way back
+let project = null; // the one that is followed, or else the last one, so that the cluster view has a way back
 let board = null;
 let removeShortcuts = () => {};
 
 export function showFrame(shown) {
   route = shown;
-  const next = route.project ?? project ?? session.project ?? null;
-  if (next !== project || !route.project) board = null;
+  const followed = followedProject(route);
+  const next = followed ?? project ?? session.project ?? null;
+  if (board?.project !== followed) board = null;
   if (next !== project || find("#bar").hidden) {
     project = next;
     offerShortcuts();
   }
-  if (!route.project) showFailure(null);
+  if (!followed) showFailure(null);
   watchHealth(route.view !== "cluster");
   find("#bar").hidden = false;
   draw();

@@ -6,8 +6,8 @@ import { local } from "./node.js";
 import { projectHref, taskHref } from "./routes.js";
 import { command, empty, notice, stateIcon, statusBadge, toneOf } from "./ui.js";
 
-const WIDTH = 208; // of a task, in pixels
-const HEIGHT = 60;
+const WIDTH = 224; // of a task, in pixels
+const HEIGHT = 72;
 const GAP_X = 56;
 const GAP_Y = 20;
 const MARGIN = 20;
@@ -80,7 +80,7 @@ function task({ id, title, state, status, hidden }, project, isChosen, point) {
   return element(
     "a",
     { ...attributes, onpointerenter: enter, onfocus: enter, onpointerleave: leave, onblur: leave },
-    element("strong", { class: "truncate" }, title),
+    element("strong", {}, title),
     element("span", { class: "side-line small muted" }, stateIcon(state), element("span", { class: "graph-status" }, status.text), element("span", { class: "truncate push" }, hidden ? `${hidden} not shown` : id)),
   );
 }

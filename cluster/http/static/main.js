@@ -5,24 +5,23 @@
 
 import { announceChange, Failed, get, keepToken, onChange, session, sleep } from "./api.js";
 import { showFailure } from "./banners.js";
+import * as board from "./board.js";
+import * as cluster from "./cluster.js";
 import { element, find, render } from "./dom.js";
-import { follow } from "./feed.js";
+import { follow, followedProject } from "./feed.js";
 import { showFrame } from "./frame.js";
+import * as graph from "./graph.js";
 import { local, read } from "./node.js";
 import { CLUSTER, parse, projectHref } from "./routes.js";
+import * as statechart from "./statechart.js";
+import * as task from "./task.js";
 import { button, empty } from "./ui.js";
+import * as usage from "./usage.js";
 
-const VIEWS = {
-  board: () => import("./board.js"),
-  cluster: () => import("./cluster.js"),
-  graph: () => import("./graph.js"),
-  statechart: () => import("./statechart.js"),
-  task: () => import("./task.js"),
-  usage: () => import("./usage.js"),
-};
+// All views are loaded at the start: a browser never tries a module again that it could not load while the server was away.
+const VIEWS = { board, cluster, graph, statechart, task, usage };
 const RETRY_MS = 2_000;
 
-let modules = null;
 let current = null;
 
 async function navigate() {
@@ -38,8 +37,8 @@ async function navigate() {
   current?.view.unmount();
   const place = element("div", { class: "page" });
   find("#view").replaceChildren(place);
-  current = { identity, view: (modules[route.view]?.mount ?? mountUnknown)(place, route) };
-  follow(route.project, route.view === "statechart");
+  current = { identity, view: (VIEWS[route.view]?.mount ?? mountUnknown)(place, route) };
+  follow(followedProject(route), ["statechart", "cluster"].includes(route.view));
   if (isFirst) return;
   scrollTo(0, 0);
   if (document.activeElement.id !== "search") find("main").focus({ preventScroll: true });
@@ -49,8 +48,8 @@ async function navigate() {
 async function redirection({ view, project }) {
   if (view === "start") return session.project ? projectHref(session.project) : CLUSTER;
   if (view !== "project") return null;
-  const { board } = await read("tasks", { project, limit: 1, ...local() }).catch(() => ({ board: false }));
-  return projectHref(project, board ? "board" : "statechart");
+  const found = await read("tasks", { project, limit: 1, ...local() }).catch(() => ({ board: false }));
+  return projectHref(project, found.board ? "board" : "statechart");
 }
 
 function mountUnknown(place) {
@@ -85,16 +84,9 @@ async function readSession() {
   }
 }
 
-// All views are loaded now, because a browser never tries a module again that it could not load while the server was away.
-async function loadViews() {
-  return Object.fromEntries(await Promise.all(Object.entries(VIEWS).map(async ([name, load]) => [name, await load().catch(reportError)])));
-}
-
 takeToken();
 addEventListener("hashchange", takeToken);
-const [known, loaded] = await Promise.all([readSession(), loadViews()]);
-Object.assign(session, known);
-modules = loaded;
+Object.assign(session, await readSession());
 showFailure(null);
 addEventListener("hashchange", navigate);
 navigate();

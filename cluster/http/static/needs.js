@@ -3,17 +3,17 @@
 import { run } from "./actions.js";
 import { canAct } from "./api.js";
 import { element } from "./dom.js";
-import { ago, count } from "./format.js";
+import { ago, count, withCode } from "./format.js";
 import { answerForm, requestForm } from "./forms.js";
 import { taskHref } from "./routes.js";
-import { badge, button, command, icon } from "./ui.js";
+import { badge, button, command, foldButton, icon } from "./ui.js";
 
 const SHOWN = 5; // until the list is unfolded
 const LOOKS = {
   permission: ["shield", "warn"],
   request: ["question", "warn"],
   question: ["question", "warn"],
-  review: ["eye", "accent"],
+  review: ["eye", "warn"],
   stopped: ["stop", "neutral"],
   task_budget: ["coin", "bad"],
   day_budget: ["coin", "bad"],
@@ -33,14 +33,13 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
   }
   const shown = folding.isUnfolded ? needs : mostUrgent(needs);
   const rest = folding.isUnfolded && total > needs.length && `${count(total - needs.length)} more appear when these are done.`;
-  const toggle = button(folding.isUnfolded ? "Show fewer" : `Show ${count(total - shown.length)} more`, { kind: "quiet small", "aria-expanded": folding.isUnfolded, onclick: folding.toggle });
   const readOnly = element("p", { class: "push muted small" }, element("code", {}, "swoosh open"), " opens the page with actions");
   return element(
     "section",
     attributes,
     element("div", { class: "card-head" }, element("h2", { id: "needs-title" }, "Needs you"), element("span", { class: "bar-needs" }, count(total)), !canAct(project) && readOnly),
     element("ol", { class: "plain" }, shown.map((need) => needItem(need, project))),
-    (folding.isUnfolded || shown.length < total) && element("div", { class: "row list-end muted small" }, toggle, rest),
+    (folding.isUnfolded || shown.length < total) && element("div", { class: "row list-end muted small" }, foldButton(folding, total - shown.length), rest),
   );
 }
 
@@ -56,6 +55,7 @@ function needItem(need, project) {
   const [iconName, tone] = LOOKS[need.kind] ?? TROUBLE;
   const title = need.task ? element("a", { href: taskHref(project, need.task) }, need.title) : need.title;
   const isQuestion = need.kind === "question";
+  const asked = isQuestion ? need.detail : need.request?.text; // word for word, since the user answers it
   const output = need.request?.detail || (!isQuestion && need.detail);
   return element(
     "li",
@@ -65,7 +65,7 @@ function needItem(need, project) {
       "div",
       { class: "need-text" },
       element("div", { class: "need-title" }, element("h3", {}, title), badge(need.label, tone), need.since_ms && ago(need.since_ms)),
-      element("p", { class: isQuestion || need.request ? "need-question" : "muted" }, isQuestion ? need.detail : need.sentence),
+      asked ? element("p", { class: "need-question" }, asked) : element("p", { class: "muted" }, withCode(need.sentence)),
     ),
     element("div", { class: "row need-actions" }, canAct(project) ? buttons(need, project) : need.command && command(need.command)),
     output && element("pre", { class: "output", tabindex: 0, role: "group", "aria-label": `Details of ${need.title}` }, element("span", {}, output)),
@@ -74,7 +74,7 @@ function needItem(need, project) {
 }
 
 function buttons({ kind, task, actions }, project) {
-  if (kind === "review") return button("Review", { href: taskHref(project, task), kind: "small", icon: "arrow-right" });
+  if (kind === "review") return button("Review", { href: taskHref(project, task), kind: "small" });
   const offer = (name) => button(BUTTONS[name], { key: name, kind: name === actions[0] ? "small" : "small quiet", onclick: () => run(name, { project, task }) });
   return actions.filter((name) => name in BUTTONS).map(offer);
 }

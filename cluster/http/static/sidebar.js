@@ -3,9 +3,9 @@
 import { run } from "./actions.js";
 import { canAct } from "./api.js";
 import { element } from "./dom.js";
-import { ago, count, elapsed, shortCommit } from "./format.js";
+import { ago, count, elapsed, shortCommit, withCode } from "./format.js";
 import { taskHref } from "./routes.js";
-import { button, icon, statusBadge, toneOf } from "./ui.js";
+import { button, foldButton, icon, statusBadge, toneOf } from "./ui.js";
 
 const AGENTS_SHOWN = 6; // until the list is unfolded
 const QUEUED_SHOWN = 4;
@@ -29,24 +29,31 @@ function taskLink({ id, title }, project) {
 export function agentsSection({ project, agents, agents_total: total }, folding) {
   if (!total) return section("agents", "Agents", null, nothing("No agent is at work. ", element("code", {}, "swoosh up --agent NAME"), " starts some."));
   const busy = agents.filter((agent) => agent.task);
-  const isLong = agents.length > AGENTS_SHOWN;
-  const shown = isLong && !folding.isUnfolded ? [...busy, ...agents.filter((agent) => !agent.task)].slice(0, AGENTS_SHOWN) : agents;
-  const toggle = button(folding.isUnfolded ? "Show fewer" : `Show ${count(agents.length - AGENTS_SHOWN)} more`, { kind: "quiet small", "aria-expanded": folding.isUnfolded, onclick: folding.toggle });
+  const alike = Map.groupBy(agents.filter((agent) => !agent.task), ({ status, detail }) => `${status.text} ${detail}`);
+  const rows = [...busy, ...[...alike.values()].map(together)];
+  const rest = rows.length - AGENTS_SHOWN;
   return section(
     "agents",
     "Agents",
     total > agents.length ? count(total) : `${count(busy.length)} of ${count(total)} at work`,
-    element("ul", { class: "plain" }, shown.map((agent) => agentItem(agent, project))),
-    isLong && element("div", { class: "list-end" }, toggle),
+    element("ul", { class: "plain" }, (folding.isUnfolded ? rows : rows.slice(0, AGENTS_SHOWN)).map((agent) => agentItem(agent, project))),
+    rest > 0 && element("div", { class: "list-end" }, foldButton(folding, rest)),
   );
 }
 
-function agentItem({ name, activity, status, since_ms: since, task, detail }, project) {
+/** One row for agents that have no task for the same reason. */
+function together(agents) {
+  if (agents.length === 1) return agents[0];
+  const names = agents.map((agent) => agent.name).join(", ");
+  return { ...agents[0], name: `${count(agents.length)} agents`, names, since_ms: Math.max(...agents.map((agent) => agent.since_ms)) };
+}
+
+function agentItem({ name, names, activity, status, since_ms: since, task, detail }, project) {
   const tool = (action, label, iconName) => button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => run(action, { project, task: task.id }) });
   const tools = canAct(project) && task && activity === "working" && [tool("message", `Send a message to ${name}`, "comment"), tool("stop", `Stop ${name}`, "stop")];
   return element(
     "li",
-    { key: `${name} ${task?.id}`, class: `side-part agent tone-${toneOf(status.tone)}` },
+    { key: `${names ?? name} ${task?.id}`, class: `side-part agent tone-${toneOf(status.tone)}` },
     element(
       "div",
       { class: "side-line" },
@@ -56,7 +63,8 @@ function agentItem({ name, activity, status, since_ms: since, task, detail }, pr
       element("span", { class: "push muted small" }, elapsed(since)),
     ),
     task && element("div", { class: "side-line agent-task" }, taskLink(task, project), tools && element("span", { class: "agent-tools push" }, tools)),
-    detail && element("p", { class: task ? "agent-detail truncate" : "agent-detail", title: detail }, detail),
+    names && element("p", { class: "agent-detail truncate", title: names }, names),
+    detail && element("p", { class: task ? "agent-detail truncate" : "agent-detail", title: detail }, withCode(detail)),
   );
 }
 

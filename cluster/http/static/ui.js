@@ -2,6 +2,7 @@
 
 import { Failed } from "./api.js";
 import { element, find, render } from "./dom.js";
+import { count } from "./format.js";
 import { icon } from "./icons.js";
 
 export { icon };
@@ -54,6 +55,11 @@ export function button(label, { icon: iconName, kind = "", shortcut, ...attribut
     !isIconOnly && label,
     shortcut && element("kbd", { "aria-hidden": true }, shortcut),
   );
+}
+
+/** The button below a list that shows its other `rest` items, or hides them again. */
+export function foldButton({ isUnfolded, toggle }, rest) {
+  return button(isUnfolded ? "Show fewer" : `Show ${count(rest)} more`, { kind: "quiet small", "aria-expanded": isUnfolded, onclick: toggle });
 }
 
 /** A control with its label above it, and a hint below. */

@@ -1,0 +1,294 @@
+"""The cluster and statechart views of a node: live while the leader dies, clear about refusals, and deaf to markup."""
+
+import re
+from urllib.parse import urlsplit
+
+import msgspec
+import pytest
+from playwright.async_api import expect
+
+from swoosh import state
+from swoosh.client import Accepted, Board, Draft, Refused
+from swoosh.machine import Applied, Machine, Position
+from tests.helpers.desk import CHART, Desk
+from tests.helpers.node_page import MARKUP, SET_HIDDEN, WITHOUT_POLLING, BoardDesk, serving
+from tests.helpers.page import accepted, assert_accessible
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+PROJECTS = 5_000
+
+
+async def shows(page, selector, text):
+    await expect(page.locator(selector)).to_contain_text(text, use_inner_text=True)
+
+
+async def go(page, fragment):
+    await page.evaluate("(fragment) => { location.hash = fragment; }", fragment)
+
+
+async def test_the_page_of_a_real_cluster(found, page, watch):
+    cluster = found("--windows", "always_open")
+    cluster.start()
+    leader = await cluster.ready()
+    follower = next(node for node in cluster.nodes if node != leader)
+    await fill(cluster, leader)  # refusals are kept where they were given
+    hosts = set()
+    page.on("request", lambda request: hosts.add(urlsplit(request.url).netloc))
+    await page.goto(cluster.nodes[follower])
+    await shows(page, "#verdict", f"{leader} leads, all nodes are connected, 1 more node may fail")
+    await expect(page).to_have_title("Healthy – SWOOSH")
+    await search(page)
+    await assert_accessible(page)
+    await a_refusal_is_explained(page)
+    await assert_accessible(page)
+    await markup_stays_text(page)
+    await the_keyboard_stays_where_it_was(page)
+    watch.expect("ERR_FAILED")
+    await looks_back(page)
+    await the_board_shows_the_work(cluster, page)
+    watch.check()
+    watch.expect("status of 503", "status of 404", "ERR_CONNECTION", "ERR_INCOMPLETE_CHUNKED", "ERR_EMPTY_RESPONSE")
+    await the_leader_dies(cluster, page, leader)
+    await an_unknown_project_is_named(page)
+    await this_node_restarts(cluster, page, follower)
+    assert hosts == {urlsplit(cluster.nodes[follower]).netloc}
+
+
+async def fill(cluster, node):
+    """Thirty projects, one of them paused and with markup in its texts, and a refusal."""
+    async with cluster.client("operator", via=[node]) as client:
+        brief = {"brief": MARKUP, "planned_roles": ["lead"]}
+        created = await client.batch([Draft("PROJECT_CREATED", brief, f"p{number:02}") for number in range(30)])
+        assert all(isinstance(outcome, Accepted) for outcome in created)
+
+        async def licensed():
+            found = await client.state("p07", projection=["Boot"])
+            return found is not None and bool(found.projection["Boot"]["Licensed"])
+
+        await cluster.wait_for("the last step of the nodes in p07", licensed)
+        accepted(await client.propose("CONTROL_PAUSED", inputs={"reason": MARKUP}, project="p07", on_stale="resubmit"))
+        inputs = {"sources": ["https://example.org/a.git"]}
+        refused = await client.propose("INGESTION_SOURCES_RESOLVED", inputs=inputs, project="p07", on_stale="resubmit")
+        assert isinstance(refused, Refused) and refused.code == "PAUSED"
+
+
+async def search(page):
+    await shows(page, "#projects [role=status]", "31 projects")
+    await page.get_by_label("Search projects by id").fill("07")
+    await expect(page.locator("#projects [role=status]")).to_have_text("1 project")
+    await shows(page, "#projects", "paused")
+
+
+async def a_refusal_is_explained(page):
+    await shows(page, "#refused", "p07, by operator. PAUSED: the project is on hold: an operator paused it")
+    await page.get_by_role("link", name="p07").click()
+    await expect(page).to_have_url(re.compile("#/p07/statechart$"))
+    await shows(page, "#steps", "INGESTION_SOURCES_RESOLVED")
+    await shows(page, "#steps", "the project is on hold: an operator paused it")
+    await expect(page.locator("#regions svg.last")).to_have_accessible_name("Pause: in paused, of running, paused")
+
+
+async def markup_stays_text(page):
+    await expect(page.locator("#standing")).to_have_text(f"paused: {MARKUP}")
+    await expect(page.locator("#brief")).to_have_text(MARKUP)
+    await expect(page).to_have_title("p07 – SWOOSH")
+    await expect(page.locator("main script, main img")).to_have_count(0)
+
+
+async def the_keyboard_stays_where_it_was(page):
+    """The lists are drawn again after each change, also while somebody goes through them with the tab key."""
+    step = page.locator("#steps summary").first
+    await step.press("Enter")
+    await slide(page, 4)  # the newest step, so the present is drawn again
+    await expect(step).to_be_focused()
+    await expect(page.locator("#steps details[open]")).to_have_count(1)
+
+
+async def slide(page, step):
+    script = "(slider, step) => { slider.value = step; slider.dispatchEvent(new Event('change')); }"
+    await page.locator("#past input").evaluate(script, step)
+
+
+async def looks_back(page):
+    """From a paused project to its first step, and back to the present."""
+    await slide(page, 1)
+    await shows(page, "#past output", "After step 1 of 4: PROJECT_CREATED, by operator")
+    await expect(page.locator("#standing")).to_have_text("Boot: uninitialized")
+    await expect(page.locator("#steps")).to_be_hidden()
+    await slide(page, 4)
+    await shows(page, "#standing", "paused: ")
+    await shows(page, "#steps", "INGESTION_SOURCES_RESOLVED")
+    await slide(page, 3)
+    await shows(page, "#past output", "After step 3 of 4")
+
+    async def return_and_lose(route):
+        await page.get_by_role("button", name="Back to now").click()
+        await route.abort()
+
+    await page.route(re.compile(r"/wal\?.*limit="), return_and_lose, times=1)
+    async with page.expect_event("requestfailed"):
+        await slide(page, 2)
+    await shows(page, "#standing", "paused: ")
+    await expect(page.locator("#past output")).to_have_text("Now")
+
+
+async def the_board_shows_the_work(cluster, page):
+    """Who has which task, what it waits for, and how it was before."""
+    async with cluster.client("agent-1") as client:
+        board = Board(client, "p08")
+        tasks = [{"id": "parser", "title": "Parse it"}, {"id": "docs", "title": "Describe it", "after": ["parser"]}]
+        accepted(await board.add(tasks))
+        accepted(await board.claim("parser", agent="ada", seconds=600))
+    await go(page, "/p08")
+    await shows(page, "[data-state=CLAIMED]", re.compile(r"Parse it\s+ada"))
+    await shows(page, "[data-state=OPEN]", "after parser")
+    await page.get_by_role("link", name="Statechart").click()
+    await shows(page, "#tasks", "1 claimed, 1 open")
+    await expect(page.locator("#past input")).to_have_attribute("max", "5")
+    await slide(page, 4)
+    await shows(page, "#tasks", "2 open")
+
+
+async def the_leader_dies(cluster, page, leader):
+    """The page names the next leader within two seconds. No clock is read, because this machine may be slow: everything
+    that the page does after a wait of two seconds or more is held back until it has named the leader.
+    """
+    await page.evaluate(f"() => {WITHOUT_POLLING}")
+    await go(page, "/cluster")
+    await shows(page, "#summary", f"{leader} leads")
+    cluster.kill(leader)
+    successor = await cluster.ready()
+    await shows(page, "#summary", f"{successor} leads")
+    await page.evaluate("pollAgain()")
+    await shows(page, "#summary", f"{leader} cannot be reached; {successor} leads, no node may fail")
+    await shows(page, "#members .leader", successor)
+    await shows(page, "#members .away", leader)
+    await go(page, "/p08")
+    await shows(page, "#banners", f"Cluster: Degraded. {leader} cannot be reached")
+    await page.get_by_role("link", name="See the nodes").click()
+    async with cluster.client("operator") as client:
+        accepted(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="after"))
+    await shows(page, "#accepted", "after, by operator")
+    cluster.start(leader)
+    await shows(page, "#status", "Healthy")
+
+
+async def an_unknown_project_is_named(page):
+    await go(page, "nowhere")
+    await shows(page, "#standing", "There is no such project.")
+    await expect(page.locator("#chart")).to_be_hidden()
+    await go(page, "/nowhere")
+    await shows(page, "#view", "This board cannot be shown")
+    await go(page, "/cluster")
+
+
+async def this_node_restarts(cluster, page, node):
+    cluster.kill(node)
+    await shows(page, "#summary", "This node cannot be reached")
+    cluster.start(node)
+    await shows(page, "#status", "Healthy")
+    async with cluster.client("operator") as client:
+        accepted(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project="later"))
+    await shows(page, "#accepted", "later, by operator")
+
+
+async def test_with_read_tokens_the_page_shows_nothing_without_one(page, context, watch):
+    watch.expect("status of 401")
+    addresses = []
+    page.on("request", lambda request: addresses.append(request.url))
+    async with serving(Desk(read_tokens=("sesame",)), context) as url:
+        await page.goto(url)
+        await page.get_by_label("Token").fill("wrong")
+        await page.keyboard.press("Enter")
+        await shows(page, "#gate", "This token is not valid.")
+        await expect(page.locator("#cluster")).to_be_hidden()
+        await page.get_by_label("Token").fill("sesame\u200b")  # as it may be copied
+        await page.keyboard.press("Enter")
+        await shows(page, "#projects", "default")
+        await expect(page.locator("#gate")).to_be_hidden()
+        assert await page.evaluate("document.cookie + Object.keys(localStorage)") == ""
+        assert not any("sesame" in address for address in addresses)
+
+
+async def test_a_cold_node_says_why(page, context, watch):
+    watch.expect("status of 503")
+    async with serving(Desk(caught_up=False, missing=["the log is being replayed"]), context) as url:
+        await page.goto(url)
+        await shows(page, "#verdict", "This node is catching up: the log is being replayed")
+
+
+async def test_only_a_node_that_does_not_answer_is_called_silent(page, context, watch):
+    watch.expect("ERR_FAILED", "status of 503")
+    async with serving(Desk(), context) as url:
+        await page.clock.install()
+        await page.goto(url)
+        await shows(page, "#connection", "Live")
+        await page.route("**/rejections?*", lambda route: route.abort())
+        await page.clock.fast_forward(5_000)
+        await shows(page, "#connection", "As of ")
+        await expect(page.locator("#status")).not_to_have_text("No answer")
+        await page.route("**/*", lambda route: route.fulfill(status=503, body="<html>"))  # as HAProxy does
+        for is_hidden in (True, False):  # the page ends its stream while nobody looks at it
+            await page.evaluate(SET_HIDDEN, is_hidden)
+        await shows(page, "#status", "No answer")
+
+
+async def test_projects_that_could_not_be_read_are_read_again(page, context, watch):
+    watch.expect("ERR_FAILED")
+    desk = Desk()
+    async with serving(desk, context) as url:
+        await page.clock.install()
+        await page.goto(url)
+        await shows(page, "#connection", "Live")
+        await page.route("**/projects?*", lambda route: route.abort(), times=1)
+        async with page.expect_event("requestfailed"):
+            desk.begins("later")
+            await page.clock.fast_forward(5_000)
+        await page.clock.fast_forward(5_000)
+        await shows(page, "#projects", "later")
+
+
+async def test_a_project_is_not_shown_below_the_name_of_another(page, context, watch):
+    watch.expect("ERR_FAILED")
+    async with serving(BoardDesk.with_tasks(2), context) as url:
+        await page.goto(f"{url}#/default/statechart")
+        await shows(page, "#tasks", "Task 1")
+        await page.route(re.compile("project=atlas"), lambda route: route.abort())
+        await go(page, "/atlas/statechart")
+        await shows(page, "#project-name", "atlas")
+        await expect(page.locator("#standing")).to_be_empty()
+        await expect(page.locator("#tasks")).to_be_hidden()
+        await go(page, "/default")
+        await shows(page, "#columns", "Task 1")
+        await go(page, "/atlas")
+        await expect(page.locator("#columns")).to_have_count(0)
+
+        entries = {f"t{number}": {"State": "MERGED", "SinceMs": number, "Number": number} for number in range(99)}
+        earlier = "async (Entries) => (await import('/page/statechart.js')).tasksIn({ Tasks: { Entries } }).tasks"
+        tasks = await page.evaluate(earlier, entries)
+        assert (len(tasks), tasks[0]["id"]) == (40, "t98"), "an earlier list of tasks is as short as the present one"
+
+
+async def test_thousands_of_projects_scroll(page, context):
+    """The list is read on while somebody scrolls, down to the last project."""
+    desk = Desk()
+    first = desk.machine.project("default")
+    ids = ("2048-game", *(f"p{number:04}" for number in range(1, PROJECTS)))
+    many = (msgspec.structs.replace(first, id=name) for name in ids)
+    stored = tuple(row for each in many for row in state.rows_changed(None, each))
+    desk.store.commit(Applied(Position(2, 1, 1), rows=stored))
+    desk.machine = Machine(CHART, desk.cluster_id, desk.store)
+    scroll = """(list) => new Promise((done) => {
+      const before = list.children.length;
+      const seen = new MutationObserver(() => list.children.length > before && done(seen.disconnect()));
+      seen.observe(list, { childList: true });
+      list.scrollTop = list.scrollHeight;
+    })"""
+    async with serving(desk, context) as url:
+        await page.goto(url)
+        await shows(page, "#projects [role=status]", f"{PROJECTS + 1:,} projects")
+        rows = "document.querySelectorAll('#projects li').length"
+        assert await page.evaluate(rows) <= 50, "a page that nobody scrolls reads little"
+        while await page.evaluate(rows) < PROJECTS + 1:
+            await page.evaluate(f"({scroll})(document.querySelector('#projects ol'))")
+        await expect(page.locator("#projects li:last-child a")).to_have_text(f"p{PROJECTS - 1:04}")
