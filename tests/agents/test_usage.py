@@ -73,8 +73,10 @@ def test_what_is_unknown_is_never_shown_as_zero(total, running, text):
 
 
 def test_a_budget_shows_its_closest_limit_and_what_it_cannot_count():
-    both = budget_use(Budget(1_000, 2_000_000), used(UsageTotal(Usage(100, 0, None, 2_000_000), 1)))
+    both = budget_use(Budget(1_000, 2_000_000), UsageTotal(Usage(100, 0, None, 2_000_000), 1))
     assert (both.percent, both.spent, both.text) == (100, True, "$2.00 of $2.00, 100 of 1k tokens")
-    blind = budget_use(Budget(cost_micros=1), used(UsageTotal(Usage(100), 2, without_cost=2)))
+    blind = budget_use(
+        Budget(cost_micros=1), UsageTotal(Usage(100), 2, without_cost=2), [BoardTask("", state="CLAIMED")]
+    )
     assert (blind.percent, blind.spent) == (None, False) and "2 attempts have reported no cost" in blind.warning
     assert cost_warning(None, Budget(cost_micros=1)) and not cost_warning(Budget(1, 1), Budget())

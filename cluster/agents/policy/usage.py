@@ -25,6 +25,7 @@ _NUMBER = r"(\d{1,20}(?:\.\d{1,6})?)"
 _MONEY = re.compile(rf"\${_NUMBER}|{_NUMBER} ?(?:usd|\$)", re.ASCII)
 _TOKENS = re.compile(rf"{_NUMBER} ?([kmb]?) ?(tokens)?", re.ASCII)
 _THOUSANDS = re.compile(r"(?<=\d),(?=\d{3}(?![\d.]* ?[kmb])(?!\d))")
+_NOTHING = "none"
 _FACTORS = {"": 1, "k": 10**3, "m": 10**6, "b": 10**9}
 _BARE_TOKENS_MIN = 1_000
 """A smaller number without a unit was probably meant as money."""
@@ -94,7 +95,7 @@ def used_by(task: BoardTask) -> Used:
 
 def _figure(known: str | None, missing: int, has_run: bool) -> str:
     if known is None:
-        return "unknown" if has_run else "none"
+        return "unknown" if has_run else _NOTHING
     return f"at least {known.replace('under $0.01', '$0.00')}" if missing else known
 
 
@@ -120,7 +121,7 @@ class BudgetUse(msgspec.Struct, frozen=True, kw_only=True):
         limit_text: such as ``$5.00 or 2M tokens``.
         text: such as ``$1.20 of $5.00``.
         setting: the budget as ``parse_budget`` reads it.
-        warning: says so if some attempts have not reported the figure that it limits.
+        warning: says so if attempts have ended without reporting the figure that it limits.
     """
 
     tokens: int | None
@@ -133,11 +134,12 @@ class BudgetUse(msgspec.Struct, frozen=True, kw_only=True):
     warning: str | None
 
 
-def budget_use(budget: Budget | UnsetType, usage: Used) -> BudgetUse | None:
-    """How much of a budget this usage takes. None if there is no budget."""
+def budget_use(budget: Budget | UnsetType, total: UsageTotal, running: Iterable[BoardTask] = ()) -> BudgetUse | None:
+    """How much of a budget is taken by a total, as in ``used``. None if there is no budget."""
     if not budget:
         return None
-    has_run = usage.tokens_text != "none"
+    usage = used(total, running)
+    has_run = usage.tokens_text != _NOTHING
     parts, percents = [], []
     for limit, amount, told, limit_told in (
         (budget.cost_micros, usage.cost_micros, usage.cost_text, budgets.money_text(budget.cost_micros or 0)),
@@ -154,19 +156,20 @@ def budget_use(budget: Budget | UnsetType, usage: Used) -> BudgetUse | None:
         limit_text=budget_text(budget),
         text=", ".join(parts),
         setting=budget_setting(budget),
-        warning=_uncounted(budget, usage),
+        warning=_uncounted(budget, total),
     )
 
 
 def task_budget_use(budget: Budget | UnsetType, task: BoardTask) -> BudgetUse | None:
     """How much of its budget a task has used since a person last gave it a new one."""
     total = msgspec.structs.replace(task.used or UsageTotal(), usage=budgets.counted(task))
-    return budget_use(budget, used(total, [task]))
+    return budget_use(budget, total, [task])
 
 
-def _uncounted(budget: Budget, usage: Used) -> str | None:
-    missing, what = (usage.without_tokens, "tokens") if budget.tokens else (usage.without_cost, "cost")
-    if not missing or not usage.attempts:  # most agents report only when an attempt ends
+def _uncounted(budget: Budget, total: UsageTotal) -> str | None:
+    """Running attempts give no reason to warn, since they may still report."""
+    missing, what = (total.without_tokens, "tokens") if budget.tokens else (total.without_cost, "cost")
+    if not missing:
         return None
     who = "1 attempt has" if missing == 1 else f"{missing:,} attempts have"
     return f"{who} reported no {what}, so this budget does not count {'it' if missing == 1 else 'them'}."

@@ -85,8 +85,8 @@ class UsageView(msgspec.Struct, frozen=True, kw_only=True):
 
 def today(source: Source) -> tuple[Used, BudgetUse | None]:
     """What was used today, and how much of the day's budget that is."""
-    so_far = used(budgets.used_on(source.snapshot.usage, source.now_ms), source.in_state(TaskState.CLAIMED).values())
-    return so_far, budget_use(source.board.rules.day_budget, so_far)
+    total, running = budgets.used_on(source.snapshot.usage, source.now_ms), source.in_state(TaskState.CLAIMED).values()
+    return used(total, running), budget_use(source.board.rules.day_budget, total, running)
 
 
 def task_budget(rules: TaskRules) -> TaskBudget | None:
