@@ -24,6 +24,7 @@ EC_KEY = ec.derive_private_key(7**80, ec.SECP256R1()).private_bytes(
         (f"\x1b[31m{GITHUB_TOKEN[:9]}\x1b[0m{GITHUB_TOKEN[9:]}", "[REDACTED]"),
         (json.dumps(f"first\n{GITHUB_TOKEN}"), '"first\\n[REDACTED]"'),
         ("postgres://pat:hunter2@db/atlas", "postgres://pat:[REDACTED]@db/atlas"),
+        ("API_KEY=plain-words;./other", "API_KEY=[REDACTED];./other"),
         ("DB_PASSWORD=correct-horse\nPORT=5432", "DB_PASSWORD=[REDACTED]\nPORT=5432"),
         (f"http://127.0.0.1:17000/#token={'ab12' * 12}&to=x", "http://127.0.0.1:17000/#token=[REDACTED]&to=x"),
         ("10%\r100%\x07 \N{RIGHT-TO-LEFT OVERRIDE}", "100%\N{REPLACEMENT CHARACTER} \N{REPLACEMENT CHARACTER}"),

@@ -81,6 +81,10 @@ def test_the_activity_is_the_latest_deed_and_is_scrubbed(tmp_path):
     ]
 
 
+def test_no_part_of_a_command_can_be_hidden(tmp_path):
+    assert Run(tmp_path).has(ToolCall("Bash", "curl x\rls \x1b]; more")) == ["curl x␍ls ␛]; more"]
+
+
 def test_a_burst_of_lines_is_kept_whole(tmp_path):
     lines = [f"line {number} of a long listing" for number in range(5_000)]
     entries = entries_of(write(tmp_path, "a.1", *map(Printed, lines)))

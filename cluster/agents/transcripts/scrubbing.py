@@ -23,7 +23,9 @@ _CONTEXT_CHARS, _TOKEN_BYTES_MAX = 200, 8 << 10
 _SECRET_WORD = r"(?:TOKEN|SECRET|PASSW(?:OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(?<![A-Z])(?:KEY|PASS|PAT|AUTH))(?![A-Z])"
 _SECRET_VARIABLE = re.compile(_SECRET_WORD, re.IGNORECASE)
 _ABOUT_A_SECRET = re.compile(r"_(?:FILE|PATH|DIR|SOCK|URL|NAME|TYPE|METHOD)$|^GIT_CONFIG_KEY_", re.IGNORECASE)
-_URL_PASSWORD = r"(://[^/\s:@]{0,200}+:)([^/\s@]{1,400}+)(?=@)"
+_URL_PASSWORD = re.compile(r"://[^/\s:@]*+:([^/\s@]++)@")
+_ENDS_A_VALUE = r"\s;&|$`<>"
+"""What follows these in a command may be another command, which must stay visible."""
 _BASE64 = "[A-Za-z0-9+/=]"
 _MIXED = r"(?=[a-z0-9+/]{0,76}+[A-Z])(?=[A-Z0-9+/]{0,76}+[a-z])"
 _END_OF_LINE = r"""(?=$|\\[nr]|["'])"""
@@ -35,10 +37,10 @@ _FORMS = tuple(
         # The shorter last line of a key.
         rf"({re.escape(REDACTED)}(?:\n|\\n)(?: *\d+[\t:|→] ?)? *)"
         rf"{_MIXED}(?![A-Z][a-z]+$){_BASE64}{{4,}}+{_END_OF_LINE}",
-        _URL_PASSWORD,
+        rf"(://[^/\s:@]{{0,200}}+:)[^/@{_ENDS_A_VALUE}]{{1,400}}+(?=@)",
         r"([#?&]token=)[\w.~-]{16,}+",
         # A line of `env` or of a .env file.
-        rf"""({_SECRET_WORD}=["']?)(?![$/~`\[{{(<]|[\w.]+[(\[])[^\s"']{{{VALUE_CHARS_MIN},}}+""",
+        rf"""({_SECRET_WORD}=["']?)(?![$/~`\[{{(<]|[\w.]+[(\[])[^"'{_ENDS_A_VALUE}]{{{VALUE_CHARS_MIN},}}+""",
     )
 )
 """Forms of secrets that the log's scanner lets pass. The first group stays, and the rest of a match is replaced."""
@@ -97,7 +99,7 @@ def _variables() -> Iterator[str]:
         is_path = value.startswith("/") and os.path.lexists(value)
         if _SECRET_VARIABLE.search(name) and not _ABOUT_A_SECRET.search(name) and not is_path:
             yield value
-        yield from (password for _, password in re.findall(_URL_PASSWORD, value))
+        yield from _URL_PASSWORD.findall(value)
 
 
 def _tokens(folder: Path) -> Iterator[str]:

@@ -30,6 +30,8 @@ GATHER_SECONDS, GATHER_CHARS = 0.05, 16_000
 """Fragments and lines of output are gathered into one entry for so long, or up to this length."""
 ACTIVITY_CHARS = 200
 _SUBJECT_CHARS, _NAME_CHARS, _CHOICES_MAX, _CUT_CHARS = 4_000, 200, 20, 4_000
+_VISIBLE = str.maketrans("\r\x1b", "\N{SYMBOL FOR CARRIAGE RETURN}\N{SYMBOL FOR ESCAPE}")
+"""In a tool's arguments, these are shown and not obeyed, or they could hide a part of a command."""
 _SHORTENED = "SWOOSH has left out the middle of this transcript, because it was too long."
 
 
@@ -140,11 +142,11 @@ class TranscriptWriter:
                 return Entry(
                     Kind.CALL,
                     now,
-                    scrubbed(event.subject.removeprefix(self._workspace), _SUBJECT_CHARS),
+                    scrubbed(event.subject.removeprefix(self._workspace).translate(_VISIBLE), _SUBJECT_CHARS),
                     tool=scrubbed(event.tool, _NAME_CHARS),
                     call=scrubbed(event.id, _NAME_CHARS),
-                    detail=scrubbed(event.detail),
-                    diff=scrubbed(event.diff),
+                    detail=scrubbed(event.detail.translate(_VISIBLE)),
+                    diff=scrubbed(event.diff.translate(_VISIBLE)),
                 )
             case events.ToolResult(failed=failed, exit_code=code):
                 call = scrubbed(event.id, _NAME_CHARS)
