@@ -327,3 +327,9 @@ def test_of_a_long_chain_the_part_around_the_present_work_is_shown():
     assert {"t999", "t1000", "t1001"} <= places(found).keys() and found.layers < 2 * graph.LAYERS_MAX
     assert found.left_out == 2_000 - len(found.nodes) and sum(node.hidden for node in found.nodes) == 2
     assert {"t4", "t5", "t6", "t1000"} <= places(view("graph", board, task="t5")).keys()
+
+
+def test_of_finished_chains_the_newest_part_is_shown():
+    chain = {f"t{at}": task("MERGED", after=(f"t{at - 1}",) * bool(at)) for at in range(400)}
+    shown = places(view("graph", source(chain | {"alone": task()})))
+    assert "t399" in shown and "t0" not in shown

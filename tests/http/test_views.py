@@ -5,6 +5,7 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
+from cluster.agents.policy.views.cards import Action
 from cluster.agents.policy.views.slices import at_once
 from cluster.http import board_metrics
 from cluster.node import boards
@@ -49,6 +50,52 @@ async def test_the_views_follow_the_board(desk, ask, project):
     assert (await ask.get("/view/graph?project=atlas")).body["edges"] == [
         {"from": "parser", "to": "docs", "met": False}
     ]
+
+
+STEPS = {
+    "claim": ("TASK_CLAIMED", {"agent": "ada", "lease_ms": 60_000}),
+    "request": ("TASK_REQUEST_MADE", {"kind": "question", "text": "Which?"}),
+    "ask": ("TASK_RETURNED", {"outcome": "question", "reason": "Which?"}),
+    "submit": ("TASK_DONE", {"commit": WORK}),
+    "merge": ("TASK_MERGED", {"commit": WORK, "merged": WORK}),
+    "answer": ("TASK_ANSWERED", {"answer": "This"}),
+    "answer-request": ("TASK_REQUEST_ANSWERED", {"attempt": 1, "number": 1, "answer": "This"}),
+    "approve": ("TASK_JUDGED", {"commit": WORK, "verdict": "approve"}),
+    "reject": ("TASK_JUDGED", {"commit": WORK, "verdict": "reject", "reason": "No"}),
+    "message": ("TASK_MESSAGED", {"text": "Hurry"}),
+    "edit": ("TASK_EDITED", {"title": "Other"}),
+    "stop": ("TASK_STOPPED", {"reason": "No"}),
+    "retry": ("TASK_REOPENED", {"reason": "Again"}),
+    "drop": ("TASK_DROPPED", {"reason": "No"}),
+}
+
+
+@pytest.mark.parametrize(
+    "story",
+    [
+        "",
+        "claim",
+        "claim request",
+        "claim ask",
+        "stop",
+        "drop",
+        "claim submit",
+        "claim submit approve",
+        "claim submit approve merge",
+    ],
+)
+async def test_a_task_offers_exactly_the_actions_that_the_statechart_accepts(desk, ask, project, story):
+    for transition, inputs in map(STEPS.get, story.split()):
+        desk.does(project, transition, {"task": "parser", **inputs})
+    accepted = set()
+    for action in STEPS.keys() & set(Action):
+        transition, inputs = STEPS[action]
+        more = {"project": project, "inputs": {"task": "parser", **inputs}, "hlc": desk.now_hlc(ahead_ms=100)}
+        reply = await ask.post(
+            "/transition?dry_run=true", desk.signed(desk.draft(transition, action, "operator", **more)), checked=False
+        )
+        accepted |= {action} if reply.status == 200 else set()
+    assert set((await ask.get("/view/task?project=atlas&task=parser")).body["actions"]) == accepted
 
 
 async def test_an_earlier_view_leaves_the_present_one_as_it_is(desk, ask, project):

@@ -22,6 +22,7 @@ from swoosh.state import BoardTask
 NODES_MAX = 150
 LAYERS_MAX = 30
 """How many tasks of one chain are shown in each direction from where the work is."""
+_STARTS_FIRST = NODES_MAX // 5
 
 
 class GraphNode(TaskLink, frozen=True, kw_only=True):
@@ -107,26 +108,20 @@ def _note(left_out: int, independent: int) -> str | None:
 def _chosen(
     source: Source, connected: Sequence[str], dependents: Mapping[str, list[str]], focus: str | None
 ) -> list[str]:
-    """The neighbourhood of one starting point after the other, until there is no more room."""
+    """The tasks nearest to the focus and to the present work; without either, those nearest to the newest tasks."""
     board, tasks, is_connected = source.board, source.board.tasks, set(connected)
-    newest = sorted(connected, key=lambda name: -tasks[name].since_ms)[:NODES_MAX] if not board.unfinished else []
-    starts = [
-        name for name in chain([focus] if focus else [], board.active, board.ready, newest) if name in is_connected
-    ]
+    present = [name for name in (focus, *board.active, *board.ready) if name and name in is_connected]
+    starts = [(name, 0) for name in (present or connected[::-1])[:NODES_MAX]]
+    # Taken in this order: the first starting points and what is near them, finished tasks, more starting points.
+    near, finished, later = deque(starts[:_STARTS_FIRST]), deque[tuple[str, int]](), deque(starts[_STARTS_FIRST:])
     chosen: dict[str, None] = {}
-    waiting = deque((name, 0) for name in starts[: NODES_MAX // 3])
-    later = iter(starts[NODES_MAX // 3 :])
-    finished: deque[tuple[str, int]] = deque()
-    while len(chosen) < NODES_MAX:
-        name, distance = (waiting or finished).popleft() if waiting or finished else (next(later, ""), 0)
-        if not name:
-            break
+    while len(chosen) < NODES_MAX and (waiting := near or finished or later):
+        name, distance = waiting.popleft()
         if name in chosen or distance >= LAYERS_MAX:
             continue
         chosen[name] = None
-        for other in chain(tasks[name].after, dependents.get(name, ())[:NODES_MAX]):
-            is_near = not tasks[other].is_finished or distance == 0
-            (waiting if is_near else finished).append((other, distance + 1))
+        for other in chain(tasks[name].after, dependents.get(name, [])[:NODES_MAX]):
+            (finished if distance and tasks[other].is_finished else near).append((other, distance + 1))
     return list(chosen)
 
 

@@ -37,6 +37,7 @@ _LANGUAGES = (
 )
 """Code in other languages has no colours. Whoever writes a task must not get to choose among all of Pygments' lexers,
 since some take very long on unusual text."""
+_CHARS_PER_SLICE, _TOKENS_PER_SLICE = 200, 20
 _ADDRESS_CHARS_MAX = 2_048
 _ADDRESS = re.compile(r"(?:https?://[^\s/]|mailto:)\S+", re.IGNORECASE)
 _BARE_ADDRESS = re.compile(r"\b(https?://[\w-][^\s<>\"'`\ufffd]*[\w/=#-])")
@@ -82,7 +83,7 @@ def markdown_tree(text: str) -> Sliced[list[Node | str]]:
             _add_code(tree, block.content.removesuffix("\n"), "".join(block.info.split()[:1]))
         elif not block.hidden:
             tree.add_markup(block)
-        if len(block.content) > 200 or number % 20 == 0:
+        if len(block.content) > _CHARS_PER_SLICE or number % _TOKENS_PER_SLICE == 0:
             yield
     if rest := lines[LINES_MAX:]:
         _add_code(tree, "\n".join(rest), "")
@@ -91,11 +92,8 @@ def markdown_tree(text: str) -> Sliced[list[Node | str]]:
 
 def link_address(address: str) -> str | None:
     """The address, if the page may link to it."""
-    return (
-        address
-        if len(address) <= _ADDRESS_CHARS_MAX and address.isprintable() and _ADDRESS.fullmatch(address)
-        else None
-    )
+    is_allowed = len(address) <= _ADDRESS_CHARS_MAX and address.isprintable() and _ADDRESS.fullmatch(address)
+    return address if is_allowed else None
 
 
 @cache

@@ -129,7 +129,10 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Needs:
-    """The needs of a board. Counting them is cheap; each is put into words only when it is asked for."""
+    """The needs of a board. Counting them is cheap; each is put into words only when it is asked for.
+
+    ``tasks`` is for ``needs_of``, which has already looked for the tasks that wait.
+    """
 
     def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
@@ -187,7 +190,7 @@ def request_of(task: BoardTask) -> Request | None:
 
 
 def _need(kind: Kind, event: object, title: str, sentence: str, **more: object) -> Need:
-    """``event`` tells this need from others of its kind."""
+    """``event`` tells this need from others of its kind. ``more`` are its other members."""
     title, sentence = short_line(title, TITLE_CHARS), short_line(sentence, SENTENCE_CHARS)
     need = Need(key=f"{kind}:{event}", kind=kind, label=_LABELS[kind], title=title, sentence=sentence)
     return msgspec.structs.replace(need, **more)
@@ -203,6 +206,15 @@ _STUCK_KINDS: dict[str, Kind] = {
     AttemptOutcome.QUESTION: Kind.QUESTION,
     WaitCause.STOPPED: Kind.STOPPED,
     WaitCause.BUDGET: Kind.TASK_BUDGET,
+}
+_ACTIONS = {
+    Kind.PERMISSION: (Action.ANSWER_REQUEST, Action.STOP),
+    Kind.REQUEST: (Action.ANSWER_REQUEST, Action.STOP),
+    Kind.QUESTION: (Action.ANSWER, Action.DROP),
+    Kind.REVIEW: (Action.APPROVE, Action.REJECT),
+    Kind.STUCK: (Action.RETRY, Action.EDIT, Action.DROP),
+    Kind.STOPPED: (Action.RETRY, Action.EDIT, Action.DROP),
+    Kind.TASK_BUDGET: (Action.RETRY, Action.BUDGETS, Action.DROP),
 }
 
 
@@ -248,28 +260,36 @@ def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent]) -
 
 def _of_task(kind: Kind, name: str, source: Source) -> Need:
     task = source.board.tasks[name]
-    event, about = f"{name}:{task.claims}:{task.since_ms}", {"task": name, "command": status.next_step(name, task)}
+    request, asked = request_of(task), status.question(task)
+    return _need(
+        kind,
+        f"{name}:{task.claims}:{request.number if request else task.since_ms}",
+        task.title,
+        _sentence(kind, name, source),
+        task=name,
+        since_ms=request.asked_ms if request else task.since_ms,
+        detail=asked and visible(asked),
+        request=request,
+        actions=_ACTIONS[kind],
+        command=status.next_step(name, task),
+    )
 
-    def need(sentence: str, *actions: Action, **more: object) -> Need:
-        return _need(kind, event, task.title, sentence, actions=actions, **about, **{"since_ms": task.since_ms} | more)
 
-    if request := request_of(task):
-        event = f"{name}:{task.claims}:{request.number}"
-        sentence = f"{task.agent} {'asks for permission' if kind is Kind.PERMISSION else 'asks'}: {request.text}"
-        return need(sentence, Action.ANSWER_REQUEST, Action.STOP, request=request, since_ms=request.asked_ms)
+def _sentence(kind: Kind, name: str, source: Source) -> str:
+    task = source.board.tasks[name]
+    if request := task.open_request:
+        return f"{task.agent} {'asks for permission' if kind is Kind.PERMISSION else 'asks'}: {request.text}"
     reason = task.wait.reason if task.wait else ""
     match kind:
         case Kind.QUESTION:
-            return need(f"The agent asks: {reason}", Action.ANSWER, Action.DROP, detail=visible(reason))
+            return f"The agent asks: {reason}"
         case Kind.REVIEW:
             why = status.cause(name, source.board)
-            sentence = f"{task.agent} has submitted it" + (f"; {why}" if why else ", and it waits for a review.")
-            return need(sentence, Action.APPROVE, Action.REJECT)
+            return f"{task.agent} has submitted it" + (f"; {why}" if why else ", and it waits for a review.")
         case Kind.TASK_BUDGET:
-            sentence = f"{status.capitalized(reason)}. A retry gives it a new budget."
-            return need(sentence, Action.RETRY, Action.BUDGETS, Action.DROP)
+            return f"{status.capitalized(reason)}. A retry gives it a new budget."
         case _:
-            return need(f"It {status.why_stuck(task)}", Action.RETRY, Action.EDIT, Action.DROP)
+            return f"It {status.why_stuck(task)}"
 
 
 # --- the project ------------------------------------------------------------------------------------------------------
