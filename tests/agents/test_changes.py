@@ -201,10 +201,10 @@ async def test_odd_names_and_content_are_spelled_out_and_the_patch_still_applies
     lookalike = "diff --git a/0 b/0\n@@ -1 +1 @@\n"
     commit = project.work({**files, "b.txt": b"\xef\xbb\xbfb\r\ncaf\xe9", "patch": lookalike})
     shown = await project.shown(submitted(commit))
-    spelled = ["new<LF>line", "-rf", ":(exclude)*", "tab\there", "caf<E9>", "gpj.<U+202E>exe", "<ESC>[2J"]
+    spelled = ["new<LF>line", "-rf", ":(exclude)*", "tab\there", "caf<0xE9>", "gpj.<U+202E>exe", "<ESC>[2J"]
     assert shown.lines == {
         **{name: [f"+{number}"] for number, name in enumerate(spelled)},
-        "b.txt": ["-b", "+<U+FEFF>b<CR>", "+caf<E9>"],
+        "b.txt": ["-b", "+<U+FEFF>b<CR>", "+caf<0xE9>"],
         "patch": ["+diff --git a/0 b/0", "+@@ -1 +1 @@"],
     }
     project.git("apply", "--index", data=shown.patch.encode(errors="surrogateescape"))

@@ -115,7 +115,7 @@ async def _at_lines(git: Git, places: Sequence[Placed], files: Sequence[ChangedF
             tree, entry = base if comment.removed else verdict.commit, files[file].entry
             blob = await _blob(git, tree, entry.path) or await _blob(git, tree, entry.old_path)
             sources[file, comment.removed] = blob if files[file].has_lines else None
-    pairs = list({(source, blob) for (file, _), source in sources.items() for blob in files[file].entry.blobs})
+    pairs = list({(each, blob) for (file, _), each in sources.items() if each for blob in files[file].entry.blobs})
     edits = dict(zip(pairs, await edits_between(git, pairs), strict=True))
 
     def at_line(place: Placed) -> Placed:

@@ -81,13 +81,13 @@ class ChangedFile:
 
     @property
     def has_lines(self) -> bool:
-        """Whether it has changed lines that can be loaded."""
+        """Whether it has changed lines that the page can load. Those of a small binary file are shown as text."""
         old, new = self.entry.blobs
-        return old != new and 0 < self.size <= BYTES_MAX
+        return old != new and 0 < self.size <= (BYTES_MAX if self.counts else FOLDED_BYTES)
 
 
 async def changed_files(git: Git, comparison: Comparison) -> list[ChangedFile]:
-    """All changed files, in git's order. ``git`` is an isolated repository."""
+    """All changed files, folder by folder. ``git`` is an isolated repository."""
     listed = await with_counts(git, comparison.old, comparison.head)
     sizes = await _sizes(git, {blob for entry, _ in listed for blob in entry.blobs if blob})
     stored = await _lfs_sizes(git, [blob for blob, size in sizes.items() if size in _LFS_POINTER_BYTES])
@@ -104,7 +104,7 @@ async def changed_files(git: Git, comparison: Comparison) -> list[ChangedFile]:
         elif fold:
             notes.append(" → ".join(_in_words(real_sizes[blob]) for blob in blobs))
         files.append(ChangedFile(entry, counts, tuple(notes), fold, size))
-    return files
+    return sorted(files, key=lambda each: each.entry.path.rpartition("/")[0].split("/"))
 
 
 def _fold(entry: Entry, counts: Counts | None, size: int, is_generated: bool | None) -> Fold | None:

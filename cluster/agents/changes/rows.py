@@ -21,7 +21,6 @@ CHANGED, INVISIBLE = "changed", "invisible"
 """The styles of a changed word and of a character that is spelled out. All other styles are kinds of syntax."""
 _HIDDEN_MIN = 4
 """Fewer lines take no more room than the button that would show them."""
-_HEADING_CHARS = 120
 
 
 class Row(msgspec.Struct, array_like=True, omit_defaults=True):
@@ -90,7 +89,8 @@ def sections(old: Side, new: Side, edits: Sequence[Edit]) -> list[Section]:
         first, last = CONTEXT * (number > 0), len(same) - CONTEXT * (edit is not end)
         if last - first >= _HIDDEN_MIN:
             found[-1].rows += same[:first]
-            heading = visible(edit.heading[:_HEADING_CHARS])
+            is_in_sight = any(row.text.startswith(edit.heading) for row in same[last:])
+            heading = "" if is_in_sight else visible(edit.heading)
             found += [Section(same[first:last], is_hidden=True, heading=heading), Section(same[last:])]
         else:
             found[-1].rows += same

@@ -1,6 +1,6 @@
 """Spells out the characters that a reviewer would not see, or that a terminal would obey.
 
-They are written as the pager ``less`` writes them: ``<U+202E>`` for a character, ``<E9>`` for a byte that is not UTF-8.
+A character is written as ``<U+202E>`` or by its name, as ``<ESC>``. A byte that is not UTF-8 is written as ``<0xE9>``.
 """
 
 from __future__ import annotations
@@ -46,4 +46,4 @@ def _is_invisible(text: str, position: int) -> bool:
 
 def _spelling(character: str) -> str:
     code = ord(character)
-    return f"<{code & 0xFF:02X}>" if code in _BYTES else f"<{_NAMES.get(character, f'U+{code:04X}')}>"
+    return f"<0x{code & 0xFF:02X}>" if code in _BYTES else f"<{_NAMES.get(character, f'U+{code:04X}')}>"

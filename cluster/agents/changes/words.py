@@ -29,7 +29,7 @@ def changed_words(removed: Sequence[str], added: Sequence[str]) -> Iterator[tupl
 
 
 def _differences(old: str, new: str) -> tuple[Ranges, Ranges] | None:
-    """The changed parts of two lines. None if less than half is the same, since marks would then cover everything."""
+    """The changed parts of two lines. None if less than a third is the same: marks would then cover nearly all."""
     if max(len(old), len(new)) > _LINE_CHARS_MAX:
         return None
     words = _WORD.findall(old), _WORD.findall(new)
@@ -42,7 +42,7 @@ def _differences(old: str, new: str) -> tuple[Ranges, Ranges] | None:
         else:
             _add(old_parts, old, start, end)
             _add(new_parts, new, new_starts[new_first], new_starts[new_last])
-    return (old_parts, new_parts) if 4 * same >= len(old.strip()) + len(new.strip()) else None
+    return (old_parts, new_parts) if 6 * same >= len(old.strip()) + len(new.strip()) else None
 
 
 def _add(parts: Ranges, line: str, start: int, end: int) -> None:

@@ -18,7 +18,7 @@ from aiohttp import web
 from cluster.agents.changes.comments import Placed, placed
 from cluster.agents.changes.comparison import Comparison, NothingToShow, TaskWork, Work, earlier_reviews
 from cluster.agents.changes.edits import sources
-from cluster.agents.changes.files import BYTES_MAX, ChangedFile, changed_files
+from cluster.agents.changes.files import BYTES_MAX, ChangedFile, Fold, changed_files
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.listing import ListedFile, listed
 from cluster.agents.changes.rendering import Job, render
@@ -29,6 +29,8 @@ from swoosh import limits
 from swoosh.text import legible
 
 routes = web.RouteTableDef()
+_LINES_MAX = 500_000
+"""A file with more lines would take all the memory of a browser tab."""
 _KEPT = 8
 """How many lists of files are remembered for the requests for their lines."""
 
@@ -144,6 +146,8 @@ async def lines(request: web.Request) -> web.Response:
         raise PageError(HTTPStatus.BAD_REQUEST, f"Ask for files that have lines, and for {BYTES_MAX:,} bytes at most.")
     with isolated(request.app[PAGE].home, listing.comparison.commit) as git:
         job = Job(await sources(git, files), colours=request.query.get("colours") == "1")
+    if any(max(each.old.count(b"\n"), each.new.count(b"\n")) > _LINES_MAX for each in job.files):
+        raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, Fold.TOO_LARGE)
     return web.Response(body=await render(job), content_type="application/json")
 
 

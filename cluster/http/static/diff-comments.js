@@ -50,7 +50,7 @@ export class Comments {
       canEdit && button("Edit the comment", { icon: "edit", kind: "quiet small icon-only", onclick: () => this.edit(comment, refocus) }),
       button("Delete the comment", { icon: "trash", kind: "quiet small icon-only", onclick: remove }),
     ];
-    const head = [element("strong", {}, "you"), badge("Pending", "warn"), element("span", { class: "push diff-actions" }, actions)];
+    const head = [element("strong", {}, "You"), badge("Pending", "warn"), element("span", { class: "push diff-actions" }, actions)];
     return box({ key: placeOf(comment), class: "diff-box pending" }, head, context, comment);
   }
 
@@ -99,7 +99,7 @@ export class Comments {
 /** A comment of an earlier verdict. */
 export function earlierComment(comment, context = null) {
   const head = [
-    element("strong", {}, comment.by),
+    element("strong", {}, comment.by === "you" ? "You" : comment.by),
     element("span", { class: "muted" }, "requested this ", ago(comment.given_ms)),
     comment.is_outdated && badge("Line changed since"),
   ];

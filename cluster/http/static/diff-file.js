@@ -13,6 +13,7 @@ const EXPAND_ROWS = 20;
 const COMMENT_CONTEXT = 3; // rows that are shown around a comment
 const LINE_CHARS = 2_000; // the rest of a line is shown on request
 const QUOTE_CHARS = 2_000; // the server cuts it further, after it has looked for secrets
+const MARKS = { changed: "diff-changed", invisible: "diff-invisible" }; // the styles that are not kinds of syntax
 const STATUS_TONES = { added: "good", deleted: "bad", renamed: "accent" };
 
 export class DiffFile {
@@ -120,7 +121,11 @@ export class DiffFile {
   // --- state ---------------------------------------------------------------------------------------------------------
 
   get #isSplit() {
-    return this.diff.isSplit && !["added", "deleted"].includes(this.info.status);
+    return this.diff.isSplit && this.#sides.length > 1;
+  }
+
+  get #sides() {
+    return { added: ["new"], deleted: ["old"] }[this.info.status] ?? ["old", "new"];
   }
 
   #expectedRows() {
@@ -232,7 +237,7 @@ export class DiffFile {
 
   #line({ start, cells }) {
     const threads = [...new Set(cells)].map((index) => index !== null && this.#thread(index));
-    if (cells.length === 1) return [this.#cell(start, ["old", "new"]), threads];
+    if (cells.length === 1) return [this.#cell(start, this.#sides), threads];
     const [left, right] = cells.map((index, side) =>
       index === null ? element("div", { class: "diff-blank" }) : this.#cell(index, [side ? "new" : "old"]),
     );
@@ -258,7 +263,7 @@ export class DiffFile {
     const shown = spans.map(([whole, styles]) => {
       const text = whole.slice(0, Math.max(room, 0));
       room -= whole.length;
-      return text && styles ? element("span", { class: styles.replace(/\S+/g, "diff-$&") }, text) : text;
+      return text && styles ? element("span", { class: styles.split(" ").map((style) => MARKS[style] ?? `syntax-${style}`).join(" ") }, text) : text;
     });
     const showAll = () => {
       this.#wholeLines.add(index);

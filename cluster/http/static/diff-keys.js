@@ -70,13 +70,20 @@ export function navigation(root, filesOf) {
 
 /** The first line or header that is on the screen, and not behind a sticky header. */
 function topmost(root) {
-  const file = [...root.querySelectorAll("[data-file]")].find((each) => each.getBoundingClientRect().bottom > stickyTop(each) + 1);
+  const file = topmostFile(root);
   const [header, ...lines] = file?.querySelectorAll("[data-row]") ?? [];
-  if (!header || file.getBoundingClientRect().top >= stickyTop(file) - 1) return header;
+  if (!header || file.getBoundingClientRect().top >= stickyTop(root) - 1) return header;
   const covered = header.getBoundingClientRect().bottom;
   return lines.find((line) => line.getBoundingClientRect().top >= covered) ?? header;
 }
 
-function stickyTop(file) {
-  return file.firstChild ? parseFloat(getComputedStyle(file.firstChild).top) : 0;
+/** The element of the first file that has not been scrolled past. */
+export function topmostFile(root) {
+  const top = stickyTop(root) + 1;
+  return [...root.querySelectorAll("[data-file]")].find((file) => file.getBoundingClientRect().bottom > top);
+}
+
+function stickyTop(root) {
+  const header = root.querySelector(".diff-header");
+  return header ? parseFloat(getComputedStyle(header).top) : 0;
 }

@@ -46,7 +46,8 @@ export function loader(query) {
 
 /** Takes the files that are nearest to the screen: the reader may have scrolled past those that were asked for first. */
 function takeBatch(waiting) {
-  const distances = new Map([...waiting.keys()].map((file) => [file, file.distance()]));
+  const isAll = waiting.size <= FILES_MAX && [...waiting.keys()].reduce((sum, file) => sum + file.info.size, 0) <= BYTES_MAX;
+  const distances = new Map([...waiting.keys()].map((file) => [file, isAll ? 0 : file.distance()])); // measuring waits for the layout
   const batch = [];
   let bytes = 0;
   for (const entry of [...waiting].sort(([one], [other]) => distances.get(one) - distances.get(other))) {

@@ -4,7 +4,7 @@ import { Failed, get } from "./api.js";
 import { onComments } from "./comments.js";
 import { Comments, earlierComment, lineName } from "./diff-comments.js";
 import { DiffFile, HEADER, lineCounts, statusIcon } from "./diff-file.js";
-import { navigation } from "./diff-keys.js";
+import { navigation, topmostFile } from "./diff-keys.js";
 import { loader } from "./diff-loader.js";
 import { element, render } from "./dom.js";
 import { count, plural, shortCommit } from "./format.js";
@@ -14,6 +14,7 @@ import { badge, button, empty, icon, notice } from "./ui.js";
 const SIDE_BY_SIDE = "swoosh-side-by-side";
 const WIDE = matchMedia("(min-width: 64rem)"); // as in diff.css
 const NEAR = "1200px 0px"; // what is this close to the screen is loaded and drawn
+const FIRST_FILES = 5; // are asked for at once, while the browser lays out the others
 const PATIENCE_MS = 60_000; // the server may have to fetch the commit
 
 /** Shows the change of `commit`, or without one the saved work. Returns `{update({commit, canComment}), unmount()}`. */
@@ -48,6 +49,7 @@ class Diff {
     this.observer = new IntersectionObserver((entries) => this.#cameNear(entries), { rootMargin: NEAR });
     this.stopListening = onComments(() => this.#drawComments());
     WIDE.addEventListener("change", this.#resized);
+    addEventListener("scroll", this.#markCurrentFile, { passive: true });
     parent.replaceChildren(this.root);
   }
 
@@ -71,6 +73,7 @@ class Diff {
     this.#removeKeys();
     this.stopListening();
     WIDE.removeEventListener("change", this.#resized);
+    removeEventListener("scroll", this.#markCurrentFile);
     this.root.remove();
   }
 
@@ -131,6 +134,7 @@ class Diff {
     }
     this.cards.replaceChildren();
     for (const file of this.#files) this.cards.append(file.element);
+    for (const file of this.#files.slice(0, FIRST_FILES)) file.open();
   }
 
   #chooseSince(commit) {
@@ -256,7 +260,7 @@ class Diff {
       };
       return element(
         "button",
-        { type: "button", title: `${name} (${status})`, onclick: go },
+        { type: "button", "data-entry": file.position, title: `${name} (${status})`, onclick: go },
         statusIcon(status),
         element("span", { class: "truncate" }, name.slice(folderOf(file).length)),
         file.commentCount > 0 && badge(count(file.commentCount), "neutral", "comment"),
@@ -267,5 +271,18 @@ class Diff {
       element("div", { class: name ? "diff-folder" : null }, name && element("p", { class: "muted" }, icon("folder"), name.slice(0, -1)), files.map(entry));
     const folders = [...Map.groupBy(this.#files, folderOf)].map(folder);
     render(this.list, element("summary", {}, "Files"), element("nav", { "aria-label": "Changed files" }, folders));
+    this.#markCurrentFile();
   }
+
+  /** Marks the file that is being read in the list, and keeps its entry in sight. */
+  #markCurrentFile = () => {
+    const marked = this.list.querySelector("[aria-current]");
+    const entry = this.list.querySelector(`[data-entry="${topmostFile(this.root)?.dataset.file ?? 0}"]`);
+    if (!entry || entry === marked) return;
+    marked?.removeAttribute("aria-current");
+    entry.ariaCurrent = "true";
+    if (!marked) return;
+    const [within, place] = [this.list, entry].map((each) => each.getBoundingClientRect());
+    this.list.scrollTop += Math.min(place.top - within.top, 0) + Math.max(place.bottom - within.bottom, 0);
+  };
 }
