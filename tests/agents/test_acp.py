@@ -1,6 +1,7 @@
 """Any agent that speaks the Agent Client Protocol: its transcript, its requests, messages to it, and how it ends."""
 
 import asyncio
+import shlex
 from contextlib import AsyncExitStack
 
 import pytest
@@ -118,6 +119,16 @@ async def test_the_transcript_has_all_that_the_agent_did(rig):
     assert '"stopReason"' in rig.execution.transcript.read_text() and not rig.execution.tell("Too late")
 
 
+async def test_what_the_sdk_does_not_know_is_ignored(rig, caplog):
+    lines = [
+        '{"jsonrpc": "2.0", "method": "session/update", "params": {"update": 7}}',
+        '{"jsonrpc": "2.0", "id": []}',
+        "[]",
+    ]
+    agent = await rig.serve(done, before=shlex.join(["printf", "%s\\n", *lines]))
+    assert (await rig.launch(agent.command)).reply == "Done." and caplog.records == []
+
+
 async def test_the_agent_gets_no_files_and_no_terminal_outside_its_sandbox(rig, tmp_path):
     async def turn(agent):
         for call in (
@@ -213,6 +224,7 @@ async def test_each_field_of_a_form_is_a_question(rig):
 async def test_without_an_answer_the_run_ends_as_a_question_and_not_in_silence(rig):
     running = await rig.start(lambda agent: agent.may(**command("curl x\nGIVING UP: no")), seconds=60, silence=40)
     await rig.request()
+    assert rig.execution.tell("A message is no answer")
     rig.clock.skips = True
     run = await running
     assert isinstance(signal_in(run.reply), Question) and "run this command? curl x" in run.reply

@@ -21,6 +21,8 @@ PROGRAMS = {
     "opencode": "opencode/node_modules/opencode-*-*/bin/opencode",
 }
 """Two packages leave it to an install script to link their native program. No such script is run."""
+ACP = {"gemini": "acp gemini --acp --skip-trust", "opencode": "acp opencode acp"}
+"""The values of --agent for those that speak the Agent Client Protocol."""
 NO_OTHER_HOSTS = {
     **dict.fromkeys(("CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC", "DISABLE_AUTOUPDATER"), "1"),
     **dict.fromkeys(("DISABLE_TELEMETRY", "DISABLE_ERROR_REPORTING"), "1"),

@@ -10,7 +10,7 @@ import pytest
 
 from chaos.live import free_port
 from tests.helpers.model import INPUT_TOKENS, OUTPUT_TOKENS, Failure, Script
-from tests.real_agents.programs import runs, subscribe, writes
+from tests.real_agents.programs import ACP, runs, subscribe, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]
 CHECK = "test -s README.md && sh check.sh"
@@ -113,6 +113,36 @@ async def test_a_task_is_done_reviewed_checked_and_merged(name, sandbox, model, 
         used = attempt["Usage"]
         assert (used["InputTokens"], used["OutputTokens"]) == (requests * INPUT_TOKENS, requests * OUTPUT_TOKENS)
         assert attempt["Transcript"].startswith("sha256-")
+
+
+@pytest.mark.parametrize("name", ACP, indirect=True)
+@pytest.mark.parametrize("sandbox", [(), ("--sandbox", "strict")], ids=["protect", "strict"])
+async def test_a_task_is_merged_through_acp(name, sandbox, model, atlas):
+    assert "has begun a session" in await atlas.swoosh("doctor", "--agent", ACP[name]) and model.requests == []
+    model.decide = diligent(name)
+    await atlas.swoosh(*atlas.up_words(), "--agent", ACP[name], "--until-done", *sandbox)
+    atlas.check_merged()
+    checked = {"Judge whether" in request for request in model.requests if "checked hello in sandbox: yes" in request}
+    assert checked == {False, True}, "worker and reviewer have run the check"
+
+
+@pytest.mark.parametrize("name", ACP, indirect=True)
+async def test_a_permission_and_a_message_pass_through_the_board(name, model, atlas, monkeypatch):
+    monkeypatch.setenv("OPENCODE_CONFIG_CONTENT", '{"permission": {"bash": "ask"}}')
+    work, review = Script([runs(name, "touch note.txt")]), Script(reply="APPROVE")
+    told = Script([runs(name, "touch note.txt"), writes(name, "note.txt", "hoi")])
+    model.decide = lambda request: review if "Judge whether" in request else told if "In Frisian" in request else work
+    async with atlas.up("--agent", ACP[name]):
+        task = await atlas.task(lambda task: "Request" in task)
+        assert task["Request"]["Detail"].startswith("touch note.txt")
+        await atlas.swoosh("task", "message", "note", "In Frisian")
+        while task["State"] != "MERGED":
+            if (request := task.get("Request")) and request.get("Answer") is None:
+                await atlas.swoosh("task", "answer", "note", request["Choices"][0]["Label"])
+            task = await atlas.task()
+            assert task["Failures"] == 0, task
+    assert outcomes(task) == [("work", "submitted", ""), ("review", "submitted", "")]
+    assert atlas.git("show", "swoosh/merged:note.txt") == "hoi"
 
 
 async def test_a_bad_key_and_a_question_cost_no_try(name, model, atlas):

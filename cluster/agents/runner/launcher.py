@@ -88,6 +88,8 @@ class ProcessExecution:
         self._requests_before = 0
         """How many requests its earlier starts have made."""
         self._last_number = 0
+        self._unread: list[str] = []
+        """The accepted messages without which the program has ended by itself."""
 
     @property
     def activity(self) -> str:
@@ -146,8 +148,8 @@ class ProcessExecution:
             _attach(self._workspace.folder, name, content)
         try:
             run, prompt = await self._resume(job.prompt, is_follow_up=job.is_follow_up), job.prompt
-            while _succeeded(run) and isinstance(self._reader, Conversation) and self._reader.unread:
-                prompt += f"\n\n{_STARTED_AGAIN} {introduced(*self._reader.unread)}\n"
+            while _succeeded(run) and self._unread:
+                prompt += f"\n\n{_STARTED_AGAIN} {introduced(*self._unread)}\n"
                 run = await self._resume(prompt, is_follow_up=True)
             if not run.exit.succeeded:
                 self._emit(Note(f"The program {run.exit}."))
@@ -196,6 +198,7 @@ class ProcessExecution:
         finally:
             unanswered, self._request = self._request, None
         self._seconds += ended.seconds
+        self._unread = reader.unread if isinstance(reader, Conversation) and ended.stop is Stop.EXITED else []
         if isinstance(reader, EventReader) and (resuming := reader.resuming()):
             launcher.resuming[workspace] = resuming
         if unanswered and ended.stop is Stop.TIMEOUT:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 from typing import cast
 
 import acp
@@ -43,6 +44,9 @@ _STOPS = {
 }
 _GO_ON = "That was not permitted. Go on without it, and end as the task's instructions say."
 _AGAIN = "You were interrupted. If you have already worked on this, the files in this folder have that work."
+
+# The SDK would print a traceback, with the agent's unscrubbed text, for each notification that it does not know.
+logging.getLogger("acp").setLevel(logging.CRITICAL)
 
 
 class AcpConversation(Conversation):
