@@ -14,6 +14,7 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, address, fail, key_option, read_text, run
+from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
 from swoosh.client import Invalid, Key
@@ -23,15 +24,6 @@ if TYPE_CHECKING:
     from swoosh.state import Budget
 
 _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
-
-
-def _budget(_: click.Context, __: click.Parameter, text: str | None) -> Budget | None:
-    from cluster.agents.policy.usage import parse_budget
-
-    try:
-        return None if text is None else parse_budget(text)
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
 
 
 @click.command(epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude")
@@ -93,11 +85,10 @@ def _budget(_: click.Context, __: click.Parameter, text: str | None) -> Budget |
 )
 @click.option(
     "--task-budget",
-    metavar="AMOUNT",
-    callback=_budget,
+    type=BudgetType(),
     help="What each task may use: money such as 5usd, tokens such as 2M, both as 5usd,2M, or none.",
 )
-@click.option("--day-budget", metavar="AMOUNT", callback=_budget, help="What all tasks may use in a day (UTC).")
+@click.option("--day-budget", type=BudgetType(), help="What all tasks may use in a day (UTC).")
 @click.option(
     "--notify",
     multiple=True,

@@ -33,9 +33,9 @@ async def greeting(
         lines.append(f"Start agents: swoosh agent --agent {next(iter(installed()), 'claude')} --count 3")
         if rules.approvals:
             lines.append("Review work:  swoosh task approve TASK, or start agents that do it with --review")
-    if rules.task_budget or rules.day_budget:
-        task, day = budget_text(rules.task_budget), budget_text(rules.day_budget)
-        lines.append(f"Budgets:      {task} for each task, {day} for each day")
+    budgets = {"task": rules.task_budget, "day": rules.day_budget}
+    if limits := [f"{budget_text(budget)} for each {what}" for what, budget in budgets.items() if budget]:
+        lines.append(f"Budgets:      {', '.join(limits)}")
     if rules.paused:
         lines.append("Paused:       no attempt begins until you type swoosh resume")
     waiting = await takeover(home, rules)

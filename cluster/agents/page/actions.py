@@ -324,4 +324,5 @@ def _error_for(outcome: Refused | Unknown) -> PageError:
     if outcome.code == Code.NO_LEADER:
         sentence = "The cluster does not answer, so nothing was done. Try again in a moment."
         return PageError(HTTPStatus.SERVICE_UNAVAILABLE, sentence, outcome.code)
-    return PageError(HTTPStatus.CONFLICT, as_sentence(why_not(outcome)), outcome.code)
+    why = why_not(outcome).removeprefix(f"{outcome.code}: ")
+    return PageError(HTTPStatus.CONFLICT, as_sentence(why), outcome.code)

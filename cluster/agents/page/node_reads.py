@@ -19,7 +19,7 @@ from swoosh.client.transport import Lost, NotSent, Upstream, told_apart
 
 routes = web.RouteTableDef()
 
-READS = ("health", "members", "next-steps", "projects", "rejections", "state", "tasks", "wal", "windows")
+READS = ("members", "next-steps", "projects", "rejections", "state", "tasks", "wal", "windows")
 SILENCE_SECONDS = 35.0
 """How long a node may send nothing. Its streams have a heartbeat, and a read of a past state can be slow."""
 AGENTS_EVENT = b"event: agents\ndata: {}\n\n"

@@ -40,6 +40,7 @@ def parameter(request: web.Request, name: str) -> str:
 
 
 def as_sentence(message: str) -> str:
-    """A message that was written for a terminal, with a capital letter and a full stop. A leading name stays."""
-    start = message[:1].upper() if message.partition(" ")[0].isalpha() else message[:1]
+    """A message that was written for a terminal, with a capital letter and a full stop."""
+    begins_with_word = message.partition(" ")[0].isalpha()  # and not with a path or the name of a field
+    start = message[:1].upper() if begins_with_word else message[:1]
     return start + message[1:] + ("" if message.endswith(".") else ".")

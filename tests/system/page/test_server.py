@@ -16,6 +16,12 @@ from tests.helpers.page import SECONDS, Up, accepted
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
+def workspace_of(up):
+    """A repository that borrows its objects from the user's, as a workspace does."""
+    up.repository.git("clone", "--quiet", "--shared", ".", str(up.folder / "workspace"))
+    return up.folder / "workspace"
+
+
 @asynccontextmanager
 async def merger_waits(up):
     """The merger moves no branch that is checked out."""
@@ -78,6 +84,8 @@ async def test_swoosh_open_leads_the_browser_to_a_task_without_the_token_in_a_co
     await expect(page.get_by_role("heading", level=1)).to_contain_text("Write the lexer")
     assert up.token not in page.url
     remote = up.types("open", SSH_CONNECTION="1")
+    agent = up.types("open", SWOOSH_FOLDER=str(workspace_of(up)))
+    assert agent.returncode == 1 and "only a person" in agent.stderr and not agent.stdout
     assert remote.stdout == f"{up.url}#token={up.token}\n" and "ssh -N -L " in remote.stderr
 
 
@@ -88,7 +96,7 @@ async def test_a_repository_that_has_joined_a_cluster_has_a_page_too(up, tmp_pat
         other.start(
             "--join", up.node_url, "--key", up.home.folder / "key.pem", "--project", "other", "--day-budget", "2M"
         )
-        assert "none for each task, 2M tokens for each day" in other.program.said()
+        assert "Budgets:      2M tokens for each day" in other.program.said()
         assert (await other.get("view/session"))[1] == {"can_act": True, "project": "other", "user": "person"}
         assert (await other.act("add", title="Elsewhere", idem_key="add"))[0] == 200
         status, state = await other.get("state", project="other", projection="Tasks")
