@@ -105,6 +105,11 @@ def test_needs_come_in_their_order_of_urgency():
         ("agent", None, (), "Its command fails"),
     ]
     assert len(needs) == 12 and [need.kind for need in needs.first(3)] == ["permission", "request", "day_budget"]
+    assert [need.command for need in needs][:5:2] == [
+        "swoosh task show wants",
+        "swoosh task answer asked 'your answer'",
+        "swoosh task retry failed",
+    ]
     assert needs.first(1)[0].kind == "permission"
 
 
@@ -174,6 +179,11 @@ def test_columns_are_ordered_limited_searched_and_filtered():
     assert cards(board, q="BO") == cards(board, agent="bo") == {"MERGED": (1, ["old"])}
     assert cards(board, state="merged", q="e", agent="ada") == {"MERGED": (2, ["new", "old"])}
     assert view("board", board, q="nothing").progress.total == 5
+
+
+def test_a_card_is_blocked_only_while_it_waits():
+    tasks = {name: task(wait=Wait("blocked", "no lexer", until)) for name, until in (("waits", 1), ("woke", 0))}
+    assert [len(card.badges) for card in view("board", source(tasks)).columns[0].cards] == [1, 0]
 
 
 def test_agents_come_from_claims_and_from_this_process():

@@ -237,8 +237,8 @@ def next_step(name: str, task: BoardTask) -> str | None:
             which = f"{name} --commit {task.commit[:SHORT]}" if task.commit else name
             return f"swoosh task approve {which}, or swoosh task reject {which} 'what is wrong'"
         case TaskState.CLAIMED if request := task.open_request:
-            choices = "|".join(shlex.quote(one_line(choice.id)) for choice in request.choices)
-            return f"swoosh task answer {name} {choices or shlex.quote('your answer')}"
+            choices = ", ".join(shlex.quote(one_line(choice.id)) for choice in request.choices)
+            return f"swoosh task answer {name} " + (f"CHOICE, one of: {choices}" if choices else "'your answer'")
         case TaskState.CLAIMED:
             return f"swoosh task release {name} takes it from the agent"
         case _:

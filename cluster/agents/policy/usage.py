@@ -154,7 +154,7 @@ def budget_use(budget: Budget | UnsetType, total: UsageTotal, running: Iterable[
         percent=max(percents, default=None),
         spent=max(percents, default=0) >= 100,
         limit_text=budget_text(budget),
-        text=", ".join(parts),
+        text=", ".join(parts) if percents else f"usage unknown, of {budget_text(budget)}",
         setting=budget_setting(budget),
         warning=_uncounted(budget, total),
     )

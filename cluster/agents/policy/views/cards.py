@@ -9,6 +9,7 @@ import msgspec
 
 from cluster.agents.policy import status
 from cluster.agents.policy.revert import is_reverted
+from cluster.agents.policy.scheduling import merges
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import Used, used_by
 from cluster.agents.policy.views.source import Activity, Source
@@ -141,7 +142,8 @@ def _line(name: str, source: Source) -> str | None:
 
 
 def _badges(name: str, source: Source) -> Iterator[Badge]:
-    task, rules = source.board.tasks[name], source.board.rules
+    board = source.board
+    task, rules = board.tasks[name], board.rules
     if task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
         yield Badge(checked.capitalize(), Tone.WARNING if rules.check else Tone.NEUTRAL)
     if task.is_finished:
@@ -150,8 +152,11 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
         yield Badge("Held", Tone.DANGER)
     if task.state == TaskState.DONE and rules.approvals > 1:
         yield Badge(f"{len(task.verdicts)} of {rules.approvals} approvals")
-    if task.wait and task.wait.outcome in (AttemptOutcome.BLOCKED, AttemptOutcome.CONFLICT):
-        yield Badge(task.wait.outcome.capitalize(), Tone.WARNING)
+    if task.wait and task.wait.outcome == AttemptOutcome.CONFLICT:
+        yield Badge("Conflict", Tone.WARNING)
+    blocked = task.wait if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED else None
+    if blocked and (blocked.until_merges > merges(board) or task.waits_for(board.tasks)):
+        yield Badge("Blocked", Tone.WARNING)
     if task.failures:
         yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", Tone.WARNING)
     if unread := status.unread_messages(task):

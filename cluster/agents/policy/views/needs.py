@@ -112,7 +112,7 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
         sentence: what has happened, in one line.
         detail: the whole question, or the end of a check's output. It may have several lines.
         actions: the most likely one first.
-        command: what does the same in a terminal.
+        command: one command for a terminal, ready to be copied.
     """
 
     key: str
@@ -271,8 +271,18 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
         detail=asked and visible(asked),
         request=request,
         actions=_ACTIONS[kind],
-        command=status.next_step(name, task),
+        command=_command(kind, name, task),
     )
+
+
+def _command(kind: Kind, name: str, task: BoardTask) -> str:
+    if kind is Kind.REVIEW:
+        return "swoosh review"
+    if task.open_request and task.open_request.choices:
+        return f"swoosh task show {name}"  # it lists the choices
+    if task.open_request or kind is Kind.QUESTION:
+        return f"swoosh task answer {name} 'your answer'"
+    return f"swoosh task retry {name}"
 
 
 def _sentence(kind: Kind, name: str, source: Source) -> str:

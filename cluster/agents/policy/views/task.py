@@ -186,7 +186,6 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     used: Used
     budget: BudgetUse | None
     actions: list[Action]
-    command: str | None
     to_review: list[str]
 
 
@@ -241,7 +240,6 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         used=used_by(task),
         budget=task_budget_use(rules.task_budget, task),
         actions=actions_for(task),
-        command=status.next_step(name, task),
         to_review=needs.tasks(Kind.REVIEW)[:LINKS_SHOWN],
     )
 
