@@ -49,6 +49,10 @@ def recorded(name, case):
     return recordings.read(name, case)[-1].splitlines()
 
 
+def answers_of_claude(case):
+    return [line for line in recorded("claude", case) if line.startswith('{"type":"assistant"')]
+
+
 # --- choosing and starting --------------------------------------------------------------------------------------------
 
 
@@ -59,6 +63,7 @@ def recorded(name, case):
         ("cursor", "no adapter for the agent 'cursor'"),
         ("gemini", "npm install -g @google/gemini-cli`, or choose one that is installed: claude, codex, opencode"),
         ("claude --model 'opus", "a quotation mark is not closed"),
+        ("goose", "use 'acp COMMAND'"),
         ("codex exec", "a name and flags"),
         ("claude --output-format=text", "--output-format cannot be added"),
         ("opencode --dir elsewhere", "--dir cannot be added"),
@@ -122,6 +127,15 @@ def test_flags_of_the_user_win(machine, spec, ours):
 )
 def test_it_is_known_which_programs_an_agent_can_run(machine, spec, check, shell):
     assert adapter_for(spec).shell(AttemptRole.WORK, check) is shell
+
+
+@each_agent
+def test_a_follow_up_names_the_session_of_the_run_before(machine, name):
+    adapter = fed(name, recorded(name, "work")).resuming()
+    words = adapter.invocation(job(), machine, "").words
+    assert words[words.index(adapter.sessions.word) + 1] == adapter.resumed.id
+    assert adapter.resumed.usage.output_tokens == 30
+    assert fed(name, [{adapter.sessions.key: "--yolo"}]).resuming() is None
 
 
 def test_each_part_of_a_simple_check_is_permitted(tmp_path):
@@ -274,7 +288,7 @@ def retry(kind, status, delay_ms=500):
 
 
 def test_claude_is_stopped_only_when_waiting_is_pointless():
-    refused, answer = retry("authentication_failed", 401), recorded("claude", "question")[1]
+    refused, answer = retry("authentication_failed", 401), answers_of_claude("question")[0]
     assert fed("claude", [refused] * 3).is_hopeless(NOW)
     assert not fed("claude", [refused, refused, answer, refused]).is_hopeless(NOW), "it has renewed its token"
     assert not fed("claude", [retry("server_error", 529)] * 9).is_hopeless(NOW)
@@ -315,7 +329,7 @@ def test_a_limit_that_the_user_has_set_is_an_error_of_the_attempt():
 
 
 def test_usage_is_known_before_the_end_and_counted_once():
-    first, _, second = recorded("claude", "work")[1:4]
+    first, second, _ = answers_of_claude("work")
     assert fed("claude", [first, first, second]).usage == Usage(input_tokens=200, cached_tokens=80)
     assert fed("codex", recorded("codex", "bad-key")).usage == Usage()
 
