@@ -30,8 +30,8 @@ from cluster.cli.shared import (
     say,
 )
 from swoosh.client import Board, Client, Key
-from swoosh.client.tasks import Excerpt, Seen
-from swoosh.state import AttemptRole, BoardTask, MergeQueue, TaskState
+from swoosh.client.tasks import Excerpt, Snapshot
+from swoosh.state import AttemptRole, BoardTask, TaskState
 
 if TYPE_CHECKING:
     from cluster.agents.merging.revert import Reverted
@@ -51,10 +51,10 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     async def read(client: Client) -> Excerpt:
         if not everything and not connection.as_json:
             return await Board(client, project).excerpt(each=listing.FETCHED)
-        seen, queue = await Board(client, project).read_with_queue()
-        return Excerpt(seen, list(seen.tasks), queue)
+        seen, queue, usage = await Board(client, project).snapshot()
+        return Excerpt(seen, list(seen.tasks), queue, usage)
 
-    seen, names, queue, _ = ask(connection, read)
+    seen, names, queue, usage = ask(connection, read)
     if connection.as_json:
         print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(dict(seen.tasks))})
         return
@@ -66,6 +66,8 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
     if not everything and (rest := listing.left_out(seen, shown)):
         say(rest)
+    for line in status.overview(seen, usage, now):
+        say(line)
 
 
 @click.group()
@@ -82,12 +84,12 @@ def show(connection: Connection, project: str, task: str) -> None:
     from cluster.agents.merging.check_lookup import where_output_is
     from cluster.agents.runner import prompts
 
-    async def read(client: Client) -> tuple[Seen, MergeQueue]:
+    async def read(client: Client) -> Snapshot:
         board, revert = Board(client, project), first_revert_id(task)
-        seen, _, queue, _ = await board.excerpt(task, revert)
-        return await board.read_with_queue() if revert in seen.tasks else (seen, queue)  # there may be further ones
+        seen, _, queue, usage = await board.excerpt(task, revert)
+        return await board.snapshot() if revert in seen.tasks else Snapshot(seen, queue, usage)  # more may follow it
 
-    seen, queue = ask(connection, read)
+    seen, queue, usage = ask(connection, read)
     found = seen.tasks.get(task)
     if found is None:
         fail(f"there is no task {task}; `swoosh tasks --all` lists them")
@@ -98,7 +100,9 @@ def show(connection: Connection, project: str, task: str) -> None:
     past = [*_attempts(task, found, home), *check_lines(found, lambda check: where_output_is(home, check))]
     by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
     state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
-    details = status.details(task, seen, running_check(queue, now))
+    details = list(status.details(task, seen, running_check(queue, now)))
+    if found.state == TaskState.OPEN and (standstill := status.standstill(seen, usage, now)):
+        details.insert(0, f"Cause: {standstill}")
     click.echo(plain("\n".join([prompts.about(found), *past, *[""] * bool(past), state, *details])))
 
 

@@ -1,10 +1,14 @@
-"""``swoosh task answer``, ``message``, ``stop`` and ``edit``, ``swoosh pause`` and ``swoosh resume``."""
+"""The commands that steer the agents, and comments on lines in ``swoosh task reject``."""
 
 import pytest
 
+from cluster.agents.home import Home, Membership
+from swoosh.client import Key
+from swoosh.state import LineComment
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.charts import released_chart
 from tests.helpers.desk import Desk
+from tests.helpers.gits import Repository
 from tests.helpers.terminal import listening, typed
 
 CHOICES = [
@@ -101,7 +105,37 @@ async def test_text_from_the_editor_is_saved_or_else_printed(person, monkeypatch
 async def test_pause_and_resume(person):
     assert "finish first" in (await person.types("pause")).stderr and not person.board.rules.paused.now
     assert "are stopped" in (await person.types("pause", "--now")).stderr and person.board.rules.paused.now
+    for words in (["tasks"], ["task", "show", "lexer"]):
+        assert "agents are paused" in (await person.operator.run(*words)).output
     assert (await person.types("resume")).exit_code == 0 and not person.board.rules.paused
+
+
+def submit_in_repository(person, tmp_path, monkeypatch):
+    """The agent submits a change of line 2 of `parser.py`. Commands run in its repository."""
+    repository = Repository(tmp_path / "atlas")
+    base = repository.commit({"parser.py": "one\ntwo\n"})
+    repository.git("branch", "swoosh/merged", base)
+    person.desk.does("default", "TASKS_CONFIGURED", {"base": "main", "target": "swoosh/merged"})
+    repository.git("switch", "--quiet", "--create", "work")
+    person.agent_does("TASK_DONE", commit=repository.commit({"parser.py": "one\nthree\n"}))
+    home = Home(repository.path, repository.path / ".git" / "swoosh")
+    home.join(Membership((person.operator.url,), "default"), Key.load(person.operator.key))
+    monkeypatch.chdir(repository.path)
+
+
+async def test_a_rejection_carries_comments_with_their_code(person, tmp_path, monkeypatch):
+    submit_in_repository(person, tmp_path, monkeypatch)
+    reject = ("task", "reject", "parser", "Not yet")
+    assert "FILE:LINE:TEXT" in (await person.types(*reject, "--comment", "parser.py: no line")).stderr
+    beyond = await person.types(*reject, "--comment", "parser.py:3:Here")
+    assert (beyond.exit_code, person.board.entries["parser"].state) == (1, "DONE") and "parser.py" in beyond.stderr
+
+    done = await person.types(*reject, "--comment", "parser.py:2: See a:1:b", "--comment", "parser.py:-2:Keep it")
+    assert done.exit_code == 0, done.output
+    assert person.board.entries["parser"].past_verdicts[0].comments == (
+        LineComment("parser.py", 2, "See a:1:b", "three"),
+        LineComment("parser.py", 2, "Keep it", "two", removed=True),
+    )
 
 
 async def test_with_an_older_statechart_each_command_says_what_to_do(tmp_path, monkeypatch):
@@ -113,3 +147,6 @@ async def test_with_an_older_statechart_each_command_says_what_to_do(tmp_path, m
             done = await person.types(*words)
             assert done.exit_code == 1 and "swoosh upgrade activate. Until then, " in done.stderr, done.output
         assert (await person.types("task", "edit", "lexer", "--title", "Scan it")).exit_code == 0
+        submit_in_repository(person, tmp_path, monkeypatch)
+        done = await person.types("task", "reject", "parser", "Not yet", "--comment", "parser.py:2:Why?")
+        assert done.exit_code == 1 and "put your comments into the reason" in done.stderr, done.output
