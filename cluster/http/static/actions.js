@@ -1,4 +1,4 @@
-// The actions that need no review: each asks what it must in a dialog, and sends it. Verdicts are in task-review.js.
+// The actions that ask what they must in a dialog, and send it. Answers are in forms.js, and verdicts in task-review.js.
 
 import { Failed, get } from "./api.js";
 import { element, render } from "./dom.js";
@@ -7,7 +7,7 @@ import { button, dialog, field, stateIcon, toast } from "./ui.js";
 
 const SUGGESTIONS = 6;
 
-const ACTIONS = { add, edit, answer, message, stop, retry, drop, pause, resume, budgets };
+const ACTIONS = { add, edit, message, stop, retry, drop, pause, resume, budgets };
 let isStarting = false;
 
 /** Begins one of the `ACTIONS`. `task` is the id of the task that it is about, if any. */
@@ -91,11 +91,6 @@ function askText(name, project, task, { title, about, label, member = "reason", 
   formDialog({ title, draft: new Draft(project, task, name), body, submit, isDanger, onSubmit: (values) => send(name, { task, ...values }) });
 }
 
-function answer(project, task) {
-  const about = "The task opens again, and the next attempt gets your answer.";
-  askText("answer", project, task, { title: `Answer the question about ${task}`, about, label: "Your answer", member: "text", submit: "Answer" });
-}
-
 function message(project, task) {
   const about = "The agent that works on the task gets it, and so does every later attempt.";
   askText("message", project, task, { title: `Send a message about ${task}`, about, label: "Message", member: "text", submit: "Send" });
@@ -107,7 +102,7 @@ function stop(project, task) {
 }
 
 function retry(project, task) {
-  const about = "The task opens again, and an agent makes a new attempt. If it has spent its budget, it gets a new one.";
+  const about = "The task opens again, and an agent makes a new attempt. If it has spent its budget, it gets a new one. Work that is merged stays merged.";
   askText("retry", project, task, { title: `Retry ${task}`, about, label: "Hint for the next attempt (optional)", submit: "Retry task" });
 }
 

@@ -3,6 +3,7 @@
 
 import { Failed, act } from "./api.js";
 import { element, render } from "./dom.js";
+import { withCode } from "./format.js";
 import { button, dialog, toast } from "./ui.js";
 
 const UNSETTLED = "swoosh-unsettled-action";
@@ -71,7 +72,12 @@ export function formDialog({ draft, body, onSubmit, ...options }) {
     draft.exists &&
     element("p", { class: "row muted small" }, "This is the text that you have not sent yet.", button("Discard it", { kind: "quiet small", onclick: discard }));
   const submit = async (data) => {
-    await onSubmit(Object.fromEntries([...data].map(([name, value]) => [name, value.replaceAll("\r\n", "\n")])));
+    try {
+      await onSubmit(Object.fromEntries([...data].map(([name, value]) => [name, value.replaceAll("\r\n", "\n")])));
+    } catch (failure) {
+      if (!shown.open) toast(failure.message, "bad");
+      throw failure;
+    }
     draft.clear();
   };
   const shown = dialog({ ...options, body: [body, restored], onSubmit: submit });
@@ -95,8 +101,13 @@ export function requestForm({ project, task, request: { attempt, number, choices
   if (choices.length === 0) {
     return textForm(new Draft(project, task, "answer"), { key, label: `Your answer about ${task}`, placeholder: "Your answer", submit: "Answer", onSend });
   }
-  const choice = ({ id, label, allows }) => button(label, { type: "submit", value: id, kind: "small", icon: allows && "check" });
+  const choice = ({ id, label, allows }) => button(label, { type: "submit", value: id, kind: "small", icon: allows && "check", onclick: ignoreDoubleClick });
   return inlineForm({ key, "aria-label": `Your answer about ${task}` }, element("div", { class: "row" }, choices.map(choice)), (event) => onSend(event.submitter.value));
+}
+
+/** The second click could land on the agent's next request. */
+function ignoreDoubleClick(event) {
+  if (event.detail > 1) event.preventDefault();
 }
 
 /** The field for a message to the agent that works on a task, or to the next one. */
@@ -137,7 +148,7 @@ function inlineForm(attributes, controls, onSubmit) {
       await onSubmit(event);
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
-      if (form.isConnected) render(error, failure.message);
+      if (form.isConnected) render(error, withCode(failure.message));
       else toast(failure.message, "bad");
     } finally {
       form.ariaBusy = null;

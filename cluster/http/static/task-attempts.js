@@ -28,7 +28,7 @@ function attemptCard(page, { key, number, role, title, agent, running, status, r
   const isOpen = page.isUnfolded(key, opensAtFirst);
   const figures = [
     element("span", { class: "task-fact" }, icon("agent"), agent),
-    element("span", { class: "task-fact" }, icon("clock"), running ? elapsed(started_ms) : element("span", {}, duration(ended_ms - started_ms), ", ", ago(ended_ms))),
+    element("span", { class: "task-fact" }, icon("clock"), running ? elapsed(started_ms) : element("span", {}, `took ${duration(ended_ms - started_ms)}, `, ago(ended_ms))),
     element("span", { class: "task-fact" }, icon("coin"), used.text),
   ];
   const heading = page.canAct ? page.folder(key, title) : element("h2", {}, title);

@@ -2,7 +2,7 @@
 
 import { Failed, get } from "./api.js";
 import { element, render } from "./dom.js";
-import { ago, shortCommit } from "./format.js";
+import { ago, shortCommit, withCode } from "./format.js";
 import { card, cardBody, facts, output, written } from "./task-parts.js";
 import { button, command, empty, icon, notice, statusBadge } from "./ui.js";
 
@@ -17,7 +17,7 @@ export function verdicts({ view }) {
 
 function verdictCard({ attempt, commit, current, by, status, given_ms, reason, comments }) {
   const figures = [
-    element("span", { class: "task-fact" }, icon("commit"), element("span", { class: "mono" }, shortCommit(commit)), `attempt ${attempt}${current ? "" : ", outdated"}`),
+    element("span", { class: "task-fact" }, icon("commit"), element("span", { class: "mono" }, /^[0-9a-f]+$/.test(commit) ? shortCommit(commit) : commit), `attempt ${attempt}${current ? "" : ", outdated"}`),
     given_ms && element("span", { class: "task-fact" }, icon("clock"), ago(given_ms)),
   ];
   return element(
@@ -85,7 +85,7 @@ function audited({ status, summary, commit, facts: rows, faults, command: verify
     notice(RECEIPT_TONES[status], summary, faults.length > 0 && element("ul", {}, faults.map((fault) => element("li", {}, fault)))),
     facts([
       ["Merge commit", element("span", { class: "mono" }, commit)],
-      ...rows.map(({ label, text }) => [label, text]),
+      ...rows.map(({ label, text }) => [label, withCode(text)]),
       ["Verify it", verify && command(verify)],
     ]),
   );

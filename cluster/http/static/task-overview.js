@@ -5,7 +5,7 @@ import { element } from "./dom.js";
 import { count, duration, shortCommit, tokens } from "./format.js";
 import { markdown, outsideLink } from "./markdown.js";
 import { projectHref } from "./routes.js";
-import { budgetUse, card, cardBody, facts, taskLink, written } from "./task-parts.js";
+import { budgetUse, card, cardBody, facts, partOfTokens, taskLink, written } from "./task-parts.js";
 import { button, notice } from "./ui.js";
 
 export function overview(page) {
@@ -19,10 +19,10 @@ function description({ body, outside }) {
   return card("Description", cardBody(warning, body.length > 0 ? markdown(body) : element("p", { class: "muted" }, "This task has only its title.")));
 }
 
-/** Why the latest attempt failed, while the task is stuck. */
+/** Why the latest attempt of a stuck task failed, unless the header says all of it. */
 function lastFailure(page) {
   const last = page.view.attempts.at(-1);
-  if (page.view.card.state !== "STUCK" || last?.outcome !== "failed" || !last.reason) return null;
+  if (page.view.card.state !== "STUCK" || last?.outcome !== "failed" || !last.reason || page.view.cause?.includes(last.reason)) return null;
   const extra = button("Show the attempt", { kind: "quiet small", href: page.href("attempts") });
   return card(`${last.title} failed`, cardBody(written(last.reason)), { extra });
 }
@@ -30,7 +30,7 @@ function lastFailure(page) {
 function submitted(page) {
   const { submission } = page;
   if (!submission?.note) return null;
-  return card("What the agent says", cardBody(written(submission.note)), { extra: button("Show the changes", { kind: "quiet small", href: page.href("changes") }) });
+  return card("What the agent says", cardBody(markdown(submission.note_body)), { extra: button("Show the changes", { kind: "quiet small", href: page.href("changes") }) });
 }
 
 function answers(view) {
@@ -40,7 +40,7 @@ function answers(view) {
 
 function details({ view, submission }) {
   const mono = (text) => text && element("span", { class: "mono" }, text);
-  const isInReview = view.card.state === "DONE";
+  const isInReview = view.card.state === "DONE" && submission !== null;
   const rows = [
     ["Failed tries", `${view.failures} of ${Math.max(view.tries, view.failures)}`],
     ["Approvals", isInReview && `${submission.approvals} of ${submission.approvals_needed}`],
@@ -59,8 +59,8 @@ function usage({ view: { used, budget }, canAct, project }) {
   const rows = [
     ["Cost", used.cost_text],
     ["Tokens", used.tokens_text],
-    ["Input", hasTokens && [tokens(used.input_tokens), used.cached_tokens > 0 && ` (${tokens(used.cached_tokens)} cached)`]],
-    ["Output", hasTokens && tokens(used.output_tokens)],
+    ["Input", hasTokens && [partOfTokens(used, used.input_tokens), used.cached_tokens > 0 && ` (${tokens(used.cached_tokens)} cached)`]],
+    ["Output", hasTokens && partOfTokens(used, used.output_tokens)],
     ["Time", used.attempts > 0 && duration(used.duration_ms)],
     ["Budget", budget ? budgetUse(budget, "Budget of this task") : "no limit"],
   ];

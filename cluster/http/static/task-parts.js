@@ -1,6 +1,7 @@
 // Small parts that the sections of a task's page and the usage view share.
 
 import { element } from "./dom.js";
+import { tokens } from "./format.js";
 import { taskHref } from "./routes.js";
 import { meter, stateIcon } from "./ui.js";
 
@@ -34,6 +35,11 @@ export function taskLink(project, { id, title, state, status }) {
   const name = element("span", { class: "truncate" }, title);
   const told = element("span", { class: "visually-hidden" }, `(${status.text})`);
   return element("a", { class: "task-link", href: taskHref(project, id), title: `${id}: ${status.text}` }, stateIcon(state), name, told);
+}
+
+/** The input or output tokens of a usage. Like their sum, they are a lower bound if an attempt has reported none. */
+export function partOfTokens(used, number) {
+  return number !== null && used.without_tokens > 0 ? `at least ${tokens(number)}` : tokens(number);
 }
 
 /** How much of a budget is used. Unknown usage has no meter, since an empty one would say that nothing is used. */

@@ -1,11 +1,11 @@
 // Reviewing a submission: the bar that stays at the bottom of its page, the two verdicts, and the way to the next one.
 //
-// A key only opens the dialog of a verdict, with the focus in a text field. So no single key press gives a verdict.
+// A key only opens the dialog of a verdict, so no single key press gives one.
 
 import { Failed } from "./api.js";
 import { clearComments, onComments, pendingComments } from "./comments.js";
 import { element } from "./dom.js";
-import { plural, shortCommit } from "./format.js";
+import { plural, shortCommit, withCode } from "./format.js";
 import { Draft, formDialog, send } from "./forms.js";
 import { shortcuts } from "./keys.js";
 import { taskHref } from "./routes.js";
@@ -80,11 +80,12 @@ export class Review {
     const consent = element("input", { type: "checkbox", required: true });
     const body = [
       element("p", { class: "muted" }, "You approve ", element("span", { class: "mono" }, name(submission)), submission.commit ? ". It goes to the merge queue." : "."),
-      submission.holds.map((hold) => notice("bad", hold)),
+      submission.holds.map((hold) => notice("warn", element("strong", {}, "Held for your approval: "), withCode(hold))),
       field("Note (optional)", element("textarea", { name: "reason", rows: 2 }), "Ctrl+Enter approves."),
       comments > 0 && element("label", { class: "form-choice" }, consent, `Discard my ${plural(comments, "pending comment")}`, element("small", {}, "No agent reads comments on approved work.")),
     ];
-    formDialog({ title: `Approve ${task}?`, draft: this.#draft("approve"), body, submit: "Approve", onSubmit: ({ reason }) => this.#judge("approve", submission, { reason }) });
+    const onSubmit = ({ reason }) => this.#judge("approve", submission, { reason });
+    closeOnTyping(formDialog({ title: `Approve ${task}?`, draft: this.#draft("approve"), body, submit: "Approve", onSubmit }));
   }
 
   #reject() {
@@ -131,6 +132,19 @@ export class Review {
   #go(task) {
     if (task) location.assign(taskHref(this.#page.project, task));
   }
+}
+
+/** Somebody who types a comment while no field has the focus presses "a" sooner or later, and Ctrl+Enter at the end.
+ * That must not approve. So the dialog begins with the focus on its heading, where any further character closes it. */
+function closeOnTyping(shown) {
+  const heading = shown.querySelector("h2");
+  heading.tabIndex = -1;
+  heading.onkeydown = (event) => {
+    if (event.key.length > 1 || event.ctrlKey || event.metaKey) return;
+    event.preventDefault();
+    shown.close();
+  };
+  heading.focus();
 }
 
 function name(submission) {

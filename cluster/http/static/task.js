@@ -7,15 +7,16 @@ import { run } from "./actions.js";
 import { canAct, get, live } from "./api.js";
 import { mount as mountDiff } from "./diff.js";
 import { element, render } from "./dom.js";
-import { ago, shortCommit } from "./format.js";
-import { answerForm, requestForm } from "./forms.js";
+import { ago, shortCommit, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
+import { markdown } from "./markdown.js";
 import { local } from "./node.js";
 import { projectHref, taskHref } from "./routes.js";
 import { attempts } from "./task-attempts.js";
 import { checks, receipt, verdicts } from "./task-history.js";
 import { overview } from "./task-overview.js";
-import { Slots, card, cardBody, output, written } from "./task-parts.js";
+import { Slots, card, cardBody, written } from "./task-parts.js";
+import { Question } from "./task-question.js";
 import { Review } from "./task-review.js";
 import { button, command, empty, icon, notice, statusBadge } from "./ui.js";
 
@@ -45,13 +46,14 @@ class TaskPage {
   /** The submission on the screen. `view.submission` may be a newer one. */
   submission = null;
   slots = new Slots();
-  #isPinned = false;
+  #hasShownReview = false;
   #firstTab = null;
   #unfolded = new Map();
 
   constructor(root, route) {
     Object.assign(this, { root, route, project: route.project, task: route.task });
     this.canAct = canAct(route.project);
+    this.question = new Question(this);
     this.review = new Review(this);
     this.removeShortcuts = shortcuts("Task", this.#shortcuts());
     root.classList.add("task-page");
@@ -94,7 +96,7 @@ class TaskPage {
   }
 
   loadNewSubmission() {
-    this.submission = this.view?.submission ?? null;
+    if (this.view) this.#takeSubmission();
     this.draw();
   }
 
@@ -125,17 +127,23 @@ class TaskPage {
 
   draw() {
     if (!this.view) return;
-    this.#isPinned ||= this.view.card.state === "DONE" || this.tab === "changes";
     const content = element("div", { class: "stack task-content", key: this.tab }, TABS[this.tab].draw(this));
     render(this.root, header(this), element("div", { class: "stack task-alerts" }, alerts(this)), tabBar(this), content, this.review.bar());
     this.slots.settle(this.root);
   }
 
   #receive(view) {
+    const isBeingRead = this.view !== null && (this.#hasShownReview || this.tab === "changes");
     this.view = view;
-    if (!this.#isPinned || !this.isStale) this.submission = view.submission;
+    if (!isBeingRead || !this.isStale) this.#takeSubmission();
+    this.#hasShownReview ||= view.card.state === "DONE";
     this.#firstTab ??= firstTab(view, this.canAct);
     this.draw();
+  }
+
+  #takeSubmission() {
+    const { submission, note_body } = this.view;
+    this.submission = submission && { ...submission, note_body };
   }
 
   #fail(failure) {
@@ -168,12 +176,10 @@ function header(page) {
     const [label, iconName] = BUTTONS[name];
     return button(label, { key: name, icon: iconName, kind: name === need?.actions[0] ? "primary" : "", onclick: () => page.act(name) });
   };
-  const trail = [element("a", { href: projectHref(page.project) }, "Board"), icon("chevron-right"), element("span", { class: "mono truncate" }, task.id)];
   const isAsking = page.view.question || page.view.request; // the question has a card of its own
   return element(
     "header",
     { class: "task-header" },
-    element("nav", { class: "task-trail", "aria-label": "Breadcrumb" }, trail),
     element("h1", { tabindex: -1 }, task.title),
     page.canAct && element("div", { class: "row task-actions" }, Object.keys(BUTTONS).filter((name) => actions.includes(name)).map(action)),
     element(
@@ -181,40 +187,34 @@ function header(page) {
       { class: "row task-status" },
       statusBadge(task.status),
       task.badges.map((each) => statusBadge(each)),
+      element("span", { class: "task-fact mono" }, task.id),
       task.agent && element("span", { class: "task-fact" }, icon("agent"), task.agent),
       element("span", { class: "task-fact" }, icon("clock"), ago(task.since_ms)),
       task.used && element("span", { class: "task-fact" }, icon("coin"), task.used.text),
     ),
-    cause && !isAsking && !isHeld(page) && element("p", { class: "task-cause" }, cause[0].toUpperCase() + cause.slice(1)),
+    cause && !isAsking && !isHeld(page) && element("p", { class: "task-cause" }, withCode(cause[0].toUpperCase() + cause.slice(1))),
   );
 }
 
 function isHeld({ view, submission }) {
-  return view.card.state === "DONE" && submission.holds.length > 0;
+  return view.card.state === "DONE" && submission?.holds.length > 0;
 }
 
 /** What the user must see on every tab. */
 function alerts(page) {
-  const { project, task, view, submission } = page;
+  const { view, submission } = page;
   const isWaiting = ["DONE", "ACCEPTED"].includes(view.card.state);
-  const list = (tone, title, lines) =>
-    lines.length > 0 && keyed(title, notice(tone, element("strong", {}, title), element("ul", {}, lines.map((line) => element("li", {}, line)))));
   return [
-    view.request && asked(page, view.request.kind === "permission" ? "asks for permission" : "asks", view.request, () => requestForm({ project, task, request: view.request })),
-    view.question && asked(page, "asks", { text: view.question }, () => answerForm({ project, task })),
-    isHeld(page) && list("bad", "Only a person can approve this submission", submission.holds),
-    isWaiting && submission && list("warn", "The submission gate points out", submission.remarks),
-    !page.canAct && keyed("read-only", readOnly(view)),
+    page.question.card(),
+    isHeld(page) && pointedOut("Only a person can approve this", submission.holds),
+    isWaiting && submission && pointedOut("The submission gate points out", submission.remarks),
+    !page.canAct && readOnly(view),
   ];
 }
 
-function keyed(key, content) {
-  return element("div", { key }, content);
-}
-
-function asked(page, verb, { text, detail }, form) {
-  const title = element("h2", {}, icon("question", "warn"), ` ${page.view.card.agent ?? "The agent"} ${verb}`);
-  return element("section", { class: "card task-question", key: "question" }, cardBody(title, written(text), detail && output(detail), page.canAct && form()));
+function pointedOut(title, lines) {
+  const list = lines.length > 1 ? element("ul", {}, lines.map((line) => element("li", {}, withCode(line)))) : lines.map(withCode);
+  return lines.length > 0 && notice("warn", element("strong", {}, `${title}: `), list);
 }
 
 function readOnly(view) {
@@ -233,7 +233,7 @@ function tabBar(page) {
 
 function changes(page) {
   const { project, task, submission, view } = page;
-  const note = submission?.note && element("div", { class: "task-note", key: "note" }, icon("agent"), element("div", { tabindex: 0 }, written(submission.note)));
+  const note = submission?.note && element("div", { class: "task-note", key: "note" }, icon("agent"), element("div", { tabindex: 0 }, markdown(submission.note_body, 2)));
   if (submission && !submission.commit) return [note, card("Result", cardBody(element("p", { class: "muted" }, "This work is in no repository. The agent says that it is here:"), written(submission.evidence)))];
   if (!page.canAct) {
     if (!submission) return empty("diff", "No changes yet", "No agent has submitted work for this task.");

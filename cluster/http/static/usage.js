@@ -5,7 +5,7 @@ import { canAct, get, live } from "./api.js";
 import { element, render } from "./dom.js";
 import { count, duration, money, plural, tokens } from "./format.js";
 import { local } from "./node.js";
-import { budgetUse, card, cardBody, taskLink } from "./task-parts.js";
+import { budgetUse, card, cardBody, partOfTokens, taskLink } from "./task-parts.js";
 import { button, empty, notice } from "./ui.js";
 
 const DAY_MS = 86_400_000;
@@ -39,7 +39,7 @@ export function mount(root, { project }) {
       return frame(summary(view), empty("chart", "Nothing is used yet", "Tokens, cost and time appear here once an agent has worked on a task."));
     }
     measure ??= view.total.cost_micros !== null ? "Cost" : view.total.tokens !== null ? "Tokens" : "Time";
-    frame(summary(view), gaps(view.total), perDay(view, measure, choose), perAgent(view), perTask(view, limit < TASKS_MAX && showMore));
+    frame(summary(view), gaps(view), perDay(view, measure, choose), perAgent(view), perTask(view, limit < TASKS_MAX && showMore));
   };
   const receive = (data) => {
     view = data;
@@ -53,7 +53,7 @@ export function mount(root, { project }) {
 // --- totals and budgets ----------------------------------------------------------------------------------------------
 
 function summary({ today, total, day_budget: day, task_budget: task, resets_ms, now_ms }) {
-  const none = element("p", { class: "usage-figure muted" }, "No limit");
+  const none = () => element("p", { class: "usage-figure muted" }, "No limit");
   const limit = (budget) => element("p", { class: "usage-figure" }, budget.limit_text);
   const note = (text) => text && element("p", { class: "small muted" }, text);
   const reset = `A new day begins at 00:00 UTC, in ${duration(resets_ms - now_ms).replace(/ \d+s$/, "")}.`;
@@ -62,8 +62,8 @@ function summary({ today, total, day_budget: day, task_budget: task, resets_ms, 
     { class: "usage-tiles" },
     tile("Today", totals(today)),
     tile("In all", totals(total)),
-    tile("Budget for each day", day ? [limit(day), budgetUse(day, "Today's budget"), note(day.warning), note(reset)] : none),
-    tile("Budget for each task", task ? [limit(task), note("A task that has spent it waits for you.")] : none),
+    tile("Budget for each day", day ? [limit(day), budgetUse(day, "Today's budget"), note(reset)] : none()),
+    tile("Budget for each task", task ? [limit(task), note("A task that has spent it waits for you.")] : none()),
   );
 }
 
@@ -83,9 +83,9 @@ function totals(used) {
 }
 
 /** Explains "at least" and "unknown". */
-function gaps({ without_cost, without_tokens }) {
+function gaps({ total: { without_cost, without_tokens }, day_budget }) {
   const lacks = [without_cost > 0 && `no cost for ${plural(without_cost, "attempt")}`, without_tokens > 0 && `no tokens for ${plural(without_tokens, "attempt")}`].filter(Boolean);
-  return lacks.length > 0 && notice("neutral", `The agents have reported ${lacks.join(" and ")}, so the real figures may be higher.`);
+  return lacks.length > 0 && element("p", { class: "small muted" }, `The agents have reported ${lacks.join(" and ")}, so the real figures may be higher.`, day_budget?.warning && " Budgets count only what is reported.");
 }
 
 // --- the chart -------------------------------------------------------------------------------------------------------
@@ -150,8 +150,8 @@ function table(what, rows) {
   const columns = [
     ["Cost", "", (used) => used.cost_text],
     ["Tokens", "", (used) => used.tokens_text],
-    ["Input", "usage-detail", (used) => tokens(used.input_tokens)],
-    ["Output", "usage-detail", (used) => tokens(used.output_tokens)],
+    ["Input", "usage-detail", (used) => partOfTokens(used, used.input_tokens)],
+    ["Output", "usage-detail", (used) => partOfTokens(used, used.output_tokens)],
     ["Attempts", "usage-detail", (used) => count(used.attempts)],
     ["Time", "usage-detail", (used) => (used.attempts > 0 ? duration(used.duration_ms) : "running")],
   ];

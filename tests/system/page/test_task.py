@@ -1,8 +1,9 @@
-"""The page of a task and the usage view: what they show, and each action but the verdicts."""
+"""The page of a task and the usage view: what they show, each action, and reviewing."""
 
 import re
 
 import pytest
+from msgspec.structs import replace
 from playwright.async_api import expect
 
 from swoosh.client.tasks import Ending, Report
@@ -115,6 +116,7 @@ async def test_a_running_agent_gets_messages_and_answers(up, page):
     await page.get_by_placeholder("Your answer").fill("1.0")
     await page.get_by_role("button", name="Answer").click()
     assert (await up.until("talk", "OPEN")).answers[-1].answer == "1.0"
+    await expect(page.get_by_placeholder("Your answer")).to_have_count(0)
 
 
 async def test_typed_text_survives_a_reload_a_lost_answer_and_a_refusal(up, page, watch):
@@ -138,9 +140,15 @@ async def test_typed_text_survives_a_reload_a_lost_answer_and_a_refusal(up, page
     assert [each.text for each in (await up.task("patient")).messages] == ["Only once"]
 
     await field.fill("Too late")
+    async with up.board("ada") as ada:
+        accepted(await ada.request("patient", "question", "Which name?"))
+    await page.get_by_placeholder("Your answer").fill("Half an ans")
     async with up.board() as board:
         accepted(await board.drop("patient", "not needed"))
     await expect(page.get_by_text("Dropped", exact=True)).to_be_visible()
+    await expect(page.get_by_text("The agent no longer waits for an answer")).to_be_visible()
+    await page.keyboard.type("wer")
+    await expect(page.get_by_placeholder("Your answer")).to_have_value("Half an answer")
     await field.press("Enter")
     await expect(page.get_by_text("no agent would read it")).to_be_visible()
     await expect(field).to_have_value("Too late")
@@ -169,6 +177,7 @@ async def test_usage_tells_unknown_from_zero_and_budgets_are_changed(up, page, w
     row = page.get_by_role("row").filter(has=page.get_by_role("link", name="unpriced"))
     await expect(row.get_by_role("cell")).to_have_text(["unknown", "500", "400", "100", "1", re.compile("s")])
     await expect(page.locator(".usage-tile", has_text="In all")).to_contain_text("at least $2.00")
+    await expect(page.get_by_text("No limit")).to_have_count(2)
 
     await page.get_by_role("button", name="Change budgets").click()
     await page.get_by_label("For each task").fill("8")
@@ -183,3 +192,110 @@ async def test_usage_tells_unknown_from_zero_and_budgets_are_changed(up, page, w
         rules = (await board.read()).rules
     assert (rules.task_budget, rules.day_budget) == (Budget(cost_micros=8_000_000), Budget(tokens=5_000_000))
     await assert_accessible_in_both_schemes(page)
+
+
+# --- reviewing --------------------------------------------------------------------------------------------------------
+
+
+def review_bar(page):
+    return page.get_by_role("region", name="Review")
+
+
+async def test_two_submissions_are_reviewed_by_keyboard_alone(up, page):
+    async with up.board() as board:
+        accepted(await board.configure(replace((await board.read()).rules, check="echo 6 times 7 is $((6 * 7))")))
+    first = await up.submit("first", {"first.py": "answer = 41\n"}, remarks=["a test is deleted"])
+    await up.submit("second", holds=["it changes a protected path"])
+    await visit(page, up, "/tasks/first")
+    await expect(page.get_by_text("answer = 41")).to_be_visible()
+    await expect(page.get_by_text("a test is deleted")).to_be_visible()
+    await expect(review_bar(page)).to_contain_text("1 of 2 to review")
+
+    await page.keyboard.press("?")
+    await expect(page.get_by_role("dialog")).to_contain_text("Request changes")
+    await page.keyboard.press("Escape")
+    for key in "nc":
+        await page.keyboard.press(key)
+    await expect(page.locator("textarea")).to_be_focused()
+    await page.keyboard.type("It is 42")
+    await page.keyboard.press("Control+Enter")
+    await expect(review_bar(page)).to_contain_text("1 pending comment")
+
+    await page.keyboard.press("a")
+    await page.keyboard.press("Control+Enter")  # not sent: it would discard the comment
+    await expect(page.get_by_role("checkbox", name="Discard my 1 pending comment")).to_be_focused()
+    await page.keyboard.press("Escape")
+    await page.keyboard.press("r")
+    await page.keyboard.type("Almost")
+    await assert_accessible(page)
+    await page.keyboard.press("Control+Enter")
+    await expect(page).to_have_url(re.compile("/tasks/second$"))
+    [verdict] = (await up.until("first", "OPEN")).past_verdicts
+    assert (verdict.commit, verdict.verdict, verdict.reason) == (first, "reject", "Almost")
+    assert [(c.file, c.line, c.text, c.quote) for c in verdict.comments] == [("first.py", 1, "It is 42", "answer = 41")]
+
+    await expect(page.get_by_text("it changes a protected path")).to_be_visible()
+    await page.emulate_media(color_scheme="dark")
+    await assert_accessible(page)
+    await page.keyboard.type("add a tag")  # a comment that is typed into no field
+    await expect(page.get_by_role("dialog")).to_have_count(0)
+    await page.keyboard.press("Control+Enter")
+    await page.keyboard.press("a")
+    await page.keyboard.press("Enter")
+    await expect(page.get_by_role("dialog", name="Approve second?")).to_be_visible()
+    assert (await up.task("second")).state == "DONE"
+    await page.keyboard.press("Control+Enter")
+    await up.until("second", "MERGED")
+    await expect(review_bar(page)).to_be_hidden()
+    await expect(page.get_by_role("link", name="Receipt")).to_be_visible()
+    await page.keyboard.press("5")
+    await expect(page.get_by_text("6 times 7 is 42")).to_be_visible()
+    await page.keyboard.press("6")
+    await expect(page.get_by_text("The receipt is signed by trusted keys")).to_be_visible()
+
+    await visit(page, up, "/tasks/first/verdicts")
+    await expect(page.get_by_role("listitem").filter(has_text="first.py:1")).to_contain_text("answer = 41It is 42")
+
+
+async def test_a_verdict_names_the_commit_on_the_screen(up, page, watch):
+    watch.expect("409")
+    await up.add("moving")
+    await visit(page, up, "/tasks/moving/changes")
+    await expect(page.get_by_role("link", name="Changes")).to_have_attribute("aria-current", "page")
+    old = await up.submit("moving", {"moving.txt": "what was read\n"})
+    await page.get_by_role("button", name="Load the new submission").click()
+    await expect(page.get_by_text("what was read")).to_be_visible()
+    await review_bar(page).get_by_role("button", name="Request changes").click()
+    await page.get_by_label("What must change?").fill("Shorter, please")
+
+    async with up.board() as board:
+        accepted(await board.reopen("moving", "once more"))
+    new = await up.submit("moving", {"moving.txt": "what nobody has read\n"})
+    await expect(page.get_by_text(f"A new submission has arrived. You still see {old[:10]}.")).to_be_visible()
+    await page.keyboard.press("Control+Enter")
+    await expect(page.get_by_role("dialog")).to_contain_text("so this verdict was not recorded")
+    task = await up.task("moving")
+    assert task.state == "DONE" and not task.past_verdicts
+
+    await page.keyboard.press("Escape")
+    await page.keyboard.press("a")
+    await expect(page.get_by_text("Load the new submission first.")).to_be_visible()
+    await expect(page.get_by_text("what was read")).to_be_visible()
+    await page.keyboard.press("L")
+    await expect(page.get_by_text("what nobody has read")).to_be_visible()
+    await page.keyboard.press("r")
+    await expect(page.get_by_label("What must change?")).to_have_value("Shorter, please")
+    await page.keyboard.press("Control+Enter")
+    assert [each.commit for each in (await up.until("moving", "OPEN")).past_verdicts] == [new]
+
+
+async def test_a_node_shows_the_task_and_says_where_to_act(up, page):
+    await up.submit("seen", note="All tests pass.")
+    await page.goto(f"{up.node_url}#/{up.project}/tasks/seen")
+    await expect(page.get_by_text("All tests pass.")).to_be_visible()
+    await expect(page.get_by_text("This page is read-only")).to_contain_text("swoosh open")
+    await page.keyboard.press("2")
+    await expect(page.get_by_text("swoosh task diff seen")).to_be_visible()
+    await expect(page.get_by_role("button", name=re.compile("Approve|Drop|Retry"))).to_have_count(0)
+    async with up.board() as board:
+        accepted(await board.drop("seen", "the other tests count the work to review"))
