@@ -45,8 +45,8 @@ class BoardDesk(Desk):
         desk = cls()
         desk.begins("default")
         desk.begins("atlas")
-        for first in range(0, count, 500):
-            desk.add(*({"id": f"t{n}", "title": f"Task {n}"} for n in range(first, min(count, first + 500))))
+        for first in range(0, count, 250):
+            desk.add(*({"id": f"t{n}", "title": f"Task {n}"} for n in range(first, min(count, first + 250))))
         return desk
 
     def add(self, *tasks):

@@ -53,7 +53,9 @@ export function token() {
 
 /** The successful `Response` for a path. Values of the query that are null or undefined are left out. */
 export async function request(path, query = {}, options = {}) {
-  const asked = String(new URLSearchParams(Object.entries(query).filter(([, value]) => value !== null && value !== undefined)));
+  const asked = String(
+    new URLSearchParams(Object.entries(query).filter(([, value]) => value !== null && value !== undefined)),
+  );
   const headers = { ...options.headers, ...(token() && { Authorization: `Bearer ${token()}` }) };
   const response = await fetch(asked ? `${path}?${asked}` : path, { ...options, headers }).catch(noAnswer);
   if (!response.ok) throw new Failed(response.status, await response.json().catch(() => ({})));

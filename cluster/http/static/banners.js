@@ -31,17 +31,28 @@ export function watchHealth(isWanted) {
     cluster = answer;
     draw();
   };
-  readingHealth = isWanted ? live(() => read("members"), show, { fail: () => show(null), gapMs: HEALTH_MS, pollMs: 0 }) : null;
+  readingHealth = isWanted
+    ? live(() => read("members"), show, { fail: () => show(null), gapMs: HEALTH_MS, pollMs: 0 })
+    : null;
   show(null);
 }
 
 function draw() {
-  render(find("#banners"), outage?.status === 0 ? awayBanner() : (healthBanner() ?? (outage && notice("bad", withCode(outage.message)))));
+  render(
+    find("#banners"),
+    outage?.status === 0 ? awayBanner() : (healthBanner() ?? (outage && notice("bad", withCode(outage.message)))),
+  );
 }
 
 function awayBanner() {
-  const what = session.can_act ? [element("code", {}, "swoosh up"), " is not running."] : "The server cannot be reached.";
-  return notice("bad", element("strong", {}, what), " What you see may be out of date. The page goes on by itself when it is back.");
+  const what = session.can_act
+    ? [element("code", {}, "swoosh up"), " is not running."]
+    : "The server cannot be reached.";
+  return notice(
+    "bad",
+    element("strong", {}, what),
+    " What you see may be out of date. The page goes on by itself when it is back.",
+  );
 }
 
 function healthBanner() {

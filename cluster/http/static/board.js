@@ -5,12 +5,12 @@ import { canAct } from "./api.js";
 import { columnsSection } from "./columns.js";
 import { element, render } from "./dom.js";
 import { onBoard, selectCards } from "./feed.js";
-import { withCode } from "./format.js";
+import { plural, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
 import { needsSection } from "./needs.js";
 import { CLUSTER, projectHref, taskHref } from "./routes.js";
 import { agentsSection, queueSection } from "./sidebar.js";
-import { button, command, empty, notice } from "./ui.js";
+import { badge, button, command, empty, notice } from "./ui.js";
 
 const CARDS = matchMedia("(max-width: 40rem)").matches ? 3 : 8; // of each column, at first
 const CARDS_OF_ONE_COLUMN = 48;
@@ -39,8 +39,9 @@ export function mount(place, { project, query }) {
   });
   const heading = () => element("h1", { class: "visually-hidden" }, `The board of ${project}`);
   const draw = () => {
-    const work = board.progress.total ? columnsSection(board, query, showMore) : beginning(project);
-    const needs = (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
+    const work = board.progress.total ? columnsSection(board, query, showMore) : beginning(board);
+    const needs =
+      (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
     const main = element("div", { class: "board-main" }, board.pause && pauseNotice(board), needs, work);
     const side = element("div", { class: "board-side" }, agentsSection(board, folding("agents")), queueSection(board));
     render(place, heading(), main, side);
@@ -78,21 +79,39 @@ export function mount(place, { project, query }) {
 }
 
 function moveFocus(place, step) {
-  const items = [...place.querySelectorAll(".need, .board-card")].filter((item) => item.checkVisibility() && item.querySelector("a, button"));
+  const items = [...place.querySelectorAll(".need, .board-card")].filter(
+    (item) => item.checkVisibility() && item.querySelector("a, button"),
+  );
   const now = items.findIndex((item) => item.contains(document.activeElement));
   items[Math.max(0, now + step)]?.querySelector("a, button").focus();
 }
 
 function pauseNotice({ project, pause }) {
-  const resume = canAct(project) ? button("Resume", { icon: "play", kind: "small", onclick: () => run("resume", { project }) }) : command("swoosh resume");
+  const resume = canAct(project)
+    ? button("Resume", { icon: "play", kind: "small", onclick: () => run("resume", { project }) })
+    : command("swoosh resume");
   const shown = notice("warn", withCode(pause.sentence));
   shown.append(element("span", { class: "push" }, resume));
   return element("div", { key: "pause" }, shown);
 }
 
-function beginning(project) {
-  const step = (title, text, ...rest) => element("li", {}, element("h3", {}, title), element("p", { class: "muted" }, text), element("div", { class: "row" }, rest));
-  const add = canAct(project) && button("Add the first task", { icon: "plus", kind: "primary", shortcut: "c", onclick: () => run("add", { project }) });
+function beginning({ project, agents_total: agents, queue }) {
+  const step = (title, text, ...rest) =>
+    element(
+      "li",
+      {},
+      element("h3", {}, title),
+      element("p", { class: "muted" }, text),
+      element("div", { class: "row" }, rest),
+    );
+  const add =
+    canAct(project) &&
+    button("Add the first task", {
+      icon: "plus",
+      kind: "primary",
+      shortcut: "c",
+      onclick: () => run("add", { project }),
+    });
   return element(
     "section",
     { key: "beginning", class: "card board-beginning" },
@@ -100,14 +119,32 @@ function beginning(project) {
     element(
       "ol",
       { class: "plain" },
-      step("Say what should be done", "A title is enough. A task can also wait for others.", add, command('swoosh task add "Say what should be done"')),
-      step("Let agents work", "Each takes a task and works on it in a workspace of its own.", command("swoosh up --agent claude")),
-      step("Review, and take over the result", "Questions and finished work appear here. What you approve is checked and merged.", command("git merge swoosh/merged")),
+      step(
+        "Say what should be done",
+        "A title is enough. A task can also wait for others.",
+        add,
+        command('swoosh task add "Say what should be done"'),
+      ),
+      step(
+        "Let agents work",
+        "Each takes a task and works on it in a workspace of its own.",
+        agents ? badge(`${plural(agents, "agent")} ready`, "good", "check") : command("swoosh up --agent claude"),
+      ),
+      step(
+        "Review, and take over the result",
+        "Questions and finished work appear here. What you approve is checked and merged.",
+        command(`git merge ${queue.target}`),
+      ),
     ),
   );
 }
 
 function unreadable(project, failure) {
-  const ways = element("div", { class: "row" }, button("Clear the filters", { href: projectHref(project) }), button("All projects", { href: CLUSTER }));
+  const ways = element(
+    "div",
+    { class: "row" },
+    button("Clear the filters", { href: projectHref(project) }),
+    button("All projects", { href: CLUSTER }),
+  );
   return empty("search", "This board cannot be shown", failure.message, ways);
 }

@@ -37,7 +37,8 @@ export function mount() {
   // What was shown before stays, greyed out if no node answers: then a load balancer answers with a server error.
   const explain = (error) => {
     if (error.needsToken) return askForToken(error);
-    if (!isReached && error.isOutage) overview.showVerdict("silent", "This node cannot be reached. The page goes on when it is back.");
+    if (!isReached && error.isOutage)
+      overview.showVerdict("silent", "This node cannot be reached. The page goes on when it is back.");
     say("#connection", answeredAt ? `As of ${time(answeredAt).textContent}` : "");
   };
 

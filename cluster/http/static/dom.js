@@ -23,7 +23,8 @@ function filled(made, attributes, children) {
     } else if (name === "style") {
       for (const [property, setting] of Object.entries(value)) made.style.setProperty(property, setting);
     } else if (name.startsWith("aria-")) made.setAttribute(name, value);
-    else if (value !== false) made.setAttribute(["key", "keep"].includes(name) ? `data-${name}` : name, value === true ? "" : value);
+    else if (value !== false)
+      made.setAttribute(["key", "keep"].includes(name) ? `data-${name}` : name, value === true ? "" : value);
   }
   for (const node of nodes(children)) made.append(node);
   return made;
@@ -75,7 +76,8 @@ function updated(old, fresh) {
     const value = fresh.getAttribute(name);
     if (name === "open" || value === old.getAttribute(name)) continue;
     if (value === null) old.removeAttribute(name);
-    else if (name === "style") old.style.cssText = fresh.style.cssText; // the Content-Security-Policy forbids the attribute
+    else if (name === "style")
+      old.style.cssText = fresh.style.cssText; // the Content-Security-Policy forbids the attribute
     else old.setAttribute(name, value);
     if (name === "selected") old.selected = value !== null; // after a user's choice, the attribute alone changes nothing
   }

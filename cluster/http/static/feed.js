@@ -5,6 +5,7 @@ import { announceChange, get, live, session, watch } from "./api.js";
 import { local, note } from "./node.js";
 
 const NEEDS_READ = 100;
+const GLANCE_MS = 5_000;
 const NO_CARDS = { limit: 0 };
 
 const listeners = new Set();
@@ -16,8 +17,8 @@ export function followedProject(route) {
   return route.project ?? (session.can_act ? session.project : null);
 }
 
-/** Follows a project, or none if it is null. With `isGlance` the stream tells of changes only every two seconds, which
- * costs a node little however busy the project is. The views for operators do with that. */
+/** Follows a project, or none if it is null. With `isGlance` it looks only every few seconds, which costs a node little
+ * however busy the project is. That is enough for the views for operators. */
 export function follow(project, isGlance) {
   if (following?.project === project && following.isGlance === isGlance) return;
   following?.stop();
@@ -29,7 +30,11 @@ export function follow(project, isGlance) {
     return { board: await get("view/board", { project, ...asked, more, ...local() }), hasCards: asked !== NO_CARDS };
   };
   const tell = (news) => [...listeners].forEach((listener) => listener(news));
-  const reading = live(read, tell, { fail: (failure) => tell({ failure }), whileHidden: true });
+  const reading = live(read, tell, {
+    fail: (failure) => tell({ failure }),
+    whileHidden: true,
+    gapMs: isGlance ? GLANCE_MS : undefined,
+  });
   const stopWatching = watch({ project, newest: isGlance ? 1 : null, ...local(), min_index: null }, (name, data) => {
     note(name, data);
     announceChange();

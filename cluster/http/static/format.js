@@ -3,7 +3,11 @@
 import { element, render } from "./dom.js";
 
 export const UNKNOWN = "unknown";
-const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
+const COMPACT = new Intl.NumberFormat("en", {
+  notation: "compact",
+  maximumSignificantDigits: 3,
+  roundingMode: "trunc",
+});
 const DOLLARS = new Intl.NumberFormat("en", { style: "currency", currency: "USD" });
 const COMMIT_DIGITS = 10;
 

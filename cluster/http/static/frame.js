@@ -8,7 +8,7 @@ import { followedProject, onBoard } from "./feed.js";
 import { count } from "./format.js";
 import { shortcuts, showShortcuts } from "./keys.js";
 import { bell, notify } from "./notifications.js";
-import { CLUSTER, projectHref } from "./routes.js";
+import { CLUSTER, filterBoard, projectHref } from "./routes.js";
 import { badge, button, icon, meter } from "./ui.js";
 
 const SEARCH_CHARS = 200;
@@ -50,7 +50,11 @@ onBoard((news) => {
 });
 
 function offerShortcuts() {
-  const going = ([view, label, key]) => [`g ${key}`, `Go to ${label}`, () => location.assign(projectHref(project, view))];
+  const going = ([view, label, key]) => [
+    `g ${key}`,
+    `Go to ${label}`,
+    () => location.assign(projectHref(project, view)),
+  ];
   removeShortcuts();
   removeShortcuts = shortcuts("Everywhere", [
     ...(canAct(project) ? [["c", "Add a task", () => run("add", { project })]] : []),
@@ -62,22 +66,43 @@ function offerShortcuts() {
 
 function draw() {
   const needs = board?.needs_total ? `(${count(board.needs_total)}) ` : "";
-  if (route.view !== "cluster") document.title = `${needs}${[route.task, route.project, "SWOOSH"].filter(Boolean).join(" – ")}`;
+  if (route.view !== "cluster")
+    document.title = `${needs}${[route.task, route.project, "SWOOSH"].filter(Boolean).join(" – ")}`;
   const skip = button("Skip to the content", { kind: "skip", onclick: () => find("main").focus() });
-  const help = button("Keyboard shortcuts", { icon: "keyboard", kind: "quiet icon-only bar-help", onclick: showShortcuts });
-  const tools = element("div", { key: "tools", class: "bar-tools" }, board && usage(), help, project && bell(draw), project && actions());
+  const help = button("Keyboard shortcuts", {
+    icon: "keyboard",
+    kind: "quiet icon-only bar-help",
+    onclick: showShortcuts,
+  });
+  const tools = element(
+    "div",
+    { key: "tools", class: "bar-tools" },
+    board && usage(),
+    help,
+    project && bell(draw),
+    project && actions(),
+  );
   render(find("#bar"), skip, brand(), navigation(), project && searchBox(), tools);
 }
 
 function brand() {
   const mark = element("img", { src: "page/icon.svg", alt: "", width: 22, height: 22 });
-  return element("a", { class: "bar-brand", href: "#/" }, mark, element("span", { class: "bar-name" }, "SWOOSH"), project && element("span", { class: "bar-project truncate" }, project));
+  return element(
+    "a",
+    { class: "bar-brand", href: "#/" },
+    mark,
+    element("span", { class: "bar-name" }, "SWOOSH"),
+    project && element("span", { class: "bar-project truncate" }, project),
+  );
 }
 
 function navigation() {
   const here = route.view === "task" ? "board" : route.view;
   const link = (view, label, href) => {
-    const needs = view === "board" && board?.needs_total > 0 && element("span", { class: "bar-needs", title: "Needs you" }, count(board.needs_total));
+    const needs =
+      view === "board" &&
+      board?.needs_total > 0 &&
+      element("span", { class: "bar-needs", title: "Needs you" }, count(board.needs_total));
     return element("a", { key: view, href, "aria-current": view === here ? "page" : null }, label, needs);
   };
   const sections = project ? SECTIONS.map(([view, label]) => link(view, label, projectHref(project, view))) : [];
@@ -85,20 +110,29 @@ function navigation() {
 }
 
 function searchBox() {
-  const search = (text) => {
-    const href = projectHref(project, "board", { ...(route.view === "board" && route.query), q: text.trim() });
-    if (route.view === "board") location.replace(href);
-    else location.assign(href);
-  };
+  const search = (text) => filterBoard(project, { q: text.trim() });
   const leave = (event) => {
     if (event.key === "Escape" && event.currentTarget.value) search((event.currentTarget.value = ""));
     if (event.key === "Escape") find("main").focus({ preventScroll: true });
     if (["Enter", "ArrowDown"].includes(event.key)) find(".board-card a")?.focus();
     if (["Escape", "Enter", "ArrowDown"].includes(event.key)) event.preventDefault();
   };
-  const field = { id: "search", type: "search", placeholder: "Search tasks", "aria-label": "Search tasks", maxlength: SEARCH_CHARS, autocomplete: "off" };
+  const field = {
+    id: "search",
+    type: "search",
+    placeholder: "Search tasks",
+    "aria-label": "Search tasks",
+    maxlength: SEARCH_CHARS,
+    autocomplete: "off",
+  };
   const input = element("input", { ...field, oninput: (event) => search(event.currentTarget.value), onkeydown: leave });
-  return element("div", { key: "search", class: "bar-search", role: "search" }, icon("search"), input, element("kbd", { "aria-hidden": true }, "/"));
+  return element(
+    "div",
+    { key: "search", class: "bar-search", role: "search" },
+    icon("search"),
+    input,
+    element("kbd", { "aria-hidden": true }, "/"),
+  );
 }
 
 function usage() {
@@ -114,7 +148,7 @@ function usage() {
 function actions() {
   if (!canAct(project)) {
     const hint = "This page only shows. Run `swoosh open` in the repository for the page with actions.";
-    return element("span", { title: hint }, badge("Read-only", "neutral", "lock"));
+    return element("span", { class: "row", title: hint }, badge("Read-only", "neutral", "lock"));
   }
   const [name, label, iconName] = board?.pause ? ["resume", "Resume", "play"] : ["pause", "Pause", "pause"];
   const text = (words) => element("span", { class: "bar-label" }, words);

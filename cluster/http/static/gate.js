@@ -18,7 +18,11 @@ export function closeGate() {
 function pageToken() {
   return [
     element("h1", {}, token() ? "This token is not valid" : "This page needs its token"),
-    element("p", {}, "The token keeps your code and your agents to yourself. Run this in the repository to open the page with it:"),
+    element(
+      "p",
+      {},
+      "Without it, nobody can read your code or steer your agents. Run this in the repository to open the page with it:",
+    ),
     command("swoosh open"),
   ];
 }

@@ -18,12 +18,28 @@ export function mount(place, { project, query }) {
   let pointed = null; // the task under the pointer or with the focus, whose edges stand out
   const point = (id) => {
     pointed = id;
-    for (const edge of place.querySelectorAll(".graph-edge")) edge.classList.toggle("near", [edge.dataset.from, edge.dataset.to].includes(id));
+    for (const edge of place.querySelectorAll(".graph-edge"))
+      edge.classList.toggle("near", [edge.dataset.from, edge.dataset.to].includes(id));
   };
   const draw = (...body) => {
-    const tab = (as, label) => element("a", { href: projectHref(project, "graph", { ...query, as }), "aria-current": (query.as ?? "") === as ? "true" : null }, label);
-    const tabs = graph?.nodes.length > 0 && element("nav", { class: "tabs", "aria-label": "Form of the graph" }, tab("", "Picture"), tab("table", "Table"));
-    const told = element("p", { class: "muted" }, "A task begins when those before it are finished. ", graph?.nodes.length > 0 && graph.note);
+    const tab = (as, label) =>
+      element(
+        "a",
+        {
+          href: projectHref(project, "graph", { ...query, as }),
+          "aria-current": (query.as ?? "") === as ? "true" : null,
+        },
+        label,
+      );
+    const tabs =
+      graph?.nodes.length > 0 &&
+      element("nav", { class: "tabs", "aria-label": "Form of the graph" }, tab("", "Picture"), tab("table", "Table"));
+    const told = element(
+      "p",
+      { class: "muted" },
+      "A task begins when those before it are finished. ",
+      graph?.nodes.length > 0 && graph.note,
+    );
     render(place, element("header", {}, element("h1", {}, "Dependencies"), told), tabs, body);
   };
   const show = (answer) => {
@@ -45,7 +61,16 @@ export function mount(place, { project, query }) {
 }
 
 function nothing() {
-  return element("div", { class: "card" }, empty("graph", "No task waits for another", "Say what a task comes after when you add it:", command('swoosh task add "Describe the parser" --after parser')));
+  return element(
+    "div",
+    { class: "card" },
+    empty(
+      "graph",
+      "No task waits for another",
+      "Say what a task comes after when you add it:",
+      command('swoosh task add "Describe the parser" --after parser'),
+    ),
+  );
 }
 
 function corner({ layer, row }) {
@@ -57,11 +82,31 @@ function picture({ project, nodes, edges, layers, rows }, chosen, point) {
   const end = corner({ layer: layers, row: rows });
   const size = { width: end.x - GAP_X + MARGIN, height: end.y - GAP_Y + MARGIN };
   const line = ({ from, to, met }) =>
-    svg("path", { key: `${from} ${to}`, class: met ? "graph-edge met" : "graph-edge", "data-from": from, "data-to": to, d: path(corners.get(from), corners.get(to)) });
-  const box = (node) => svg("foreignObject", { key: node.id, ...corners.get(node.id), width: WIDTH, height: HEIGHT }, task(node, project, node.id === chosen, point));
+    svg("path", {
+      key: `${from} ${to}`,
+      class: met ? "graph-edge met" : "graph-edge",
+      "data-from": from,
+      "data-to": to,
+      d: path(corners.get(from), corners.get(to)),
+    });
+  const box = (node) =>
+    svg(
+      "foreignObject",
+      { key: node.id, ...corners.get(node.id), width: WIDTH, height: HEIGHT },
+      task(node, project, node.id === chosen, point),
+    );
   const inReadingOrder = nodes.toSorted((one, other) => one.layer - other.layer || one.row - other.row);
   const drawing = svg("svg", size, svg("g", { "aria-hidden": true }, edges.map(line)), inReadingOrder.map(box));
-  return element("div", { key: "picture", class: "graph", role: "group", "aria-label": "The tasks from first to last. The table also says what each comes after." }, drawing);
+  return element(
+    "div",
+    {
+      key: "picture",
+      class: "graph",
+      role: "group",
+      "aria-label": "The tasks from first to last. The table also says what each comes after.",
+    },
+    drawing,
+  );
 }
 
 /** An arrow from one task to another. One that skips layers runs between two rows, where no task can hide it. */
@@ -70,18 +115,32 @@ function path(from, to) {
   const curve = (xa, ya, xb, yb) => `C${(xa + xb) / 2} ${ya} ${(xa + xb) / 2} ${yb} ${xb} ${yb}`;
   const between = y2 + ((y1 < y2 ? -1 : 1) * (HEIGHT + GAP_Y)) / 2;
   const tip = x2 - ARROW;
-  const way = x2 - x1 < WIDTH ? curve(x1, y1, tip, y2) : `${curve(x1, y1, x1 + GAP_X, between)}H${x2 - GAP_X}${curve(x2 - GAP_X, between, tip, y2)}`;
+  const way =
+    x2 - x1 < WIDTH
+      ? curve(x1, y1, tip, y2)
+      : `${curve(x1, y1, x1 + GAP_X, between)}H${x2 - GAP_X}${curve(x2 - GAP_X, between, tip, y2)}`;
   return `M${x1} ${y1}${way}H${x2}m${-ARROW} ${1 - ARROW}L${x2} ${y2}l${-ARROW} ${ARROW - 1}`;
 }
 
 function task({ id, title, state, status, hidden }, project, isChosen, point) {
   const [enter, leave] = [() => point(id), () => point(null)];
-  const attributes = { class: `graph-task tone-${toneOf(status.tone)}${isChosen ? " chosen" : ""}`, "data-state": state, href: taskHref(project, id), title };
+  const attributes = {
+    class: `graph-task tone-${toneOf(status.tone)}${isChosen ? " chosen" : ""}`,
+    "data-state": state,
+    href: taskHref(project, id),
+    title,
+  };
   return element(
     "a",
     { ...attributes, onpointerenter: enter, onfocus: enter, onpointerleave: leave, onblur: leave },
     element("strong", {}, title),
-    element("span", { class: "side-line small muted" }, stateIcon(state), element("span", { class: "graph-status" }, status.text), element("span", { class: "truncate push" }, hidden ? `${hidden} not shown` : id)),
+    element(
+      "span",
+      { class: "side-line small muted" },
+      stateIcon(state),
+      element("span", { class: "graph-status" }, status.text),
+      element("span", { class: "truncate push" }, hidden ? `${hidden} not shown` : id),
+    ),
   );
 }
 
@@ -89,9 +148,33 @@ function table({ project, nodes, edges }) {
   const byId = new Map(nodes.map((node) => [node.id, node]));
   const [before, after] = ["to", "from"].map((end) => Map.groupBy(edges, (edge) => edge[end]));
   const link = (id) => element("a", { href: taskHref(project, id) }, byId.get(id).title);
-  const links = (found = [], end) => element("td", {}, element("ul", { class: "plain" }, found.map((edge) => element("li", {}, link(edge[end])))));
+  const links = (found = [], end) =>
+    element(
+      "td",
+      {},
+      element(
+        "ul",
+        { class: "plain" },
+        found.map((edge) => element("li", {}, link(edge[end]))),
+      ),
+    );
   const row = ({ id, status }) =>
-    element("tr", { key: id }, element("th", { scope: "row" }, link(id)), element("td", {}, statusBadge(status)), links(before.get(id), "from"), links(after.get(id), "to"));
-  const head = element("tr", {}, ["Task", "State", "Comes after", "Comes before"].map((name) => element("th", { scope: "col" }, name)));
-  return element("div", { key: "table", class: "card graph-table" }, element("table", { class: "table" }, element("thead", {}, head), element("tbody", {}, nodes.map(row))));
+    element(
+      "tr",
+      { key: id },
+      element("th", { scope: "row" }, link(id)),
+      element("td", {}, statusBadge(status)),
+      links(before.get(id), "from"),
+      links(after.get(id), "to"),
+    );
+  const head = element(
+    "tr",
+    {},
+    ["Task", "State", "Comes after", "Comes before"].map((name) => element("th", { scope: "col" }, name)),
+  );
+  return element(
+    "div",
+    { key: "table", class: "card graph-table" },
+    element("table", { class: "table" }, element("thead", {}, head), element("tbody", {}, nodes.map(row))),
+  );
 }

@@ -22,14 +22,35 @@ export function shortcuts(title, entries) {
 
 export function showShortcuts() {
   const line = ([keys, does]) =>
-    element("div", {}, element("dt", {}, does), element("dd", {}, keys.split(" ").map((key) => element("kbd", {}, key))));
-  const section = ({ title, entries }) => element("section", {}, element("h3", {}, title), element("dl", {}, entries.map(line)));
-  dialog({ title: "Keyboard shortcuts", body: element("div", { class: "shortcuts" }, groups.map(section)), isWide: true });
+    element(
+      "div",
+      {},
+      element("dt", {}, does),
+      element(
+        "dd",
+        {},
+        keys.split(" ").map((key) => element("kbd", {}, key)),
+      ),
+    );
+  const section = ({ title, entries }) =>
+    element("section", {}, element("h3", {}, title), element("dl", {}, entries.map(line)));
+  dialog({
+    title: "Keyboard shortcuts",
+    body: element("div", { class: "shortcuts" }, groups.map(section)),
+    isWide: true,
+  });
 }
 
 addEventListener("keydown", (event) => {
   const isCombined = (event.ctrlKey || event.metaKey || event.altKey) && !event.getModifierState("AltGraph");
-  if (event.defaultPrevented || isCombined || event.key === "Shift" || event.target.matches?.(TYPING) || find("dialog[open]")) return;
+  if (
+    event.defaultPrevented ||
+    isCombined ||
+    event.key === "Shift" ||
+    event.target.matches?.(TYPING) ||
+    find("dialog[open]")
+  )
+    return;
   const entries = groups.flatMap((group) => group.entries).filter(([, , run]) => run);
   const typed = begun.key && event.timeStamp - begun.at < SEQUENCE_MS ? `${begun.key} ${event.key}` : event.key;
   begun = { key: entries.some(([keys]) => keys.startsWith(`${typed} `)) ? typed : null, at: event.timeStamp };

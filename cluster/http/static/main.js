@@ -53,7 +53,11 @@ async function redirection({ view, project }) {
 }
 
 function mountUnknown(place) {
-  render(place, element("h1", { class: "visually-hidden" }, "Not found"), empty("search", "There is no page at this address", button("Go to the start", { href: "#/" })));
+  render(
+    place,
+    element("h1", { class: "visually-hidden" }, "Not found"),
+    empty("search", "There is no page at this address", button("Go to the start", { href: "#/" })),
+  );
   return { unmount() {} };
 }
 

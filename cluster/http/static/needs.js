@@ -18,28 +18,52 @@ const LOOKS = {
   task_budget: ["coin", "bad"],
   day_budget: ["coin", "bad"],
   merge: ["merge", "warn"],
+  commits: ["commit", "warn"],
   login: ["lock", "bad"],
 };
 const TROUBLE = ["alert", "bad"];
-const BUTTONS = { retry: "Retry", budgets: "Raise budget", add: "Add a task", edit: "Edit", drop: "Drop", stop: "Stop" };
+const BUTTONS = { retry: "Retry", budgets: "Raise budget", add: "Add a task", edit: "Edit", drop: "Drop" };
 
 /** While somebody searches, the section is only hidden, so that an answer that they began stays. */
 export function needsSection({ project, needs, needs_total: total, all_done: allDone }, folding, isHidden) {
   const attributes = { key: "needs", id: "needs", class: "card", "aria-labelledby": "needs-title", hidden: isHidden };
   if (!total) {
-    const [title, text] = allDone ? [allDone.title, allDone.sentence] : ["Nothing needs you", "Questions and work to review appear here."];
-    const head = [icon("check-circle", "good"), element("h2", { id: "needs-title" }, title), element("p", { class: "muted" }, text)];
+    const [title, text] = allDone
+      ? [allDone.title, allDone.sentence]
+      : ["Nothing needs you", "Questions and work to review appear here."];
+    const head = [
+      icon("check-circle", "good"),
+      element("h2", { id: "needs-title" }, title),
+      element("p", { class: "muted" }, text),
+    ];
     return element("section", attributes, element("div", { class: "row needs-none" }, head));
   }
   const shown = folding.isUnfolded ? needs : mostUrgent(needs);
-  const rest = folding.isUnfolded && total > needs.length && `${count(total - needs.length)} more appear when these are done.`;
-  const readOnly = element("p", { class: "push muted small" }, element("code", {}, "swoosh open"), " opens the page with actions");
+  const rest =
+    folding.isUnfolded && total > needs.length && `${count(total - needs.length)} more appear when these are done.`;
+  const readOnly = element(
+    "p",
+    { class: "push muted small" },
+    element("code", {}, "swoosh open"),
+    " opens the page with actions",
+  );
   return element(
     "section",
     attributes,
-    element("div", { class: "card-head" }, element("h2", { id: "needs-title" }, "Needs you"), element("span", { class: "bar-needs" }, count(total)), !canAct(project) && readOnly),
-    element("ol", { class: "plain" }, shown.map((need) => needItem(need, project))),
-    (folding.isUnfolded || shown.length < total) && element("div", { class: "row list-end muted small" }, foldButton(folding, total - shown.length), rest),
+    element(
+      "div",
+      { class: "card-head" },
+      element("h2", { id: "needs-title" }, "Needs you"),
+      element("span", { class: "bar-needs" }, count(total)),
+      !canAct(project) && readOnly,
+    ),
+    element(
+      "ol",
+      { class: "plain", onclick: ignoreSecondClick },
+      shown.map((need) => needItem(need, project)),
+    ),
+    (folding.isUnfolded || shown.length < total) &&
+      element("div", { class: "row list-end muted small" }, foldButton(folding, total - shown.length), rest),
   );
 }
 
@@ -64,22 +88,52 @@ function needItem(need, project) {
     element(
       "div",
       { class: "need-text" },
-      element("div", { class: "need-title" }, element("h3", {}, title), badge(need.label, tone), need.since_ms && ago(need.since_ms)),
-      asked ? element("p", { class: "need-question" }, asked) : element("p", { class: "muted" }, withCode(need.sentence)),
+      element(
+        "div",
+        { class: "need-title" },
+        element("h3", {}, title),
+        badge(need.label, tone),
+        need.since_ms && ago(need.since_ms),
+      ),
+      asked
+        ? element("p", { class: "need-question" }, asked)
+        : element("p", { class: "muted" }, withCode(need.sentence)),
     ),
-    element("div", { class: "row need-actions" }, canAct(project) ? buttons(need, project) : need.command && command(need.command)),
-    output && element("pre", { class: "output", tabindex: 0, role: "group", "aria-label": `Details of ${need.title}` }, element("span", {}, output)),
+    element(
+      "div",
+      { class: "row need-actions" },
+      canAct(project) ? buttons(need, project) : need.command && command(need.command),
+    ),
+    output &&
+      element(
+        "pre",
+        { class: "output", tabindex: 0, role: "group", "aria-label": `Details of ${need.title}` },
+        element("span", {}, output),
+      ),
     canAct(project) && form(need, project),
   );
 }
 
-function buttons({ kind, task, actions }, project) {
+/** The second click of a double click could land on the next need, which has moved up, and grant a permission unseen. */
+function ignoreSecondClick(event) {
+  if (event.detail > 1 && event.target.closest("button")) event.preventDefault();
+}
+
+function buttons({ kind, task, actions, request }, project) {
+  if (kind === "question" || request) return null; // the form below is the action
   if (kind === "review") return button("Review", { href: taskHref(project, task), kind: "small" });
-  const offer = (name) => button(BUTTONS[name], { key: name, kind: name === actions[0] ? "small" : "small quiet", onclick: () => run(name, { project, task }) });
+  const offer = (name) =>
+    button(BUTTONS[name], {
+      key: name,
+      kind: name === actions[0] ? "small" : "small quiet",
+      onclick: () => run(name, { project, task }),
+    });
   return actions.filter((name) => name in BUTTONS).map(offer);
 }
 
 function form(need, project) {
-  const made = need.request ? requestForm({ project, task: need.task, request: need.request }) : need.kind === "question" && answerForm({ project, task: need.task });
+  const made = need.request
+    ? requestForm({ project, task: need.task, request: need.request })
+    : need.kind === "question" && answerForm({ project, task: need.task });
   return made && element("div", { key: "form", keep: true, class: "need-form" }, made);
 }

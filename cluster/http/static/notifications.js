@@ -31,7 +31,13 @@ export function bell(redraw) {
     } else toast("The browser blocks notifications. Allow them in its settings for this page.", "warn");
     redraw();
   };
-  return button("Notifications", { key: "bell", icon: isOn() ? "bell" : "bell-off", kind: "quiet icon-only bar-bell", "aria-pressed": isOn(), onclick: toggle });
+  return button("Notifications", {
+    key: "bell",
+    icon: isOn() ? "bell" : "bell-off",
+    kind: "quiet icon-only bar-bell",
+    "aria-pressed": isOn(),
+    onclick: toggle,
+  });
 }
 
 /** Tells of the events on a board that no tab has seen. Those seen while notifications were off are never told. */
@@ -42,7 +48,8 @@ export async function notify({ project, needs, all_done: allDone }) {
   if (!candidates.length) return;
   const fresh = await markAsSeen(candidates);
   if (!isOn()) return;
-  if (fresh.length > SINGLY_MAX) return show(fresh[0], `${fresh.length} things need you`, project, projectHref(project));
+  if (fresh.length > SINGLY_MAX)
+    return show(fresh[0], `${fresh.length} things need you`, project, projectHref(project));
   for (const key of fresh) {
     const { label, title, sentence, task } = events.get(key);
     show(key, `${label}: ${title}`, sentence, task ? taskHref(project, task) : projectHref(project));
@@ -71,7 +78,9 @@ async function openDatabase() {
   const opening = indexedDB.open("swoosh-notifications");
   opening.onupgradeneeded = () => opening.result.createObjectStore(STORE);
   const opened = await result(opening);
-  opened.transaction(STORE, "readwrite").objectStore(STORE).openCursor().onsuccess = ({ target: { result: cursor } }) => {
+  opened.transaction(STORE, "readwrite").objectStore(STORE).openCursor().onsuccess = ({
+    target: { result: cursor },
+  }) => {
     if (cursor && Date.now() - cursor.value > KEPT_MS) cursor.delete();
     cursor?.continue();
   };

@@ -22,7 +22,13 @@ function withQuery(path, query) {
  * "unknown" if it means nothing. */
 export function parse(fragment) {
   const [, path, search] = fragment.match(/^#?([^?]*)\??(.*)$/s);
-  const route = { view: "unknown", project: null, task: null, tab: null, query: Object.fromEntries(new URLSearchParams(search)) };
+  const route = {
+    view: "unknown",
+    project: null,
+    task: null,
+    tab: null,
+    query: Object.fromEntries(new URLSearchParams(search)),
+  };
   if (`#${path}` === CLUSTER) return { ...route, view: "cluster" };
   let parts;
   try {
@@ -35,4 +41,11 @@ export function parse(fragment) {
   if (!path.startsWith("/")) return { ...route, view: "project", project };
   if (view === "tasks" && task) return { ...route, view: "task", project, task, tab };
   return PROJECT_VIEWS.includes(view) ? { ...route, view, project } : route;
+}
+
+/** Shows a board with some of its filters changed. If a board is shown already, its other filters stay. */
+export function filterBoard(project, changes) {
+  const { view, query } = parse(location.hash);
+  if (view === "board") location.replace(projectHref(project, "board", { ...query, ...changes }));
+  else location.assign(projectHref(project, "board", changes));
 }

@@ -12,7 +12,12 @@ const QUEUED_SHOWN = 4;
 const CHECKS_SHOWN = 3;
 
 function section(id, title, note, ...body) {
-  const head = element("div", { class: "card-head" }, element("h2", { id: `${id}-title` }, title), element("span", { class: "count push truncate" }, note));
+  const head = element(
+    "div",
+    { class: "card-head" },
+    element("h2", { id: `${id}-title` }, title),
+    element("span", { class: "count push truncate" }, note),
+  );
   return element("section", { id, class: "card", "aria-labelledby": `${id}-title` }, head, body);
 }
 
@@ -27,16 +32,29 @@ function taskLink({ id, title }, project) {
 // --- agents ----------------------------------------------------------------------------------------------------------
 
 export function agentsSection({ project, agents, agents_total: total }, folding) {
-  if (!total) return section("agents", "Agents", null, nothing("No agent is at work. ", element("code", {}, "swoosh up --agent NAME"), " starts some."));
+  if (!total)
+    return section(
+      "agents",
+      "Agents",
+      null,
+      nothing("No agent is at work. ", element("code", {}, "swoosh up --agent NAME"), " starts some."),
+    );
   const busy = agents.filter((agent) => agent.task);
-  const alike = Map.groupBy(agents.filter((agent) => !agent.task), ({ status, detail }) => `${status.text} ${detail}`);
+  const alike = Map.groupBy(
+    agents.filter((agent) => !agent.task),
+    ({ status, detail }) => `${status.text} ${detail}`,
+  );
   const rows = [...busy, ...[...alike.values()].map(together)];
   const rest = rows.length - AGENTS_SHOWN;
   return section(
     "agents",
     "Agents",
     total > agents.length ? count(total) : `${count(busy.length)} of ${count(total)} at work`,
-    element("ul", { class: "plain" }, (folding.isUnfolded ? rows : rows.slice(0, AGENTS_SHOWN)).map((agent) => agentItem(agent, project))),
+    element(
+      "ul",
+      { class: "plain" },
+      (folding.isUnfolded ? rows : rows.slice(0, AGENTS_SHOWN)).map((agent) => agentItem(agent, project)),
+    ),
     rest > 0 && element("div", { class: "list-end" }, foldButton(folding, rest)),
   );
 }
@@ -45,12 +63,27 @@ export function agentsSection({ project, agents, agents_total: total }, folding)
 function together(agents) {
   if (agents.length === 1) return agents[0];
   const names = agents.map((agent) => agent.name).join(", ");
-  return { ...agents[0], name: `${count(agents.length)} agents`, names, since_ms: Math.max(...agents.map((agent) => agent.since_ms)) };
+  return {
+    ...agents[0],
+    name: `${count(agents.length)} agents`,
+    names,
+    since_ms: Math.max(...agents.map((agent) => agent.since_ms)),
+  };
 }
 
-function agentItem({ name, names, activity, status, since_ms: since, task, detail }, project) {
-  const tool = (action, label, iconName) => button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => run(action, { project, task: task.id }) });
-  const tools = canAct(project) && task && activity === "working" && [tool("message", `Send a message to ${name}`, "comment"), tool("stop", `Stop ${name}`, "stop")];
+function agentItem({ name, names, status, since_ms: since, task, detail }, project) {
+  const tool = (action, label, iconName) =>
+    button(label, {
+      icon: iconName,
+      kind: "quiet small icon-only",
+      onclick: () => run(action, { project, task: task.id }),
+    });
+  const tools = canAct(project) &&
+    task &&
+    task.state === "CLAIMED" && [
+      tool("message", `Send a message to ${name}`, "comment"),
+      tool("stop", `Stop ${name}`, "stop"),
+    ];
   return element(
     "li",
     { key: `${names ?? name} ${task?.id}`, class: `side-part agent tone-${toneOf(status.tone)}` },
@@ -62,7 +95,13 @@ function agentItem({ name, names, activity, status, since_ms: since, task, detai
       element("span", { class: "agent-status" }, status.text),
       element("span", { class: "push muted small" }, elapsed(since)),
     ),
-    task && element("div", { class: "side-line agent-task" }, taskLink(task, project), tools && element("span", { class: "agent-tools push" }, tools)),
+    task &&
+      element(
+        "div",
+        { class: "side-line agent-task" },
+        taskLink(task, project),
+        tools && element("span", { class: "agent-tools push" }, tools),
+      ),
     names && element("p", { class: "agent-detail truncate", title: names }, names),
     detail && element("p", { class: task ? "agent-detail truncate" : "agent-detail", title: detail }, withCode(detail)),
   );
@@ -77,8 +116,20 @@ export function queueSection({ project, queue }) {
     "Merge queue",
     element("span", { title: queue.commit && `At ${shortCommit(queue.commit)}` }, icon("merge"), " ", queue.target),
     running && batch(running, project),
-    waiting.length > 0 && part("waiting", "Waiting", queue.waiting_total, waiting.slice(0, QUEUED_SHOWN).map((each) => waitingItem(each, project))),
-    !running && !waiting.length && nothing(queue.check ? ["Nothing waits. Approved work is merged when ", element("code", {}, queue.check), " passes."] : "Nothing waits. Approved work is merged without a check."),
+    waiting.length > 0 &&
+      part(
+        "waiting",
+        "Waiting",
+        queue.waiting_total,
+        waiting.slice(0, QUEUED_SHOWN).map((each) => waitingItem(each, project)),
+      ),
+    !running &&
+      !waiting.length &&
+      nothing(
+        queue.check
+          ? ["Nothing waits. Approved work is merged when ", element("code", {}, queue.check), " passes."]
+          : "Nothing waits. Approved work is merged without a check.",
+      ),
     checks.length > 0 && part("checks", "Latest checks", 0, checks.slice(0, CHECKS_SHOWN).map(checkItem)),
   );
 }
@@ -88,20 +139,45 @@ function part(key, title, total, items) {
 }
 
 function list(items, total) {
-  return element("ol", { class: "plain side-list" }, items, total > items.length && element("li", { class: "muted" }, `and ${count(total - items.length)} more`));
+  return element(
+    "ol",
+    { class: "plain side-list" },
+    items,
+    total > items.length && element("li", { class: "muted" }, `and ${count(total - items.length)} more`),
+  );
 }
 
 function batch({ subject, since_ms: since, tasks, total }, project) {
-  const items = tasks.slice(0, QUEUED_SHOWN).map((task) => element("li", { key: task.id, class: "side-line" }, taskLink(task, project)));
-  const head = [icon("spinner", "accent"), element("strong", {}, `Checking ${subject}`), element("span", { class: "push muted small" }, elapsed(since))];
-  return element("div", { key: "batch", class: "side-part queue-batch" }, element("div", { class: "side-line" }, head), list(items, total));
+  const items = tasks
+    .slice(0, QUEUED_SHOWN)
+    .map((task) => element("li", { key: task.id, class: "side-line" }, taskLink(task, project)));
+  const head = [
+    icon("spinner", "accent"),
+    element("strong", {}, `Checking ${subject}`),
+    element("span", { class: "push muted small" }, elapsed(since)),
+  ];
+  return element(
+    "div",
+    { key: "batch", class: "side-part queue-batch" },
+    element("div", { class: "side-line" }, head),
+    list(items, total),
+  );
 }
 
 function waitingItem({ task, why }, project) {
-  return element("li", { key: task.id }, element("div", { class: "side-line" }, taskLink(task, project)), element("p", { class: "muted small truncate", title: why }, why));
+  return element(
+    "li",
+    { key: task.id },
+    element("div", { class: "side-line" }, taskLink(task, project)),
+    element("p", { class: "muted small truncate", title: why }, why),
+  );
 }
 
 function checkItem({ number, status, subject, result, ended_ms: ended }) {
-  const parts = [statusBadge(status), element("span", { class: "truncate" }, subject), element("span", { class: "push muted small" }, ago(ended))];
+  const parts = [
+    statusBadge(status),
+    element("span", { class: "truncate" }, subject),
+    element("span", { class: "push muted small" }, ago(ended)),
+  ];
   return element("li", { key: number, class: "side-line", title: result }, parts);
 }

@@ -181,7 +181,10 @@ function leadsOn(step, boxes) {
 }
 
 function stepDetails(step) {
-  const lacking = [...step.held, ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.reasons)];
+  const lacking = [
+    ...step.held,
+    ...step.guards.filter((guard) => guard.ok === false).flatMap((guard) => guard.reasons),
+  ];
   const possible = step.guards.some((guard) => guard.ok === null) ? "possible for a fitting proposal" : "possible now";
   const inputs = step.inputs.length ? `, with ${step.inputs.join(", ")}` : "";
   return element(
@@ -214,7 +217,10 @@ function showTasks({ counts, tasks }) {
   const totals = STATES.filter((state) => counts[state]).map((state) => `${counts[state]} ${words(state)}`);
   say("#tasks p", totals.join(", ") || "There is no task yet.");
   const owner = (task) => task.Agent || (task.Owner ? nameOf(task.Owner) : "");
-  fill("#tasks", tasks.map((task) => row(task.Title || task.id, owner(task), aside(words(task.State)))));
+  fill(
+    "#tasks",
+    tasks.map((task) => row(task.Title || task.id, owner(task), aside(words(task.State)))),
+  );
 }
 
 function showCouncil(council) {
@@ -226,7 +232,10 @@ function showCouncil(council) {
   const roles = [...new Set([...council.PlannedRoles, ...seats.keys()])];
   const votes = `${council.Threshold} of ${council.Electorate.length} votes elect it`;
   say("#council p", council.Electorate.length ? votes : "No election has begun.");
-  fill("#council", roles.map((role) => row(role, seat(role)[0], aside(seat(role)[1]))));
+  fill(
+    "#council",
+    roles.map((role) => row(role, seat(role)[0], aside(seat(role)[1]))),
+  );
 }
 
 function showWindows({ classes }) {
@@ -238,5 +247,9 @@ function aside(text) {
   return element("em", {}, text);
 }
 
-listenToSlider(() => shownProject, showPast, () => showPresent(present));
+listenToSlider(
+  () => shownProject,
+  showPast,
+  () => showPresent(present),
+);
 addEventListener("resize", redraw);

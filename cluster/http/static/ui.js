@@ -39,18 +39,18 @@ export function stateIcon(state) {
   return icon(...STATE_LOOKS[state]);
 }
 
-export function stateBadge(state, text) {
-  const [iconName, tone] = STATE_LOOKS[state];
-  return badge(text, tone, iconName);
-}
-
 /** A button, or a link that looks like one if it has an `href`. `kind` has any of the words primary, danger, quiet, small
  * and icon-only. `shortcut` shows a key. All other options are attributes. */
 export function button(label, { icon: iconName, kind = "", shortcut, ...attributes } = {}) {
   const isIconOnly = kind.includes("icon-only");
   return element(
     attributes.href ? "a" : "button",
-    { type: attributes.href ? null : "button", class: `button ${kind}`, ...(isIconOnly && { "aria-label": label, title: label }), ...attributes },
+    {
+      type: attributes.href ? null : "button",
+      class: `button ${kind}`,
+      ...(isIconOnly && { "aria-label": label, title: label }),
+      ...attributes,
+    },
     iconName && icon(iconName),
     !isIconOnly && label,
     shortcut && element("kbd", { "aria-hidden": true }, shortcut),
@@ -59,7 +59,11 @@ export function button(label, { icon: iconName, kind = "", shortcut, ...attribut
 
 /** The button below a list that shows its other `rest` items, or hides them again. */
 export function foldButton({ isUnfolded, toggle }, rest) {
-  return button(isUnfolded ? "Show fewer" : `Show ${count(rest)} more`, { kind: "quiet small", "aria-expanded": isUnfolded, onclick: toggle });
+  return button(isUnfolded ? "Show fewer" : `Show ${count(rest)} more`, {
+    kind: "quiet small",
+    "aria-expanded": isUnfolded,
+    onclick: toggle,
+  });
 }
 
 /** A control with its label above it, and a hint below. */
@@ -137,8 +141,19 @@ export function dialog({ title, body, submit = null, onSubmit = null, isDanger =
   const sender = submit && button(submit, { type: "submit", kind: isDanger ? "danger" : "primary" });
   const closer = button(submit ? "Cancel" : "Close", { onclick: () => shown.close() });
   const footer = element("footer", { class: "row" }, closer, sender);
-  const form = element("form", { class: "stack", onsubmit: send, onkeydown: sendByKey }, element("h2", {}, title), body, error, footer);
-  const shown = element("dialog", { class: isWide ? "dialog wide" : "dialog", "aria-label": title, onclose: () => shown.remove() }, form);
+  const form = element(
+    "form",
+    { class: "stack", onsubmit: send, onkeydown: sendByKey },
+    element("h2", { tabindex: submit ? null : -1 }, title),
+    body,
+    error,
+    footer,
+  );
+  const shown = element(
+    "dialog",
+    { class: isWide ? "dialog wide" : "dialog", "aria-label": title, onclose: () => shown.remove() },
+    form,
+  );
   document.body.append(shown);
   shown.showModal();
   return shown;

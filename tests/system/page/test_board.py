@@ -41,7 +41,6 @@ async def test_a_change_appears_without_polling_and_disturbs_nothing(page, conte
     async with serving(desk, context) as url:
         await page.goto(url)
         await column(page, "OPEN").get_by_role("button", name="Show 40 more").click()
-        await card(page, "t20").get_by_role("link").focus()
         await card(page, "t20").get_by_text("t20").select_text()
         await card(page, "t20").get_by_role("link").focus()
         where = "[scrollY, getSelection().toString(), document.activeElement.textContent]"
@@ -69,10 +68,11 @@ async def test_many_changes_are_read_together(page, context):
             await page.goto(url)
         await expect(card(page, "t0")).to_be_visible()
         await page.route("**/view/board?*", hold)
-        await page.evaluate("import('/page/api.js').then((api) => { heard = 0; api.onChange(() => heard++); })")
+        await page.evaluate("import('/page/api.js').then((api) => { window.api = api; })")
         for number in range(20):
+            await page.evaluate("() => { window.heard = new Promise((done) => api.onChange(done)); }")
             desk.claim(f"t{number}")
-            await page.wait_for_function("(number) => heard > number", arg=number)
+            await page.evaluate("heard")
         is_released.set()
         await expect(column(page, "CLAIMED").get_by_role("heading")).to_have_text("In progress 20")
         assert len(held) <= 3
@@ -150,6 +150,8 @@ async def test_a_troubled_board_says_why_each_task_waits_and_what_to_type(page, 
             await page.set_viewport_size({"width": width, "height": 900})
             await assert_accessible(page)
             assert await page.evaluate("document.documentElement.scrollWidth") <= width
+        await card(page, "t10").get_by_role("link").click()
+        await expect(page.locator("#view")).to_contain_text("6666666666")  # not the commit that was merged before
 
 
 async def test_the_graph_links_to_tasks_and_has_a_table(page, context):

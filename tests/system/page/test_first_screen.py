@@ -50,6 +50,7 @@ async def test_needs_are_answered_where_they_are_shown(up, page):
     await page.keyboard.type(", please.\n")  # the new need above it has taken neither the focus nor the text
     assert (await up.until("colour", "OPEN")).answers[-1].answer == "Blue, please."
 
+    await page.get_by_role("button", name="Refuse").dispatch_event("click", {"detail": 2})  # ends a double click
     await page.get_by_role("button", name="Allow").click()
     await expect(page.locator("#needs")).to_contain_text("Nothing needs you")
     assert (await up.task("cleanup")).request.answer == "yes"
