@@ -17,10 +17,12 @@ from cluster.agents.runner.pool import Agent, Options, Pool, Result, Shared
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
 from cluster.runtime.clock import ManualClock, SystemClock
+from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import end_all
-from swoosh.client import Accepted, Refused, Unavailable, Unknown
+from swoosh.budgets import next_day_ms
+from swoosh.client import Accepted, Board, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
-from swoosh.state import AttemptCause, AttemptRole
+from swoosh.state import AttemptCause, AttemptRole, Budget, Usage
 from tests.helpers.scripts import until
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -211,6 +213,23 @@ async def test_a_pool_says_once_why_it_waits(shortage):
         await until(lambda: len(paused) == 5)
     assert len(said) == 1 and said[0].endswith(shortage or "as do the others with its command: usage limit")
     assert paused["ada-4"].startswith(shortage or "until 20")
+
+
+async def test_idle_agents_go_on_when_a_new_day_begins():
+    world, said = new_world(2), []
+    person = Board(sdk(world, "op", SystemEntropy()), PROJECT)
+    await person.set_budgets(day=Budget(100))
+    await person.claim("t0", agent="op", seconds=60)
+    await person.renew("t0", seconds=60, usage=Usage(100))
+    (agent,), clock = takers(1, said, once=False, world=world), ManualClock()
+    last_second_us = (next_day_ms(world.solo.now_ms) - 1_000) * 1_000
+    clock.wall_us = lambda: last_second_us + round((clock.monotonic() - began) * 1e6)
+    began, agent.connection.clock, agent._idle._clock = clock.monotonic(), clock, clock
+    async with running([agent]):
+        await until(lambda: idle(agent.pool))
+        assert agent.got is None and "00:00 UTC" in said[0]
+        clock.advance(1)
+        await until(lambda: agent.got == "t1")
 
 
 async def test_a_step_is_repeated_with_its_key_until_the_answer_is_final():

@@ -131,6 +131,7 @@ async def test_a_pause_with_now_saves_the_work_and_resume_goes_on_with_it(story,
         task = parser(story)
         assert (task.state, task.claims, task.failures, task.attempts[0].cause) == ("OPEN", 1, 0, "pause")
         assert not await story.run("bob", "true") and story.has_said("bob stops: the agents are paused")
+        assert [each["transition"] for each in story.world.sent].count("TASK_CLAIMED") == 1
         sure(await story.board().resume())
         assert ((await puppets.next()).folder / "half").exists()
 
@@ -189,6 +190,15 @@ async def test_a_review_stops_for_a_pause_and_is_never_granted_a_permission(stor
         await until(shows(story, Activity.PAUSED))
         last = parser(story).attempts[-1]
         assert (last.role, last.cause, last.usage, puppets.started.empty()) == ("review", "pause", Usage(300), True)
+
+
+async def test_a_review_ends_when_a_person_has_decided(story, puppets):
+    await submitted(story)
+    async with story.running("bob", puppets, kind=Reviewer, once=True) as bob:
+        await puppets.next()
+        sure(await story.board().judge("parser", parser(story).commit, "approve"))
+        assert await bob
+    assert story.said[-1] == "bob was too late for parser: somebody else decided first"
 
 
 # --- messages and requests --------------------------------------------------------------------------------------------
@@ -259,6 +269,16 @@ async def test_requests_of_all_runs_reach_a_person_also_with_forbidden_text(stor
             assert program.answers == [(1, answer)]
             sure(await story.board().message("parser", "Go on"))
             program.end()
+
+
+async def test_a_request_that_the_program_withdraws_needs_nobody(story, puppets):
+    async with story.running("alice", puppets):
+        program = await puppets.next()
+        program.request = PERMISSION
+        await until(lambda: parser(story).open_request)
+        program.request = None
+        await until(lambda: not parser(story).open_request and shows(story, Activity.WORKING)())
+        assert (parser(story).state, program.answers) == ("CLAIMED", [])
 
 
 async def test_line_comments_outlast_a_failed_attempt_and_reach_the_next_reviewer(story, puppets):

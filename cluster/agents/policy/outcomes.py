@@ -4,7 +4,7 @@
 2. A question waits for a person.
 3. An agent that gives up is blocked while other tasks can still bring what it needs. After that it has failed.
 4. A run that failed after the machine had slept was interrupted: its connections were cut.
-5. A command that fails at once, and has changed nothing, may be at fault itself; availability.py decides.
+5. A command that fails at once, in a follow-up or without a change, may be at fault itself; availability.py decides.
 6. Any other error, and a timeout, is a failure.
 7. A run that changed nothing has failed, unless it says that the earlier work is complete.
 8. All else goes to the submission gate.
@@ -47,6 +47,7 @@ class Circumstances:
         merges: how many tasks were finished when the attempt began.
         changed: the attempt changed files, wrote resumed ones again, or made commits.
         slept: the machine slept during the attempt.
+        is_follow_up: the attempt has had an earlier run, which may have made the changes.
     """
 
     task: str
@@ -54,6 +55,7 @@ class Circumstances:
     merges: int
     changed: bool
     slept: bool
+    is_follow_up: bool = False
 
 
 def of_work(run: Run, about: Circumstances) -> Finished | Ending | Unavailability:
@@ -66,7 +68,7 @@ def of_work(run: Run, about: Circumstances) -> Finished | Ending | Unavailabilit
     if isinstance(signal, GivingUp):
         return giving_up(signal, about.task, about.board, about.merges)
     if not _succeeded(run):
-        return _after_error(run, slept=about.slept, is_early=not about.changed)
+        return _after_error(run, slept=about.slept, is_early=about.is_follow_up or not about.changed)
     if not about.changed and not isinstance(signal, Complete):
         return failure(f"nothing was changed; {_last_output(run)}")
     return Finished()

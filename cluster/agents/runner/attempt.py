@@ -132,11 +132,12 @@ class Attempt:
         """Renew the lease, report the usage and the messages read so far, and show ``note`` beside the task."""
         connection, usage, messages = self._connection, usage_of(self.executions), self.messages
         renew = partial(connection.board.renew, self.name, seconds=connection.lease)
+        withdraws = self.requests.is_withdrawn
 
         def send(text: str, key: str | None) -> Awaitable[Outcome]:
             if self._is_older_chart:
                 return renew(note=text, idem_key=key)
-            return renew(note=text, usage=usage, messages=messages, idem_key=key)
+            return renew(note=text, usage=usage, messages=messages, withdraws=withdraws, idem_key=key)
 
         outcome = await connection.step_with_text(send, note)
         if is_from_older_chart(outcome):
@@ -144,11 +145,13 @@ class Attempt:
             outcome = await connection.step_with_text(send, note)
         _check(outcome)
         self._reported_usage, self._reported_messages = usage, messages
+        if withdraws:
+            self.requests.forget()
 
     @property
     def has_news(self) -> bool:
-        """Whether the next heartbeat should come early: a message was passed on, or a budget needs the usage."""
-        if self.messages > self._reported_messages:
+        """Whether the next heartbeat should come early: for a message, a withdrawn request, or a budget."""
+        if self.messages > self._reported_messages or self.requests.is_withdrawn:
             return True
         unreported = budgets.growth(self._reported_usage, usage_of(self.executions))
         return supervision.is_usage_due(self._connection.latest, self.name, unreported, self._connection.now_ms)

@@ -27,6 +27,11 @@ class SharedView:
         self.board = BoardView()
         self.latest: Snapshot | None = None
 
+    async def read(self, client: Client, project: str) -> Snapshot:
+        """Read the board, and keep it as the latest. Raises what ``Board.read`` raises."""
+        self.latest = await Board(client, project, self.board).snapshot()
+        return self.latest
+
 
 class Connection:
     """Makes one agent's calls.
@@ -67,8 +72,7 @@ class Connection:
 
     async def snapshot(self) -> Snapshot:
         """The board, the merge queue and the usage."""
-        snapshot = self._view.latest = await self.call(self.board.snapshot)
-        return snapshot
+        return await self.call(lambda: self._view.read(self.board.client, self.board.project))
 
     @property
     def latest(self) -> Snapshot:

@@ -30,7 +30,7 @@ from cluster.agents.policy.text import short_line
 from cluster.agents.runner.connection import Connection, SharedView
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
 from cluster.agents.runner.status import Activity, AgentStatus
-from cluster.agents.runner.supervisor import LOOK_SECONDS
+from cluster.agents.runner.supervisor import LOOK_SECONDS, in_background
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import end_all, until_one_ends
@@ -104,8 +104,8 @@ class Shared:
         self._offers: scheduling.Offers | None = None
         self.news: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Is done when the board has changed, and is then replaced."""
-        self._outdated: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        """Is done when the view lacks a step that running agents must learn of."""
+        self._outdated = asyncio.Event()
+        """Is set when the view lacks a step that running agents must learn of."""
 
     async def listen(self, client: Client, project: str, clock: Clock) -> None:
         """Pass on the changes of the board to idle and running agents, until this is cancelled."""
@@ -116,7 +116,7 @@ class Shared:
                     self.hear(event.transition)
             await asyncio.Event().wait()  # without news, the board is still read now and then
 
-        await until_one_ends(watch(), self._keep_view_current(Connection(client, project, clock, 0, view=self.view)))
+        await until_one_ends(watch(), self._keep_view_current(client, project, clock))
 
     def hear(self, transition: str) -> None:
         """Note that the board has taken a step."""
@@ -128,20 +128,20 @@ class Shared:
                     idle.wake_first()
         rules = self.view.latest.board.rules if self.view.latest else None
         has_budget = rules is not None and bool(rules.task_budget or rules.day_budget)
-        if (transition in _STEERING or (has_budget and transition in _USAGE)) and not self._outdated.done():
-            self._outdated.set_result(None)
+        if transition in _STEERING or (has_budget and transition in _USAGE):
+            self._outdated.set()
 
-    async def _keep_view_current(self, connection: Connection) -> None:
+    async def _keep_view_current(self, client: Client, project: str, clock: Clock) -> None:
         """Read the board for the running agents. One that takes a task later reads it by itself."""
-        clock = connection.clock
         while True:
-            await done_by(clock, clock.monotonic() + REREAD_SECONDS, self._outdated)
-            self._outdated = asyncio.get_running_loop().create_future()
+            async with in_background(self._outdated.wait()) as is_outdated:
+                await done_by(clock, clock.monotonic() + REREAD_SECONDS, is_outdated)
+            self._outdated.clear()
             if self._chosen:
                 try:
-                    await connection.snapshot()
+                    await self.view.read(client, project)
                 except ClientError:
-                    self.hear("")
+                    self._outdated.set()
                 await clock.sleep(LOOK_SECONDS)
 
     def offers(self, board: Seen) -> scheduling.Offers:

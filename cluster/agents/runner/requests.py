@@ -36,6 +36,15 @@ class Requests:
         """The board's number for the request whose answer has not been passed on yet."""
         return self._count if self._open else None
 
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether the program no longer waits for the awaited answer. A heartbeat tells the board."""
+        return self._open is not None and self._open.execution.request is None
+
+    def forget(self) -> None:
+        """Note that the board has closed the withdrawn request."""
+        self._open = None
+
     async def publish(self, execution: Execution) -> None:
         """Put the program's request on the board, if it has a new one. If the board takes none, the program is told."""
         request = execution.request

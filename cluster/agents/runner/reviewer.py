@@ -99,6 +99,8 @@ class Reviewer(Agent):
             self.show(Activity.REVIEWING, name, "prepares its workspace")
             result = await self._judge(review, change)
         except Stopped as stopped:
+            if stopped.ending.cause == AttemptCause.STOPPED:
+                return await self._too_late(review, stopped.ending.reason)
             result = stopped.ending
         except (RepositoryError, OSError) as error:
             result = Unavailability(AttemptCause.MACHINE, str(error))
@@ -169,10 +171,13 @@ class Reviewer(Agent):
         if isinstance(outcome, Accepted):
             return await self._decided(review, verdict)
         if refused_by(outcome, "verdict_awaited"):
-            self.say(f"was too late for {name}: {outcome}")
-            await self._record(review, Ending(AttemptOutcome.INTERRUPTED, "somebody else decided first"))
-            return Result.SUBMITTED
+            return await self._too_late(review, "somebody else decided first")
         return await self._no_verdict(review, outcomes.failure(f"its verdict was refused: {outcome}"))
+
+    async def _too_late(self, review: _Review, why: str) -> Result:
+        self.say(f"was too late for {review.name}: {why}")
+        await self._record(review, Ending(AttemptOutcome.INTERRUPTED, why))
+        return Result.SUBMITTED
 
     async def _decided(self, review: _Review, verdict: Approval | Rejection) -> Result:
         word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, Rejection) else (APPROVE, "")

@@ -24,7 +24,7 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import end_all
-from swoosh.client import Board, Client, ClientError, Policy, Unavailable
+from swoosh.client import Client, ClientError, Policy, Unavailable
 from swoosh.state import AttemptRole
 
 START_SECONDS = 5.0
@@ -72,7 +72,7 @@ async def run_agents(
     async with AsyncExitStack() as stack:
         person = await stack.enter_async_context(member.client(home.key(), Policy(budget=START_SECONDS)))
         try:
-            await Board(person, member.project, shared.view.board).read()
+            await shared.view.read(person, member.project)
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None

@@ -136,7 +136,8 @@ class Worker(Agent):
             saved = await attempt.save()
             assert saved is not None, "the workspace is open"
             changed, subject = attempt.wrote or saved.rewritten, subject_in(run.reply) or subject
-            about = Circumstances(name, await self.connection.read(), attempt.merges, changed, detector.slept)
+            board, is_follow_up = await self.connection.read(), len(attempt.executions) > 1
+            about = Circumstances(name, board, attempt.merges, changed, detector.slept, is_follow_up)
             result = outcomes.of_work(run, about)
             if not self._needs_follow_up(attempt, result):
                 break
