@@ -46,14 +46,22 @@ async function edit(project, task) {
     body: titleAndText(oldTitle, old.text),
     submit: "Save",
     isWide: true,
-    onSubmit: ({ title, text }) => send("edit", { task, ...(title !== oldTitle && { title }), ...(text !== old.text && { text }) }),
+    onSubmit: ({ title, text }) =>
+      send("edit", { task, ...(title !== oldTitle && { title }), ...(text !== old.text && { text }) }),
   });
 }
 
 function titleAndText(title, text) {
   return [
-    field("Title", element("input", { type: "text", name: "title", value: title, required: true, autocomplete: "off" })),
-    field("Description", element("textarea", { name: "text", rows: 10 }, text), "Markdown. Say what is wanted, and how to tell that it is done."),
+    field(
+      "Title",
+      element("input", { type: "text", name: "title", value: title, required: true, autocomplete: "off" }),
+    ),
+    field(
+      "Description",
+      element("textarea", { name: "text", rows: 10 }, text),
+      "Markdown. Say what is wanted, and how to tell that it is done.",
+    ),
   ];
 }
 
@@ -71,14 +79,28 @@ function dependencies(project) {
   };
   const suggest = async () => {
     const typed = input.value;
-    const query = { project, q: lastWord().slice(0, 64), state: "OPEN,CLAIMED,STUCK,DONE,ACCEPTED", limit: SUGGESTIONS };
+    const query = {
+      project,
+      q: lastWord().slice(0, 64),
+      state: "OPEN,CLAIMED,STUCK,DONE,ACCEPTED",
+      limit: SUGGESTIONS,
+    };
     const board = await get("view/board", query).catch(() => null); // ids can be typed without suggestions
     if (!board || typed !== input.value) return;
-    const cards = board.columns.flatMap((column) => column.cards).filter(({ id }) => !idsIn(typed.slice(0, typed.length - lastWord().length)).includes(id));
-    const offer = ({ id, title, state }) => button([stateIcon(state), id], { key: id, kind: "small", title, onclick: () => choose(id) });
+    const cards = board.columns
+      .flatMap((column) => column.cards)
+      .filter(({ id }) => !idsIn(typed.slice(0, typed.length - lastWord().length)).includes(id));
+    const offer = ({ id, title, state }) =>
+      button([stateIcon(state), id], { key: id, kind: "small", title, onclick: () => choose(id) });
     render(offers, cards.slice(0, SUGGESTIONS).map(offer));
   };
-  const input = element("input", { type: "text", name: "after", autocomplete: "off", placeholder: "Tasks that must be merged first", oninput: suggest });
+  const input = element("input", {
+    type: "text",
+    name: "after",
+    autocomplete: "off",
+    placeholder: "Tasks that must be merged first",
+    oninput: suggest,
+  });
   const offers = element("div", { class: "row form-suggestions", role: "group", "aria-label": "Matching tasks" });
   queueMicrotask(suggest); // after the draft has been restored
   return [field("Depends on", input), offers];
@@ -88,12 +110,25 @@ function dependencies(project) {
 function askText(name, project, task, { title, about, label, member = "reason", submit, isDanger = false }) {
   const input = element("textarea", { name: member, rows: 3, required: member === "text" });
   const body = [element("p", { class: "muted" }, about), field(label, input)];
-  formDialog({ title, draft: new Draft(project, task, name), body, submit, isDanger, onSubmit: (values) => send(name, { task, ...values }) });
+  formDialog({
+    title,
+    draft: new Draft(project, task, name),
+    body,
+    submit,
+    isDanger,
+    onSubmit: (values) => send(name, { task, ...values }),
+  });
 }
 
 function message(project, task) {
   const about = "The agent that works on the task gets it, and so does every later attempt.";
-  askText("message", project, task, { title: `Send a message about ${task}`, about, label: "Message", member: "text", submit: "Send" });
+  askText("message", project, task, {
+    title: `Send a message about ${task}`,
+    about,
+    label: "Message",
+    member: "text",
+    submit: "Send",
+  });
 }
 
 function stop(project, task) {
@@ -102,26 +137,53 @@ function stop(project, task) {
 }
 
 function retry(project, task) {
-  const about = "The task opens again, and an agent makes a new attempt. If it has spent its budget, it gets a new one. Work that is merged stays merged.";
-  askText("retry", project, task, { title: `Retry ${task}`, about, label: "Hint for the next attempt (optional)", submit: "Retry task" });
+  const about =
+    "The task opens again, and an agent makes a new attempt. If it has spent its budget, it gets a new one. Work that is merged stays merged.";
+  askText("retry", project, task, {
+    title: `Retry ${task}`,
+    about,
+    label: "Hint for the next attempt (optional)",
+    submit: "Retry task",
+  });
 }
 
 function drop(project, task) {
   const about = "It leaves the board, and the tasks that depend on it go on without it. A retry brings it back.";
-  askText("drop", project, task, { title: `Drop ${task}?`, about, label: "Reason (optional)", submit: "Drop task", isDanger: true });
+  askText("drop", project, task, {
+    title: `Drop ${task}?`,
+    about,
+    label: "Reason (optional)",
+    submit: "Drop task",
+    isDanger: true,
+  });
 }
 
 // --- the project -----------------------------------------------------------------------------------------------------
 
 function pause() {
   const choice = (value, label, hint) =>
-    element("label", { class: "form-choice" }, element("input", { type: "radio", name: "when", value, checked: value === "finish" }), label, element("small", {}, hint));
+    element(
+      "label",
+      { class: "form-choice" },
+      element("input", { type: "radio", name: "when", value, checked: value === "finish" }),
+      label,
+      element("small", {}, hint),
+    );
   const body = [
-    element("p", { class: "muted" }, "No new attempt begins until you resume. You can still review, and accepted work is still merged."),
+    element(
+      "p",
+      { class: "muted" },
+      "No new attempt begins until you resume. You can still review, and accepted work is still merged.",
+    ),
     choice("finish", "Let running attempts finish", "They submit their work as usual."),
     choice("now", "Stop running attempts now", "Their work is saved, and they lose no try."),
   ];
-  dialog({ title: "Pause all agents", body, submit: "Pause", onSubmit: (data) => send("pause", { now: data.get("when") === "now" }) });
+  dialog({
+    title: "Pause all agents",
+    body,
+    submit: "Pause",
+    onSubmit: (data) => send("pause", { now: data.get("when") === "now" }),
+  });
 }
 
 function resume() {
@@ -131,15 +193,23 @@ function resume() {
 async function budgets(project) {
   const usage = await get("view/usage", { project, limit: 0 });
   const old = { day: usage.day_budget?.setting ?? "", task: usage.task_budget?.setting ?? "" };
-  const input = (name) => element("input", { type: "text", name, value: old[name], placeholder: "No limit", autocomplete: "off" });
+  const input = (name) =>
+    element("input", { type: "text", name, value: old[name], placeholder: "No limit", autocomplete: "off" });
   const body = [
-    element("p", { class: "muted" }, "Write money as $5, tokens as 500k or 2M, or both as $5, 2M. Only a limit in tokens holds for agents that report no cost."),
+    element(
+      "p",
+      { class: "muted" },
+      "Write money as $5, tokens as 500k or 2M, or both as $5, 2M. Only a limit in tokens holds for agents that report no cost.",
+    ),
     field("For each day", input("day"), "When it is spent, all agents wait until 00:00 UTC."),
     field("For each task", input("task"), "A task that has spent it waits for you."),
   ];
   const onSubmit = (values) => {
     const changed = Object.entries(values).filter(([name, text]) => text !== old[name]);
-    return changed.length > 0 && send("budgets", Object.fromEntries(changed.map(([name, text]) => [name, text.trim() || "none"])));
+    return (
+      changed.length > 0 &&
+      send("budgets", Object.fromEntries(changed.map(([name, text]) => [name, text.trim() || "none"])))
+    );
   };
   formDialog({ title: "Budgets", draft: new Draft(project, null, "budgets"), body, submit: "Save", onSubmit });
 }

@@ -51,7 +51,10 @@ export class Draft {
     form.addEventListener("input", () => {
       const changed = fields.filter((field) => field.value !== field.defaultValue);
       if (changed.length === 0) return this.clear();
-      localStorage.setItem(this.key, JSON.stringify(Object.fromEntries(changed.map((field) => [field.name, field.value]))));
+      localStorage.setItem(
+        this.key,
+        JSON.stringify(Object.fromEntries(changed.map((field) => [field.name, field.value]))),
+      );
     });
   }
 
@@ -70,7 +73,12 @@ export function formDialog({ draft, body, onSubmit, ...options }) {
   };
   const restored =
     draft.exists &&
-    element("p", { class: "row muted small" }, "This is the text that you have not sent yet.", button("Discard it", { kind: "quiet small", onclick: discard }));
+    element(
+      "p",
+      { class: "row muted small" },
+      "This is the text that you have not sent yet.",
+      button("Discard it", { kind: "quiet small", onclick: discard }),
+    );
   const submit = async (data) => {
     try {
       await onSubmit(Object.fromEntries([...data].map(([name, value]) => [name, value.replaceAll("\r\n", "\n")])));
@@ -91,7 +99,12 @@ export function formDialog({ draft, body, onSubmit, ...options }) {
 /** The field for the answer to the question with which an attempt has ended. */
 export function answerForm({ project, task }) {
   const onSend = (text) => send("answer", { task, text });
-  return textForm(new Draft(project, task, "answer"), { label: `Your answer about ${task}`, placeholder: "Your answer", submit: "Answer", onSend });
+  return textForm(new Draft(project, task, "answer"), {
+    label: `Your answer about ${task}`,
+    placeholder: "Your answer",
+    submit: "Answer",
+    onSend,
+  });
 }
 
 /** The choices that a running agent offers, or a field if it offers none. `request` is `{attempt, number, choices}`. */
@@ -99,10 +112,21 @@ export function requestForm({ project, task, request: { attempt, number, choices
   const onSend = (answer) => send("answer-request", { task, attempt, number, answer });
   const key = `${task} ${attempt} ${number}`; // a new request gets new buttons, so a key press cannot answer it unseen
   if (choices.length === 0) {
-    return textForm(new Draft(project, task, "answer"), { key, label: `Your answer about ${task}`, placeholder: "Your answer", submit: "Answer", onSend });
+    return textForm(new Draft(project, task, "answer"), {
+      key,
+      label: `Your answer about ${task}`,
+      placeholder: "Your answer",
+      submit: "Answer",
+      onSend,
+    });
   }
-  const choice = ({ id, label, allows }) => button(label, { type: "submit", value: id, kind: "small", icon: allows && "check", onclick: ignoreDoubleClick });
-  return inlineForm({ key, "aria-label": `Your answer about ${task}` }, element("div", { class: "row" }, choices.map(choice)), (event) => onSend(event.submitter.value));
+  const choice = ({ id, label, allows }) =>
+    button(label, { type: "submit", value: id, kind: "small", icon: allows && "check", onclick: ignoreDoubleClick });
+  return inlineForm(
+    { key, "aria-label": `Your answer about ${task}` },
+    element("div", { class: "row" }, choices.map(choice)),
+    (event) => onSend(event.submitter.value),
+  );
 }
 
 /** The second click could land on the agent's next request. */
@@ -113,7 +137,12 @@ function ignoreDoubleClick(event) {
 /** The field for a message to the agent that works on a task, or to the next one. */
 export function messageForm({ project, task }) {
   const onSend = (text) => send("message", { task, text });
-  return textForm(new Draft(project, task, "message"), { label: "Message to the agent", placeholder: "Send the agent a message", submit: "Send", onSend });
+  return textForm(new Draft(project, task, "message"), {
+    label: "Message to the agent",
+    placeholder: "Send the agent a message",
+    submit: "Send",
+    onSend,
+  });
 }
 
 /** A field that grows with its text. Enter sends it, and Shift+Enter begins a new line. */
@@ -125,13 +154,17 @@ function textForm(draft, { key = draft.key, label, placeholder, submit, onSend }
     form.requestSubmit();
   };
   const field = element("textarea", { name: "text", rows: 1, "aria-label": label, placeholder, onkeydown });
-  const form = inlineForm({ key }, element("div", { class: "form-line" }, field, button(submit, { type: "submit" })), async () => {
-    const text = field.value;
-    if (!text.trim()) return field.focus();
-    await onSend(text.trim());
-    field.value = field.value.startsWith(text) ? field.value.slice(text.length) : field.value; // typing may have gone on
-    field.dispatchEvent(new Event("input", { bubbles: true }));
-  });
+  const form = inlineForm(
+    { key },
+    element("div", { class: "form-line" }, field, button(submit, { type: "submit" })),
+    async () => {
+      const text = field.value;
+      if (!text.trim()) return field.focus();
+      await onSend(text.trim());
+      field.value = field.value.startsWith(text) ? field.value.slice(text.length) : field.value; // typing may have gone on
+      field.dispatchEvent(new Event("input", { bubbles: true }));
+    },
+  );
   draft.attach(form);
   return form;
 }

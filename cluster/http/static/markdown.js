@@ -8,12 +8,18 @@ const ADDRESS = /^(https?:\/\/|mailto:)/i;
 
 /** The element for a list of nodes. Its headings are of `level`, whatever their size, to fit the outline of the page. */
 export function markdown(tree, level = 3) {
-  return element("div", { class: "markdown" }, tree.map((each) => drawn(each, level)));
+  return element(
+    "div",
+    { class: "markdown" },
+    tree.map((each) => drawn(each, level)),
+  );
 }
 
 /** A link to another site, or only its text if the address is not allowed. */
 export function outsideLink(href, ...children) {
-  return ADDRESS.test(href) ? element("a", { href, title: href, target: "_blank", rel: "noopener noreferrer" }, children) : children;
+  return ADDRESS.test(href)
+    ? element("a", { href, title: href, target: "_blank", rel: "noopener noreferrer" }, children)
+    : children;
 }
 
 function drawn(node, level) {
@@ -29,7 +35,12 @@ function drawn(node, level) {
     case "ol":
       return element("ol", { start: node.start }, children);
     case "li":
-      return element("li", { class: node.checked !== undefined && "markdown-task" }, node.checked !== undefined && box(node.checked), children);
+      return element(
+        "li",
+        { class: node.checked !== undefined && "markdown-task" },
+        node.checked !== undefined && box(node.checked),
+        children,
+      );
     case "table":
       return element("div", { class: "markdown-table", tabindex: 0 }, element("table", {}, children));
     case "th":
@@ -41,7 +52,10 @@ function drawn(node, level) {
 }
 
 function codeLine(tokens, index) {
-  return [index > 0 && "\n", tokens.map(([style, text]) => (style ? element("span", { class: `syntax-${style}` }, text) : text))];
+  return [
+    index > 0 && "\n",
+    tokens.map(([style, text]) => (style ? element("span", { class: `syntax-${style}` }, text) : text)),
+  ];
 }
 
 function box(checked) {

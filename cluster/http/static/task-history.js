@@ -11,19 +11,32 @@ const RECEIPT_TONES = { verified: "good", failed: "bad", missing: "warn" };
 // --- verdicts --------------------------------------------------------------------------------------------------------
 
 export function verdicts({ view }) {
-  if (view.verdicts.length === 0) return empty("eye", "No verdict yet", "Approvals and requests for changes appear here.");
+  if (view.verdicts.length === 0)
+    return empty("eye", "No verdict yet", "Approvals and requests for changes appear here.");
   return view.verdicts.map(verdictCard).toReversed();
 }
 
 function verdictCard({ attempt, commit, current, by, status, given_ms, reason, comments }) {
   const figures = [
-    element("span", { class: "task-fact" }, icon("commit"), element("span", { class: "mono" }, /^[0-9a-f]+$/.test(commit) ? shortCommit(commit) : commit), `attempt ${attempt}${current ? "" : ", outdated"}`),
+    element(
+      "span",
+      { class: "task-fact" },
+      icon("commit"),
+      element("span", { class: "mono" }, /^[0-9a-f]+$/.test(commit) ? shortCommit(commit) : commit),
+      `attempt ${attempt}${current ? "" : ", outdated"}`,
+    ),
     given_ms && element("span", { class: "task-fact" }, icon("clock"), ago(given_ms)),
   ];
   return element(
     "section",
     { class: "card task-entry", key: `${commit} ${by} ${given_ms}` },
-    element("div", { class: "row task-entry-head" }, element("h2", {}, by), statusBadge(status), element("div", { class: "row task-figures" }, figures)),
+    element(
+      "div",
+      { class: "row task-entry-head" },
+      element("h2", {}, by),
+      statusBadge(status),
+      element("div", { class: "row task-figures" }, figures),
+    ),
     (reason || comments.length > 0) && cardBody(written(reason), comments.length > 0 && commentList(comments)),
   );
 }
@@ -35,7 +48,13 @@ function placeOf({ file, line, removed }) {
 
 export function commentList(comments) {
   const item = (comment) =>
-    element("li", { class: "task-comment" }, element("div", { class: "mono muted" }, placeOf(comment)), comment.quote && element("pre", {}, comment.quote), written(comment.text));
+    element(
+      "li",
+      { class: "task-comment" },
+      element("div", { class: "mono muted" }, placeOf(comment)),
+      comment.quote && element("pre", {}, comment.quote),
+      written(comment.text),
+    );
   return element("ul", { class: "plain stack" }, comments.map(item));
 }
 
@@ -43,7 +62,8 @@ export function commentList(comments) {
 
 export function checks(page) {
   const { view } = page;
-  if (view.checks.length === 0 && !view.check_failure) return empty("shield", "No check yet", "The project's check runs on approved work, before it is merged.");
+  if (view.checks.length === 0 && !view.check_failure)
+    return empty("shield", "No check yet", "The project's check runs on approved work, before it is merged.");
   return [
     view.checks.toReversed().map((check, index) => checkCard(page, check, index === 0 && !view.check_failure)),
     view.check_failure && card("End of the output when it last failed", cardBody(output(view.check_failure))),
@@ -54,35 +74,57 @@ function checkCard(page, { number, status, subject, result, ended_ms, output: ha
   const [key, title, hasOutput] = [`check ${number}`, `Check ${number}`, page.canAct && hash !== null];
   const isOpen = hasOutput && page.isUnfolded(key, opensAtFirst);
   const draw = ({ text }) => output(text || "The check has printed nothing.");
-  const figures = [element("span", { class: "task-fact" }, result), element("span", { class: "task-fact" }, icon("clock"), ago(ended_ms))];
+  const figures = [
+    element("span", { class: "task-fact" }, result),
+    element("span", { class: "task-fact" }, icon("clock"), ago(ended_ms)),
+  ];
   return element(
     "section",
     { class: "card task-entry task-check", key },
     element(
       "div",
       { class: "row task-entry-head" },
-      hasOutput ? page.folder(key, title) : element("h2", {}, title),
+      hasOutput ? page.foldButton(key, title) : element("h2", {}, title),
       statusBadge(status),
       element("span", { class: "small muted" }, subject),
       element("div", { class: "row task-figures" }, figures),
     ),
-    isOpen && cardBody(page.slots.slot(key, mountAnswer, { read: () => get("local/check-output", { output: hash }), draw })),
+    isOpen &&
+      cardBody(page.slots.slot(key, mountAnswer, { read: () => get("local/check-output", { output: hash }), draw })),
   );
 }
 
 // --- the receipt -----------------------------------------------------------------------------------------------------
 
 export function receipt({ view, task, canAct, slots }) {
-  if (!canAct) return empty("shield", "The receipt is in the merge commit", "Nodes do not have the repository. This verifies it there:", command("swoosh audit"));
+  if (!canAct)
+    return empty(
+      "shield",
+      "The receipt is in the merge commit",
+      "Nodes do not have the repository. This verifies it there:",
+      command("swoosh audit"),
+    );
   const read = () => get("local/receipt", { task }, { patience: 60_000 });
-  return card("Receipt", cardBody(slots.slot(`receipt ${view.submission.merged}`, mountAnswer, { read, draw: audited })));
+  return card(
+    "Receipt",
+    cardBody(slots.slot(`receipt ${view.submission.merged}`, mountAnswer, { read, draw: audited })),
+  );
 }
 
 function audited({ status, summary, commit, facts: rows, faults, command: verify }) {
   return element(
     "div",
     { class: "stack" },
-    notice(RECEIPT_TONES[status], summary, faults.length > 0 && element("ul", {}, faults.map((fault) => element("li", {}, fault)))),
+    notice(
+      RECEIPT_TONES[status],
+      summary,
+      faults.length > 0 &&
+        element(
+          "ul",
+          {},
+          faults.map((fault) => element("li", {}, fault)),
+        ),
+    ),
     facts([
       ["Merge commit", element("span", { class: "mono" }, commit)],
       ...rows.map(({ label, text }) => [label, withCode(text)]),
@@ -100,7 +142,15 @@ function mountAnswer(place, { read, draw }) {
       for (const shown of place.querySelectorAll(".output")) shown.scrollTop = shown.scrollHeight;
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
-      render(place, element("p", { class: "row muted" }, failure.message, failure.isOutage && button("Try again", { kind: "small", onclick: load })));
+      render(
+        place,
+        element(
+          "p",
+          { class: "row muted" },
+          failure.message,
+          failure.isOutage && button("Try again", { kind: "small", onclick: load }),
+        ),
+      );
     }
   };
   load();

@@ -11,18 +11,36 @@ import { button, notice } from "./ui.js";
 export function overview(page) {
   const main = [lastFailure(page), description(page.view), submitted(page), answers(page.view)];
   const side = [details(page), usage(page), dependencies(page)];
-  return element("div", { class: "task-columns" }, element("div", { class: "stack" }, main), element("div", { class: "stack" }, side));
+  return element(
+    "div",
+    { class: "task-columns" },
+    element("div", { class: "stack" }, main),
+    element("div", { class: "stack" }, side),
+  );
 }
 
 function description({ body, outside }) {
-  const warning = outside && notice("warn", "A stranger may have written this text. Read it before you trust the work.");
-  return card("Description", cardBody(warning, body.length > 0 ? markdown(body) : element("p", { class: "muted" }, "This task has only its title.")));
+  const warning =
+    outside && notice("warn", "A stranger may have written this text. Read it before you trust the work.");
+  return card(
+    "Description",
+    cardBody(
+      warning,
+      body.length > 0 ? markdown(body) : element("p", { class: "muted" }, "This task has only its title."),
+    ),
+  );
 }
 
 /** Why the latest attempt of a stuck task failed, unless the header says all of it. */
 function lastFailure(page) {
   const last = page.view.attempts.at(-1);
-  if (page.view.card.state !== "STUCK" || last?.outcome !== "failed" || !last.reason || page.view.cause?.includes(last.reason)) return null;
+  if (
+    page.view.card.state !== "STUCK" ||
+    last?.outcome !== "failed" ||
+    !last.reason ||
+    page.view.cause?.includes(last.reason)
+  )
+    return null;
   const extra = button("Show the attempt", { kind: "quiet small", href: page.href("attempts") });
   return card(`${last.title} failed`, cardBody(written(last.reason)), { extra });
 }
@@ -30,12 +48,18 @@ function lastFailure(page) {
 function submitted(page) {
   const { submission } = page;
   if (!submission?.note) return null;
-  return card("What the agent says", cardBody(markdown(submission.note_body)), { extra: button("Show the changes", { kind: "quiet small", href: page.href("changes") }) });
+  return card("What the agent says", cardBody(markdown(submission.note_body)), {
+    extra: button("Show the changes", { kind: "quiet small", href: page.href("changes") }),
+  });
 }
 
 function answers(view) {
-  const pair = ({ question, answer }) => element("li", { class: "stack task-answer" }, element("blockquote", {}, written(question)), written(answer));
-  return view.answers.length > 0 && card("Questions and answers", element("ul", { class: "plain task-list" }, view.answers.map(pair)));
+  const pair = ({ question, answer }) =>
+    element("li", { class: "stack task-answer" }, element("blockquote", {}, written(question)), written(answer));
+  return (
+    view.answers.length > 0 &&
+    card("Questions and answers", element("ul", { class: "plain task-list" }, view.answers.map(pair)))
+  );
 }
 
 function details({ view, submission }) {
@@ -59,13 +83,23 @@ function usage({ view: { used, budget }, canAct, project }) {
   const rows = [
     ["Cost", used.cost_text],
     ["Tokens", used.tokens_text],
-    ["Input", hasTokens && [partOfTokens(used, used.input_tokens), used.cached_tokens > 0 && ` (${tokens(used.cached_tokens)} cached)`]],
+    [
+      "Input",
+      hasTokens && [
+        partOfTokens(used, used.input_tokens),
+        used.cached_tokens > 0 && ` (${tokens(used.cached_tokens)} cached)`,
+      ],
+    ],
     ["Output", hasTokens && partOfTokens(used, used.output_tokens)],
     ["Time", used.attempts > 0 && duration(used.duration_ms)],
     ["Budget", budget ? budgetUse(budget, "Budget of this task") : "no limit"],
   ];
   const extra = canAct && button("Change budgets", { kind: "quiet small", onclick: () => run("budgets", { project }) });
-  return card("Usage", cardBody(facts(rows), budget?.warning && element("p", { class: "small muted" }, budget.warning)), { extra });
+  return card(
+    "Usage",
+    cardBody(facts(rows), budget?.warning && element("p", { class: "small muted" }, budget.warning)),
+    { extra },
+  );
 }
 
 function dependencies({ view, project, task }) {
@@ -75,10 +109,18 @@ function dependencies({ view, project, task }) {
       "div",
       { class: "task-links", key: title },
       element("h3", {}, title),
-      element("ul", { class: "plain" }, links.map((link) => element("li", { key: link.id }, taskLink(project, link)))),
+      element(
+        "ul",
+        { class: "plain" },
+        links.map((link) => element("li", { key: link.id }, taskLink(project, link))),
+      ),
       total > links.length && element("p", { class: "small muted" }, `and ${count(total - links.length)} more`),
     );
-  const lists = [list("Depends on", view.after), list("Needed by", view.dependents, view.dependents_total), list("Fails the check together with", view.fails_with)];
+  const lists = [
+    list("Depends on", view.after),
+    list("Needed by", view.dependents, view.dependents_total),
+    list("Fails the check together with", view.fails_with),
+  ];
   const extra = button("Show the graph", { kind: "quiet small", href: projectHref(project, "graph", { task }) });
   return lists.some(Boolean) && card("Dependencies", cardBody(lists), { extra });
 }

@@ -7,7 +7,12 @@ import { meter, stateIcon } from "./ui.js";
 
 /** A card with a heading. `extra` stands at the right end of the heading's line. */
 export function card(title, body, { extra = null, key = title } = {}) {
-  const head = element("div", { class: "card-head" }, element("h2", {}, title), extra && element("div", { class: "row push" }, extra));
+  const head = element(
+    "div",
+    { class: "card-head" },
+    element("h2", {}, title),
+    extra && element("div", { class: "row push" }, extra),
+  );
   return element("section", { class: "card", key }, head, body);
 }
 
@@ -27,14 +32,21 @@ export function output(text) {
 
 /** A list of `[label, value]`. Those without a value are left out. */
 export function facts(rows) {
-  const row = ([label, value]) => value && element("div", { key: label }, element("dt", {}, label), element("dd", {}, value));
+  const row = ([label, value]) =>
+    value && element("div", { key: label }, element("dt", {}, label), element("dd", {}, value));
   return element("dl", { class: "task-facts" }, rows.map(row));
 }
 
 export function taskLink(project, { id, title, state, status }) {
   const name = element("span", { class: "truncate" }, title);
   const told = element("span", { class: "visually-hidden" }, `(${status.text})`);
-  return element("a", { class: "task-link", href: taskHref(project, id), title: `${id}: ${status.text}` }, stateIcon(state), name, told);
+  return element(
+    "a",
+    { class: "task-link", href: taskHref(project, id), title: `${id}: ${status.text}` },
+    stateIcon(state),
+    name,
+    told,
+  );
 }
 
 /** The input or output tokens of a usage. Like their sum, they are a lower bound if an attempt has reported none. */
@@ -48,7 +60,11 @@ export function budgetUse(budget, label) {
     "div",
     { class: "task-budget" },
     budget.percent !== null && meter(budget.percent, 100, label),
-    element("span", { class: budget.spent ? "small error" : "small muted" }, budget.spent ? `Spent: ${budget.text}` : budget.text),
+    element(
+      "span",
+      { class: budget.spent ? "small error" : "small muted" },
+      budget.spent ? `Spent: ${budget.text}` : budget.text,
+    ),
   );
 }
 

@@ -19,7 +19,11 @@ export class Question {
     if (!request && !question) return this.#unsentAnswer();
     this.#request = request;
     const title = `${task.agent ?? "The agent"} asks${request?.kind === "permission" ? " for permission" : ""}`;
-    return this.#frame(title, question_body.length > 0 ? markdown(question_body) : written(request?.text), request?.detail && output(request.detail));
+    return this.#frame(
+      title,
+      question_body.length > 0 ? markdown(question_body) : written(request?.text),
+      request?.detail && output(request.detail),
+    );
   }
 
   /** If the question goes away while the user writes, their text stays in its field until they discard it. */
@@ -32,13 +36,24 @@ export class Question {
       draft.clear();
       page.draw();
     };
-    const told = element("p", { class: "row muted" }, "Your text was not sent.", button("Discard it", { kind: "small", onclick: discard }));
+    const told = element(
+      "p",
+      { class: "row muted" },
+      "Your text was not sent.",
+      button("Discard it", { kind: "small", onclick: discard }),
+    );
     return this.#frame("The agent no longer waits for an answer", told);
   }
 
   #frame(title, ...content) {
     const { project, task, canAct } = this.#page;
-    const form = canAct && (this.#request ? requestForm({ project, task, request: this.#request }) : answerForm({ project, task }));
-    return element("section", { class: "card task-question", key: "question" }, cardBody(element("h2", {}, icon("question", "warn"), ` ${title}`), content, form));
+    const form =
+      canAct &&
+      (this.#request ? requestForm({ project, task, request: this.#request }) : answerForm({ project, task }));
+    return element(
+      "section",
+      { class: "card task-question", key: "question" },
+      cardBody(element("h2", {}, icon("question", "warn"), ` ${title}`), content, form),
+    );
   }
 }

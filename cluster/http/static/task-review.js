@@ -12,7 +12,8 @@ import { taskHref } from "./routes.js";
 import { commentList } from "./task-history.js";
 import { button, field, icon, notice, toast } from "./ui.js";
 
-const OUTDATED = "A newer submission has arrived, so this verdict was not recorded. Close this dialog and load the new one. Your text is kept.";
+const OUTDATED =
+  "A newer submission has arrived, so this verdict was not recorded. Close this dialog and load the new one. Your text is kept.";
 
 export class Review {
   #page;
@@ -30,7 +31,10 @@ export class Review {
       ["r", "Request changes…", () => this.#reject()],
       ["Ctrl+Enter", "Send the verdict in its dialog"],
     ];
-    this.#removers = [shortcuts("Review", page.canAct ? [...verdicts, ...moves] : moves), onComments(() => page.draw())];
+    this.#removers = [
+      shortcuts("Review", page.canAct ? [...verdicts, ...moves] : moves),
+      onComments(() => page.draw()),
+    ];
   }
 
   unmount() {
@@ -40,26 +44,62 @@ export class Review {
   bar() {
     const page = this.#page;
     const { view, submission } = page;
-    const bar = (tone, ...children) => element("section", { class: `row task-review tone-${tone}`, key: "review", "aria-label": "Review" }, children);
+    const bar = (tone, ...children) =>
+      element("section", { class: `row task-review tone-${tone}`, key: "review", "aria-label": "Review" }, children);
     if (page.isStale) {
-      const news = [element("strong", {}, "A new submission has arrived."), submission && ` You still see ${name(submission)}.`];
-      const load = button("Load the new submission", { key: "load", kind: "primary push", shortcut: "L", onclick: () => page.loadNewSubmission() });
+      const news = [
+        element("strong", {}, "A new submission has arrived."),
+        submission && ` You still see ${name(submission)}.`,
+      ];
+      const load = button("Load the new submission", {
+        key: "load",
+        kind: "primary push",
+        shortcut: "L",
+        onclick: () => page.loadNewSubmission(),
+      });
       return bar("warn", icon("alert", "warn"), element("p", { role: "alert", key: "news" }, news), load);
     }
     if (!page.can("approve")) return null;
     const [comments, place] = [this.#comments().length, view.to_review.indexOf(page.task)];
-    const move = (label, iconName, step) => button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => this.#go(this.#neighbour(step)) });
-    const position = element("span", { class: "muted small" }, place < 0 ? `${view.to_review.length} more to review` : `${place + 1} of ${view.to_review.length} to review`);
+    const move = (label, iconName, step) =>
+      button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => this.#go(this.#neighbour(step)) });
+    const position = element(
+      "span",
+      { class: "muted small" },
+      place < 0 ? `${view.to_review.length} more to review` : `${place + 1} of ${view.to_review.length} to review`,
+    );
     return bar(
       "neutral",
-      element("span", { class: "task-fact task-reviewed" }, icon("commit"), element("span", { class: "mono truncate" }, name(submission))),
-      comments > 0 && element("span", { class: "task-fact", key: "comments" }, icon("comment"), plural(comments, "pending comment")),
-      this.#neighbour(1) && element("div", { class: "row task-queue", key: "queue" }, move("Previous work to review", "arrow-left", -1), position, move("Next work to review", "arrow-right", 1)),
+      element(
+        "span",
+        { class: "task-fact task-reviewed" },
+        icon("commit"),
+        element("span", { class: "mono truncate" }, name(submission)),
+      ),
+      comments > 0 &&
+        element("span", { class: "task-fact", key: "comments" }, icon("comment"), plural(comments, "pending comment")),
+      this.#neighbour(1) &&
+        element(
+          "div",
+          { class: "row task-queue", key: "queue" },
+          move("Previous work to review", "arrow-left", -1),
+          position,
+          move("Next work to review", "arrow-right", 1),
+        ),
       element(
         "div",
         { class: "row push task-verdict-buttons", key: "verdicts" },
-        button("Request changes", { kind: comments > 0 ? "primary" : "", shortcut: "r", onclick: () => this.#reject() }),
-        button("Approve", { icon: "check", kind: comments > 0 ? "" : "primary", shortcut: "a", onclick: () => this.#approve() }),
+        button("Request changes", {
+          kind: comments > 0 ? "primary" : "",
+          shortcut: "r",
+          onclick: () => this.#reject(),
+        }),
+        button("Approve", {
+          icon: "check",
+          kind: comments > 0 ? "" : "primary",
+          shortcut: "a",
+          onclick: () => this.#approve(),
+        }),
       ),
     );
   }
@@ -79,13 +119,28 @@ export class Review {
     const comments = this.#comments().length;
     const consent = element("input", { type: "checkbox", required: true });
     const body = [
-      element("p", { class: "muted" }, "You approve ", element("span", { class: "mono" }, name(submission)), submission.commit ? ". It goes to the merge queue." : "."),
+      element(
+        "p",
+        { class: "muted" },
+        "You approve ",
+        element("span", { class: "mono" }, name(submission)),
+        submission.commit ? ". It goes to the merge queue." : ".",
+      ),
       submission.holds.map((hold) => notice("warn", element("strong", {}, "Held for your approval: "), withCode(hold))),
       field("Note (optional)", element("textarea", { name: "reason", rows: 2 }), "Ctrl+Enter approves."),
-      comments > 0 && element("label", { class: "form-choice" }, consent, `Discard my ${plural(comments, "pending comment")}`, element("small", {}, "No agent reads comments on approved work.")),
+      comments > 0 &&
+        element(
+          "label",
+          { class: "form-choice" },
+          consent,
+          `Discard my ${plural(comments, "pending comment")}`,
+          element("small", {}, "No agent reads comments on approved work."),
+        ),
     ];
     const onSubmit = ({ reason }) => this.#judge("approve", submission, { reason });
-    closeOnTyping(formDialog({ title: `Approve ${task}?`, draft: this.#draft("approve"), body, submit: "Approve", onSubmit }));
+    closeOnTyping(
+      formDialog({ title: `Approve ${task}?`, draft: this.#draft("approve"), body, submit: "Approve", onSubmit }),
+    );
   }
 
   #reject() {
@@ -94,11 +149,22 @@ export class Review {
     const comments = this.#comments();
     const summary = element("textarea", { name: "reason", rows: 4, required: comments.length === 0 });
     const body = [
-      field(comments.length > 0 ? "Summary (optional)" : "What must change?", summary, "The next attempt gets this. Ctrl+Enter sends it."),
+      field(
+        comments.length > 0 ? "Summary (optional)" : "What must change?",
+        summary,
+        "The next attempt gets this. Ctrl+Enter sends it.",
+      ),
       comments.length > 0 && [element("h3", {}, plural(comments.length, "comment")), commentList(comments)],
     ];
     const onSubmit = ({ reason }) => this.#judge("reject", submission, { reason, comments });
-    formDialog({ title: `Request changes to ${task}`, draft: this.#draft("reject"), body, submit: "Request changes", isWide: comments.length > 0, onSubmit });
+    formDialog({
+      title: `Request changes to ${task}`,
+      draft: this.#draft("reject"),
+      body,
+      submit: "Request changes",
+      isWide: comments.length > 0,
+      onSubmit,
+    });
   }
 
   #mayJudge() {

@@ -107,13 +107,13 @@ class TaskPage {
   }
 
   /** The button in the heading of such a part. */
-  folder(key, ...label) {
+  foldButton(key, ...label) {
     const isOpen = this.#unfolded.get(key);
     const onclick = () => {
       this.#unfolded.set(key, !isOpen);
       this.draw();
     };
-    const attributes = { type: "button", class: "task-folder", "aria-expanded": isOpen, onclick };
+    const attributes = { type: "button", class: "task-fold", "aria-expanded": isOpen, onclick };
     return element("h2", {}, element("button", attributes, icon(isOpen ? "chevron-down" : "chevron-right"), label));
   }
 
@@ -128,7 +128,14 @@ class TaskPage {
   draw() {
     if (!this.view) return;
     const content = element("div", { class: "stack task-content", key: this.tab }, TABS[this.tab].draw(this));
-    render(this.root, header(this), element("div", { class: "stack task-alerts" }, alerts(this)), tabBar(this), content, this.review.bar());
+    render(
+      this.root,
+      header(this),
+      element("div", { class: "stack task-alerts" }, alerts(this)),
+      tabBar(this),
+      content,
+      this.review.bar(),
+    );
     this.slots.settle(this.root);
   }
 
@@ -174,14 +181,26 @@ function header(page) {
   const { card: task, cause, actions, need } = page.view;
   const action = (name) => {
     const [label, iconName] = BUTTONS[name];
-    return button(label, { key: name, icon: iconName, kind: name === need?.actions[0] ? "primary" : "", onclick: () => page.act(name) });
+    return button(label, {
+      key: name,
+      icon: iconName,
+      kind: name === need?.actions[0] ? "primary" : "",
+      onclick: () => page.act(name),
+    });
   };
   const isAsking = page.view.question || page.view.request; // the question has a card of its own
   return element(
     "header",
     { class: "task-header" },
     element("h1", { tabindex: -1 }, task.title),
-    page.canAct && element("div", { class: "row task-actions" }, Object.keys(BUTTONS).filter((name) => actions.includes(name)).map(action)),
+    page.canAct &&
+      element(
+        "div",
+        { class: "row task-actions" },
+        Object.keys(BUTTONS)
+          .filter((name) => actions.includes(name))
+          .map(action),
+      ),
     element(
       "div",
       { class: "row task-status" },
@@ -192,7 +211,10 @@ function header(page) {
       element("span", { class: "task-fact" }, icon("clock"), ago(task.since_ms)),
       task.used && element("span", { class: "task-fact" }, icon("coin"), task.used.text),
     ),
-    cause && !isAsking && !isHeld(page) && element("p", { class: "task-cause" }, withCode(cause[0].toUpperCase() + cause.slice(1))),
+    cause &&
+      !isAsking &&
+      !isHeld(page) &&
+      element("p", { class: "task-cause" }, withCode(cause[0].toUpperCase() + cause.slice(1))),
   );
 }
 
@@ -213,31 +235,76 @@ function alerts(page) {
 }
 
 function pointedOut(title, lines) {
-  const list = lines.length > 1 ? element("ul", {}, lines.map((line) => element("li", {}, withCode(line)))) : lines.map(withCode);
+  const list =
+    lines.length > 1
+      ? element(
+          "ul",
+          {},
+          lines.map((line) => element("li", {}, withCode(line))),
+        )
+      : lines.map(withCode);
   return lines.length > 0 && notice("warn", element("strong", {}, `${title}: `), list);
 }
 
 function readOnly(view) {
-  const where = ["This page is read-only. For the diff, the transcripts and the actions, run ", element("code", {}, "swoosh open"), " in the repository."];
-  return notice("neutral", element("p", {}, where), view.need?.command && element("p", {}, "In a terminal: ", element("code", {}, view.need.command)));
+  const where = [
+    "This page is read-only. For the diff, the transcripts and the actions, run ",
+    element("code", {}, "swoosh open"),
+    " in the repository.",
+  ];
+  return notice(
+    "neutral",
+    element("p", {}, where),
+    view.need?.command && element("p", {}, "In a terminal: ", element("code", {}, view.need.command)),
+  );
 }
 
 function tabBar(page) {
   const tab = (name) => {
     const { title, count } = TABS[name];
     const number = count?.(page.view);
-    return element("a", { key: name, href: page.href(name), "aria-current": name === page.tab ? "page" : null }, title, number > 0 && element("span", { class: "count" }, number));
+    return element(
+      "a",
+      { key: name, href: page.href(name), "aria-current": name === page.tab ? "page" : null },
+      title,
+      number > 0 && element("span", { class: "count" }, number),
+    );
   };
   return element("nav", { class: "tabs", "aria-label": "Parts of the task" }, page.tabs.map(tab));
 }
 
 function changes(page) {
   const { project, task, submission, view } = page;
-  const note = submission?.note && element("div", { class: "task-note", key: "note" }, icon("agent"), element("div", { tabindex: 0 }, markdown(submission.note_body, 2)));
-  if (submission && !submission.commit) return [note, card("Result", cardBody(element("p", { class: "muted" }, "This work is in no repository. The agent says that it is here:"), written(submission.evidence)))];
+  const note =
+    submission?.note &&
+    element(
+      "div",
+      { class: "task-note", key: "note" },
+      icon("agent"),
+      element("div", { tabindex: 0 }, markdown(submission.note_body, 2)),
+    );
+  if (submission && !submission.commit)
+    return [
+      note,
+      card(
+        "Result",
+        cardBody(
+          element("p", { class: "muted" }, "This work is in no repository. The agent says that it is here:"),
+          written(submission.evidence),
+        ),
+      ),
+    ];
   if (!page.canAct) {
     if (!submission) return empty("diff", "No changes yet", "No agent has submitted work for this task.");
-    return [note, empty("diff", `Commit ${shortCommit(submission.commit)}`, "Nodes do not have the repository. This shows the changes there:", command(submission.command))];
+    return [
+      note,
+      empty(
+        "diff",
+        `Commit ${shortCommit(submission.commit)}`,
+        "Nodes do not have the repository. This shows the changes there:",
+        command(submission.command),
+      ),
+    ];
   }
   const canComment = view.card.state === "DONE" && !page.isStale;
   return [note, page.slots.slot("diff", mountDiff, { project, task, commit: submission?.commit ?? "", canComment })];
