@@ -149,7 +149,7 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
     if task.is_finished:
         return
     if task.state == TaskState.DONE and task.holds:
-        yield Badge("Held", Tone.DANGER)
+        yield Badge("Held", Tone.WARNING)
     if task.state == TaskState.DONE and rules.approvals > 1:
         yield Badge(f"{len(task.verdicts)} of {rules.approvals} approvals")
     if task.wait and task.wait.outcome == AttemptOutcome.CONFLICT:
