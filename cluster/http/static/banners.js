@@ -46,7 +46,7 @@ function draw() {
 
 function awayBanner() {
   const what = session.can_act
-    ? [element("code", {}, "swoosh up"), " is not running."]
+    ? [element("code", {}, "swoosh up"), " does not answer."]
     : "The server cannot be reached.";
   return notice(
     "bad",

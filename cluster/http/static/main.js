@@ -18,7 +18,7 @@ import * as task from "./task.js";
 import { button, empty } from "./ui.js";
 import * as usage from "./usage.js";
 
-// All views are loaded at the start: a browser never tries a module again that it could not load while the server was away.
+// All views are loaded at the start, because a browser does not try again to load a module that once failed.
 const VIEWS = { board, cluster, graph, statechart, task, usage };
 const RETRY_MS = 2_000;
 
@@ -79,7 +79,7 @@ async function readSession() {
       return await get("view/session");
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
-      if (failure.status !== 0 && !failure.needsToken) return {}; // a node that cannot answer yet still shows its health
+      if (!failure.isOutage) return {}; // behind a load balancer, a node of an older release may have answered
       showFailure(failure);
       await Promise.race([changed, sleep(RETRY_MS)]);
     } finally {

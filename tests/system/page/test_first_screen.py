@@ -103,7 +103,7 @@ async def test_each_event_is_notified_once_across_tabs_reloads_and_a_restart(up,
     await page.reload()
     await expect(page.locator("#needs")).to_contain_text("One?")
     await asyncio.to_thread(up.stop)
-    await expect(page.locator("#banners")).to_contain_text("swoosh up is not running")
+    await expect(page.locator("#banners")).to_contain_text("swoosh up does not answer")
     async with page.expect_response(lambda response: "/watch?" in response.url and response.ok) as stream:
         await asyncio.to_thread(up.start)
     await expect(page.locator("#banners")).to_be_empty()
