@@ -58,9 +58,8 @@ class Scrubber:
 
     def scrub(self, text: str) -> str:
         """The text as a terminal would show it, with ``[REDACTED]`` in place of each secret."""
-        text = as_shown(f"{text}|".replace("\0", "")).removesuffix(
-            "|"
-        )  # the mark keeps the spaces at the end of a fragment
+        marked = text.replace("\0", "") + "|"  # the mark keeps the spaces at the end of a fragment
+        text = as_shown(marked).removesuffix("|")
         for value in self._values:
             text = text.replace(value, REDACTED)
         for form in _FORMS:
