@@ -525,11 +525,11 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, agent, operator]
-      guards: [tasks_fit_v2]
-      inputs: NewTasks
+      guards: [tasks_fit_v2, follow_ups_allowed]
+      inputs: PlannedTasks
       unseen: true
       logged: [tasks.id]
-      effect: add_tasks
+      effect: add_tasks_v2
       why: New tasks are on the board; agents may take them at once.
     TASK_EDITED:
       region: tasks
@@ -543,6 +543,17 @@ project:
       logged: [task]
       effect: edit_task
       why: The task is described anew, while nobody has it.
+    TASKS_REVISED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [revisions_fit]
+      inputs: Revisions
+      unseen: true
+      logged: [tasks.id]
+      effect: revise_tasks
+      why: Tasks follow their plan. Work that has begun is neither reworded nor dropped.
     TASKS_CONFIGURED:
       region: tasks
       from: [OPEN]
@@ -560,7 +571,7 @@ project:
       inputs: RuleChanges
       unseen: true
       effect: change_task_rules
-      why: An operator sets the setup command, the protected paths or the caches. Rules that are not named stay.
+      why: An operator sets the setup command, protected paths, caches, the limit on follow-up tasks or shared answers.
     TASK_CLAIMED:
       region: tasks
       from: [OPEN]
@@ -590,7 +601,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [task_held, attempt_current, messages_read]
+      guards: [task_held, attempt_current, messages_read, proposal_fits]
       inputs: TaskSubmission
       entry: entries.task
       unseen: true
@@ -638,7 +649,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [verdict_awaited, judged_by_another, judged_by_no_author]
+      guards: [verdict_awaited, judged_by_another, judged_by_no_author, plan_fits]
       inputs: SignedVerdict
       entry: entries.task
       unseen: true
@@ -767,6 +778,16 @@ project:
       unseen: true
       effect: resume_agents
       why: Agents may take tasks again.
+    AGENTS_PRESENT:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, operator]
+      inputs: Presence
+      unseen: true
+      logged: [kind, role, size]
+      effect: record_presence
+      why: A pool of agents says that it is there, or leaves. Others can then leave a task to it.
     CHECK_STARTED:
       region: tasks
       from: [OPEN]

@@ -34,6 +34,10 @@ from swoosh.merkle import MerkleMap
 from swoosh.proposal import CLUSTER
 
 PIECE_ENTRIES = 64
+PRIORITY_NORMAL, PRIORITY_LOWEST = 2, 4
+"""Priorities go from 0, the most urgent, to 4."""
+ORDER_STEP = 1 << 20
+"""The distance between the places of two tasks that were added one after the other. Others fit in between."""
 
 
 class Region(msgspec.Struct, frozen=True, rename="pascal"):
@@ -383,6 +387,7 @@ class Attempt(Item, frozen=True):
     ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and ``AttemptCause``. They are declared as text, so
     that an older SDK still reads a board with values that came later. ``base`` is the commit on which it began, and
     ``merges`` how many tasks were finished then. ``transcript`` is the hash of its output, which stays out of the log.
+    ``kind`` names the agent's program, such as ``claude``.
     """
 
     number: int
@@ -398,6 +403,7 @@ class Attempt(Item, frozen=True):
     merges: int = 0
     usage: Usage = Usage()
     transcript: str = ""
+    kind: str = ""
 
 
 class Wait(Item, frozen=True):
@@ -485,6 +491,57 @@ class PastVerdict(Item, frozen=True):
     given_ms: int
     reason: str = ""
     comments: tuple[LineComment, ...] = ()
+
+
+class PlanOrigin(Item, frozen=True):
+    """The plan file that a task comes from, and its phase there.
+
+    ``digest`` identifies what the file said when the task last followed it. ``withdrawn`` says that the task was
+    dropped because of the file, and not by a person.
+    """
+
+    file: str
+    digest: str = ""
+    phase: str = ""
+    withdrawn: bool = False
+
+
+class ProposedTask(Item, frozen=True):
+    """A task that an agent proposes for a goal; see ``BoardTask``."""
+
+    id: str
+    title: str
+    text: str = ""
+    after: tuple[str, ...] = ()
+    priority: int = PRIORITY_NORMAL
+    labels: tuple[str, ...] = ()
+    files: tuple[str, ...] = ()
+
+
+class Goal(Item, frozen=True):
+    """Marks a task whose result is a plan. Its latest ``proposal`` stays until it is approved, and is then ``added``.
+
+    With ``auto_accept``, a proposal needs no approval.
+    """
+
+    auto_accept: bool = False
+    proposal: tuple[ProposedTask, ...] = ()
+    added: tuple[str, ...] = ()
+
+
+class AgentPool(Item, frozen=True):
+    """``size`` agents of one ``kind`` and role. They count as gone at ``until_ms``, unless they report again.
+
+    They take tasks that need no other ``labels`` than theirs. They are not ``available`` while they wait for a login or
+    for the end of a limit.
+    """
+
+    kind: str
+    role: str
+    until_ms: int
+    size: int = 1
+    labels: tuple[str, ...] = ()
+    available: bool = True
 
 
 class CheckPurpose(StrEnum):
@@ -592,6 +649,10 @@ class BoardTask(Item, frozen=True):
     budget counts from ``budget_start``. ``past_verdicts`` are the latest ones on all its submissions, newest last.
     ``messages`` are the latest ones from people, and ``messages_read`` is the number of the last that an agent has had.
     ``request`` is the latest one of the running attempt.
+
+    ``priority`` and ``order`` say how soon it should begin, ``labels`` which agents may take it, and ``files`` which
+    paths it will probably touch. It may come from a plan file (``origin``), from the plan for a goal (``part_of``) or
+    from an agent (``added_by``, a principal). If it has ``goal``, its result is a plan.
     """
 
     title: str
@@ -633,6 +694,24 @@ class BoardTask(Item, frozen=True):
     messages: tuple[TaskMessage, ...] | msgspec.UnsetType = msgspec.UNSET
     messages_read: int | msgspec.UnsetType = msgspec.UNSET
     request: AgentRequest | msgspec.UnsetType = msgspec.UNSET
+    priority: int | msgspec.UnsetType = msgspec.UNSET
+    order: int | msgspec.UnsetType = msgspec.UNSET
+    labels: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    files: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    origin: PlanOrigin | msgspec.UnsetType = msgspec.UNSET
+    part_of: str | msgspec.UnsetType = msgspec.UNSET
+    added_by: str | msgspec.UnsetType = msgspec.UNSET
+    goal: Goal | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def effective_priority(self) -> int:
+        """Its priority, or the normal one."""
+        return PRIORITY_NORMAL if self.priority is msgspec.UNSET else self.priority
+
+    @property
+    def effective_order(self) -> int:
+        """Its place among the tasks. Without an ``order``, that follows from its number."""
+        return self.order or self.number * ORDER_STEP
 
     @property
     def messages_sent(self) -> int:
@@ -667,6 +746,7 @@ class TaskRules(Item, frozen=True):
     Statechart 5 adds ``setup``, a command that prepares each workspace; ``protected``, patterns of paths whose change
     needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next. No
     attempt begins while the agents are ``paused``, or once the ``task_budget`` or the ``day_budget`` is spent.
+    ``follow_ups`` is how many tasks agents may add in all, and ``answers`` are those that apply to every task.
     """
 
     base: str = ""
@@ -680,6 +760,8 @@ class TaskRules(Item, frozen=True):
     task_budget: Budget | msgspec.UnsetType = msgspec.UNSET
     day_budget: Budget | msgspec.UnsetType = msgspec.UNSET
     paused: AgentPause | msgspec.UnsetType = msgspec.UNSET
+    follow_ups: int | msgspec.UnsetType = msgspec.UNSET
+    answers: tuple[AnsweredQuestion, ...] | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def check_hash(self) -> str:
@@ -688,13 +770,19 @@ class TaskRules(Item, frozen=True):
 
 
 class Tasks(Region, frozen=True):
-    """The board: tasks that any agent of the project may take."""
+    """The board: tasks that any agent of the project may take.
+
+    ``follow_ups`` counts the tasks that agents have added. ``pools`` are the agents that have said that they are there,
+    by the principal that speaks for them.
+    """
 
     phase: str = "OPEN"
     rules: TaskRules = TaskRules()
     entries: MerkleMap[BoardTask] = field(default_factory=MerkleMap)
     queue: MergeQueue | msgspec.UnsetType = msgspec.UNSET
     usage: ProjectUsage | msgspec.UnsetType = msgspec.UNSET
+    follow_ups: int | msgspec.UnsetType = msgspec.UNSET
+    pools: dict[str, AgentPool] | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def unfinished_count(self) -> int:

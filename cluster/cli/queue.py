@@ -31,7 +31,7 @@ def queue(connection: Connection, project: str) -> None:
 
     async def read(client: Client) -> QueueStatus:
         board = Board(client, project)
-        seen, _, recorded, _ = await board.excerpt(each=FETCHED)
+        seen, _, recorded, *_ = await board.excerpt(each=FETCHED)
         if seen.count_in(TaskState.ACCEPTED) > FETCHED:
             seen, recorded = await board.read_with_queue()
         if not await records_merges(client, recorded):

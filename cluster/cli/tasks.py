@@ -51,10 +51,10 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     async def read(client: Client) -> Excerpt:
         if not everything and not connection.as_json:
             return await Board(client, project).excerpt(each=listing.FETCHED)
-        seen, queue, usage = await Board(client, project).snapshot()
+        seen, queue, usage, _ = await Board(client, project).snapshot()
         return Excerpt(seen, list(seen.tasks), queue, usage)
 
-    seen, names, queue, usage = ask(connection, read)
+    seen, names, queue, usage, _ = ask(connection, read)
     if connection.as_json:
         print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(dict(seen.tasks))})
         return
@@ -86,10 +86,12 @@ def show(connection: Connection, project: str, task: str) -> None:
 
     async def read(client: Client) -> Snapshot:
         board, revert = Board(client, project), first_revert_id(task)
-        seen, _, queue, usage = await board.excerpt(task, revert)
-        return await board.snapshot() if revert in seen.tasks else Snapshot(seen, queue, usage)  # more may follow it
+        seen, _, queue, usage, pools = await board.excerpt(task, revert)
+        if revert in seen.tasks:  # more may follow it
+            return await board.snapshot()
+        return Snapshot(seen, queue, usage, pools)
 
-    seen, queue, usage = ask(connection, read)
+    seen, queue, usage, _ = ask(connection, read)
     found = seen.tasks.get(task)
     if found is None:
         fail(f"there is no task {task}; `swoosh tasks --all` lists them")

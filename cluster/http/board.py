@@ -152,7 +152,8 @@ def _pieces(
 ) -> Iterator[bytes]:
     regions, remaining = state.as_project(project.regions), iter(tasks)
     about = {"project": project.id, "version": version_of(project), "hlc_last": regions.hlc_last.hlc}
-    yield msgspec.json.encode({**about, **head, "rules": regions.tasks.rules})[:-1] + b',"tasks":{'
+    always = {"rules": regions.tasks.rules, "pools": regions.tasks.pools or {}}
+    yield msgspec.json.encode({**about, **head, **always})[:-1] + b',"tasks":{'
     separator = b""
     while piece := dict(islice(remaining, state.PIECE_ENTRIES)):
         yield separator + msgspec.json.encode(piece)[1:-1]

@@ -80,7 +80,8 @@ class IndexedBoards:
             tasks = yield from _indexed(board.entries)
         if keep:
             self._latest[project.id] = board.entries, tasks
-        return Snapshot(Seen(board.rules, tasks), board.queue or MergeQueue(), board.usage or ProjectUsage())
+        queue, usage = board.queue or MergeQueue(), board.usage or ProjectUsage()
+        return Snapshot(Seen(board.rules, tasks), queue, usage, board.pools or {})
 
 
 def _updated(before: MerkleMap[BoardTask], tasks: IndexedTasks, entries: MerkleMap[BoardTask]) -> IndexedTasks | None:

@@ -16,7 +16,7 @@ from swoosh.client.answers import ClientError, Rejected, Stamped
 from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
 from swoosh.outcome import Code
-from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules
+from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules
 
 READS_UNTIL_RETRY = 50
 """After a node has lacked ``GET /board``, so many reads use ``GET /state``. By then it may have been upgraded."""
@@ -30,6 +30,7 @@ class BoardVersion(NamedTuple):
     tasks: IndexedTasks
     queue: MergeQueue
     usage: ProjectUsage
+    pools: Mapping[str, AgentPool]
 
 
 class _Changes(Stamped, frozen=True):
@@ -41,9 +42,10 @@ class _Changes(Stamped, frozen=True):
     tasks: dict[str, BoardTask | None]
     queue: MergeQueue | None = None
     usage: ProjectUsage | None = None
+    pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
 
 
-_EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue(), ProjectUsage())
+_EMPTY = BoardVersion("", TaskRules(), IndexedTasks.of({}), MergeQueue(), ProjectUsage(), {})
 
 
 class BoardView:
@@ -110,7 +112,7 @@ async def _whole_state(client: Client, project: str) -> _Changes:
         raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
     region = state.projection["Tasks"]
     members = {"rules": region["Rules"], "tasks": region["Entries"]}
-    members |= {"queue": region.get("Queue"), "usage": region.get("Usage")}
+    members |= {"queue": region.get("Queue"), "usage": region.get("Usage"), "pools": region.get("Pools", {})}
     about = {"hlc_last": state.hlc_last, "version": state.region_hashes.get("Tasks", ""), "whole": True}
     return msgspec.convert(about | members, _Changes)
 
@@ -118,7 +120,8 @@ async def _whole_state(client: Client, project: str) -> _Changes:
 def _applied(known: BoardVersion, changes: _Changes) -> BoardVersion:
     base = _EMPTY if changes.whole else known
     tasks = _with_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
-    return BoardVersion(changes.version, changes.rules, tasks, changes.queue or base.queue, changes.usage or base.usage)
+    queue, usage = changes.queue or base.queue, changes.usage or base.usage
+    return BoardVersion(changes.version, changes.rules, tasks, queue, usage, changes.pools)
 
 
 def _with_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:

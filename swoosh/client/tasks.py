@@ -23,7 +23,19 @@ from swoosh.client.client import AT_ONCE, Client
 from swoosh.client.task_index import LISTED_STATES, Group, IndexedTasks, Totals, index_of, listing_rank, totals_of
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import BoardTask, Budget, Choice, LineComment, MergeQueue, ProjectUsage, TaskRules, Usage
+from swoosh.state import (
+    AgentPool,
+    AnsweredQuestion,
+    BoardTask,
+    Budget,
+    Choice,
+    LineComment,
+    MergeQueue,
+    ProjectUsage,
+    ProposedTask,
+    TaskRules,
+    Usage,
+)
 
 QUIET = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED")
 """Changes of the board that give nobody anything to do."""
@@ -88,11 +100,12 @@ class Seen(NamedTuple):
 
 
 class Snapshot(NamedTuple):
-    """All that the log knows of a project's tasks at one moment: the board, the merge queue and the usage."""
+    """All that the log knows of a project's tasks at one moment. Some of the ``pools`` may have expired."""
 
     board: Seen
     queue: MergeQueue
     usage: ProjectUsage
+    pools: Mapping[str, AgentPool] = {}
 
 
 class Excerpt(NamedTuple):
@@ -102,6 +115,7 @@ class Excerpt(NamedTuple):
     shown: list[str]
     queue: MergeQueue
     usage: ProjectUsage = ProjectUsage()
+    pools: Mapping[str, AgentPool] = {}
 
 
 class _ExcerptAnswer(Stamped, frozen=True):
@@ -114,6 +128,7 @@ class _ExcerptAnswer(Stamped, frozen=True):
     counts: dict[str, int]
     finished: int
     usage: ProjectUsage = ProjectUsage()
+    pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
 
 
 class Report(NamedTuple):
@@ -131,6 +146,7 @@ class Report(NamedTuple):
     usage: Usage = Usage()
     transcript: str = ""
     messages: int | None = None
+    kind: str | None = None
 
     def inputs(self) -> dict[str, Any]:
         """The report as it is sent."""
@@ -184,6 +200,12 @@ def _known(members: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in members.items() if value is not None}
 
 
+def _dicts(items: Iterable[msgspec.Struct]) -> list[dict[str, Any]]:
+    """Values of the state as inputs. Members that are empty by default are left out: a proposal may have only 1,000."""
+    named = (msgspec.structs.asdict(item).items() for item in items)
+    return [{name: list(v) if isinstance(v, tuple) else v for name, v in each if v != ()} for each in named]
+
+
 def _figures(amounts: Usage | Budget) -> dict[str, Any]:
     return _known(msgspec.structs.asdict(amounts))
 
@@ -209,13 +231,13 @@ class Board:
 
     async def read_with_queue(self) -> tuple[Seen, MergeQueue]:
         """As ``read``, together with what the log knows of the target and its checks at the same moment."""
-        board, queue, _ = await self.snapshot()
-        return board, queue
+        snapshot = await self.snapshot()
+        return snapshot.board, snapshot.queue
 
     async def snapshot(self) -> Snapshot:
         """As ``read``, together with the merge queue and the usage at the same moment."""
         board = await self._view.read(self.client, self.project)
-        return Snapshot(Seen(board.rules, IndexedTasks.of(board.tasks)), board.queue, board.usage)
+        return Snapshot(Seen(board.rules, IndexedTasks.of(board.tasks)), board.queue, board.usage, board.pools)
 
     async def excerpt(self, *names: str, each: int = 0) -> Excerpt:
         """Those of the named tasks that exist, and the first ``each`` of every state, at most 1,000.
@@ -231,14 +253,14 @@ class Board:
         try:
             answer = await self.client._read(_ExcerptAnswer, "/board/excerpt", query)
         except Rejected:  # a node of an earlier release; if the refusal had another reason, the read raises it again
-            board, queue, usage = await self.snapshot()
+            board, queue, usage, pools = await self.snapshot()
             shown = [name for name in names if name in board.tasks]
             for state in LISTED_STATES:
                 shown += sorted(board.in_state(state), key=lambda name: (listing_rank(board.tasks[name]), name))[:each]
-            return Excerpt(board, list(dict.fromkeys(shown)), queue, usage)
+            return Excerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
         tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
         tasks.totals = Totals(answer.counts, answer.finished)
-        return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue, answer.usage)
+        return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue, answer.usage, answer.pools)
 
     async def hold(self) -> str:
         """Why the project takes no step on its tasks now; empty if it does.
@@ -269,9 +291,19 @@ class Board:
         """Put tasks on the board, all or none.
 
         Each has an ``id`` and a ``title``, and may have ``text``, ``after`` (ids of tasks that come first), ``source``
-        (an address) and ``outside`` (a stranger may have written it).
+        (an address) and ``outside`` (a stranger may have written it). Statechart 5 also knows ``priority``, ``labels``,
+        ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``.
         """
         return await self._step("TASKS_ADDED", idem_key, tasks=list(tasks))
+
+    async def revise(self, revisions: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
+        """Change tasks, all or none. It needs statechart 5.
+
+        Each revision has an ``id``, and may have ``priority``, ``labels``, ``files``, ``order`` and ``origin``. For an
+        open or stuck task it may also have ``title``, ``text``, ``after`` and ``drop``, and for a dropped one
+        ``reopen``. The last two give a reason.
+        """
+        return await self._step("TASKS_REVISED", idem_key, tasks=list(revisions))
 
     async def edit(
         self, task: str, title: str, text: str, *, outside: bool = False, idem_key: str | None = None
@@ -298,6 +330,21 @@ class Board:
         if setup is not None:
             given["setup"] = setup
         return await self._step("TASK_RULES_CHANGED", idem_key, **given)
+
+    async def limit_follow_ups(self, most: int | None, *, idem_key: str | None = None) -> Outcome:
+        """Say how many tasks agents may add in all; None for any number. It needs statechart 5."""
+        return await self._step("TASK_RULES_CHANGED", idem_key, follow_ups=most)
+
+    async def share_answers(self, answers: Sequence[AnsweredQuestion], *, idem_key: str | None = None) -> Outcome:
+        """Replace the answers that the agents of every task get. It needs statechart 5."""
+        return await self._step("TASK_RULES_CHANGED", idem_key, answers=_dicts(answers))
+
+    async def announce(
+        self, kind: str, role: str, *, seconds: float, size: int = 1, labels: Sequence[str] = (), available: bool = True
+    ) -> Outcome:
+        """Say that a pool of agents is there for this long; 0 if it leaves. It needs statechart 5."""
+        pool = {"kind": kind, "role": role, "size": size, "labels": list(labels), "available": available}
+        return await self._step("AGENTS_PRESENT", None, lease_ms=int(seconds * 1000), **pool)
 
     async def claim(self, task: str, *, agent: str, seconds: float, idem_key: str | None = None) -> Outcome:
         """Take an open task. Unless the claim is renewed, it ends after this time."""
@@ -333,13 +380,16 @@ class Board:
         holds: Sequence[str] = (),
         remarks: Sequence[str] = (),
         report: Report | None = None,
+        proposal: Sequence[ProposedTask] = (),
         idem_key: str | None = None,
     ) -> Outcome:
         """Report the work: a commit, or the address of a result that is in no repository.
 
         With ``holds``, only a person can approve it, for these reasons. ``remarks`` are shown to its reviewer.
+        The result of a goal is a ``proposal``, with an ``evidence`` that differs from one proposal to the next.
         """
         more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
+        more |= _given(proposal=_dicts(proposal))
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
         return await self._signed_step("TASK_DONE", idem_key, statements.submission(self.project, task, commit), inputs)
 
@@ -368,9 +418,9 @@ class Board:
         who = {"role": role, "agent": agent, "started_ms": started_ms}
         return await self._step("TASK_ATTEMPT_RECORDED", idem_key, task=task, attempt=report.inputs(), **how, **who)
 
-    async def answer(self, task: str, answer: str, *, idem_key: str | None = None) -> Outcome:
-        """Answer the question that an agent has asked about a task, and open the task again."""
-        return await self._step("TASK_ANSWERED", idem_key, task=task, answer=answer)
+    async def answer(self, task: str, answer: str, *, for_all: bool = False, idem_key: str | None = None) -> Outcome:
+        """Answer an agent's question, and open its task again. With ``for_all``, the agents of every task get it."""
+        return await self._step("TASK_ANSWERED", idem_key, task=task, answer=answer, **_given(for_all=for_all))
 
     async def judge(
         self,
@@ -380,10 +430,14 @@ class Board:
         reason: str = "",
         *,
         comments: Sequence[LineComment] = (),
+        tasks: Sequence[ProposedTask] = (),
         idem_key: str | None = None,
     ) -> Outcome:
-        """``approve`` or ``reject`` the work of somebody else. A rejection's ``comments`` need statechart 5."""
-        more = _given(comments=[msgspec.structs.asdict(each) for each in comments])
+        """``approve`` or ``reject`` the work of somebody else.
+
+        With statechart 5, a rejection may have ``comments``, and the approval of a plan its edited ``tasks``.
+        """
+        more = _given(comments=_dicts(comments), tasks=_dicts(tasks))
         inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason, **more}
         statement = statements.verdict(self.project, task, commit, verdict, statements.text_hash(reason))
         return await self._signed_step("TASK_JUDGED", idem_key, statement, inputs)
@@ -452,8 +506,7 @@ class Board:
         ``kind`` is a value of ``RequestKind``.
         """
         asked = {"kind": kind, "text": text, "detail": detail}
-        offered = [msgspec.structs.asdict(each) for each in choices]
-        return await self._step("TASK_REQUEST_MADE", idem_key, task=task, **asked, choices=offered)
+        return await self._step("TASK_REQUEST_MADE", idem_key, task=task, **asked, choices=_dicts(choices))
 
     async def answer_request(
         self, task: str, attempt: int, number: int, answer: str, *, idem_key: str | None = None

@@ -1,7 +1,7 @@
 """The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code. The board is one region in four files: tasks, attempts, merges and steering.
+one's state, not its code. The board is one region in five files: tasks, plans, attempts, merges, steering.
 """
 
 from swoosh.regions import (
@@ -15,6 +15,7 @@ from swoosh.regions import (
     license,
     lifecycle,
     merges,
+    plans,
     policy,
     registry,
     steering,
@@ -32,6 +33,7 @@ __all__ = [
     "license",
     "lifecycle",
     "merges",
+    "plans",
     "policy",
     "registry",
     "steering",

@@ -33,7 +33,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.guards import signed_by_operator
 from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_hashes, check_member
-from swoosh.regions import tasks
+from swoosh.regions import plans, tasks
 from swoosh.state import (
     AnsweredQuestion,
     Attempt,
@@ -58,6 +58,7 @@ LOST_LEASES_FREE = 2
 """How often in a row a task may lose its agent before that costs a try. The task itself may be what crashes it."""
 SIGNATURE_DIGITS = 128
 QUOTE_CHARS_MAX = 1_000
+PLAN_HOLD = "it proposes a plan, and none of its tasks begins before you accept it"
 
 Amount = Annotated[int, Meta(ge=0, le=limits.INTEGER_MAX)]
 Notes = Annotated[tuple[Text, ...], Meta(max_length=NOTES_MAX)]
@@ -94,6 +95,7 @@ class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     usage: UsageReport = UsageReport()
     transcript: str = ""
     messages: Count | None = None
+    kind: plans.Short = ""
 
     def __post_init__(self) -> None:
         if self.base:
@@ -119,13 +121,14 @@ class TaskSubmission(tasks.TaskWork, frozen=True):
     """A commit and its branch, or else the address of a result that is not in the repository.
 
     ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at. ``signature`` goes
-    into the receipt of its merge.
+    into the receipt of its merge. The ``proposal`` is the plan for a goal.
     """
 
     holds: Notes = ()
     remarks: Notes = ()
     attempt: AttemptReport | None = None
     signature: str = ""
+    proposal: plans.Proposal = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -147,10 +150,11 @@ class SignedVerdict(tasks.TaskVerdict, frozen=True):
     """``approve`` or ``reject`` for exactly this commit (or evidence); a rejection says why.
 
     The ``signature`` of an approval goes into the receipt of the merge. The ``comments`` of a rejection go to the next
-    attempt.
+    attempt. The approval of a proposed plan adds its tasks, or in their place the ``tasks`` that an operator sends.
     """
 
     signature: str = ""
+    tasks: plans.Proposal = ()
     comments: Annotated[tuple[NewComment, ...], Meta(max_length=limits.COMMENTS_MAX)] = ()
 
     def __post_init__(self) -> None:
@@ -230,16 +234,29 @@ class TaskSetback(tasks.TaskReopening, frozen=True):
 
 @inputs
 class TaskAnswer(Inputs, frozen=True):
-    """The answer to the question that a task waits for."""
+    """The answer to the question that a task waits for. With ``for_all``, the agents of every task get it."""
 
     task: str
+    answer: Text
+    for_all: bool = False
+
+
+class ProjectAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """An answer that applies to every task."""
+
+    question: OptionalText
     answer: Text
 
 
 @inputs
 class RuleChanges(Inputs, frozen=True):
-    """Rules that ``TASKS_CONFIGURED`` does not know; see ``TaskRules``. One that is left out stays as it is."""
+    """Rules that ``TASKS_CONFIGURED`` does not know; see ``TaskRules``. One that is left out stays as it is.
 
+    Agents may add any number of tasks if ``follow_ups`` is null.
+    """
+
+    follow_ups: Count | UnsetType | None = UNSET
+    answers: Annotated[tuple[ProjectAnswer, ...], Meta(max_length=limits.ANSWERS_KEPT)] | UnsetType = UNSET
     setup: OptionalText | UnsetType = UNSET
     protected: Annotated[tuple[Text, ...], Meta(max_length=limits.PROTECTED_PATHS_MAX)] | UnsetType = UNSET
     caches: Annotated[tuple[Text, ...], Meta(max_length=limits.CACHES_MAX)] | UnsetType = UNSET
@@ -268,8 +285,14 @@ def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
 def change_task_rules(c: Context) -> Mapping[str, Any]:
     """Change the rules that are named. An empty one is removed."""
     sent = msgspec.structs.asdict(c.inputs)
-    changes = {name: value or UNSET for name, value in sent.items() if value is not UNSET}
+    changes = {name: UNSET if value in (None, "", ()) else value for name, value in sent.items() if value is not UNSET}
+    if c.inputs.answers:
+        changes["answers"] = tuple(_for_all(each.question, each.answer) for each in c.inputs.answers)
     return _with_rules(c, replace(c.regions.tasks.rules, **changes))
+
+
+def _for_all(question: str, answer: str) -> AnsweredQuestion:
+    return AnsweredQuestion(question[:REASON_CHARS_KEPT], answer)
 
 
 def _with_rules(c: Context, rules: TaskRules) -> Mapping[str, Any]:
@@ -280,26 +303,12 @@ def _with_rules(c: Context, rules: TaskRules) -> Mapping[str, Any]:
     return {"tasks": replace(board, rules=rules)}
 
 
-@guard
-def tasks_fit_v2(c: Context) -> Verdict:
-    """Reads the board; refuses an id that is taken, an unknown dependency, a circle, or too many unfinished tasks."""
-    held, new = c.regions.tasks.entries, {task.id: task.after for task in c.inputs.tasks}
-    faults = [f"there already is a task {name}; choose another id" for name in new if name in held]
-    faults += [
-        f"task {name} waits for {other}, which is not on the board"
-        for name, after in new.items()
-        for other in after
-        if other not in held and other not in new
-    ]
-    if circle := tasks._circle(new):
-        faults.append(f"tasks wait for each other: {', '.join(circle)}")
-    unfinished = c.regions.tasks.unfinished_count
-    if unfinished + len(new) > limits.TASKS_MAX:
-        faults.append(
-            f"the board has {unfinished} unfinished tasks and may have {limits.TASKS_MAX}; "
-            f"add these {len(new)} when some are merged or dropped"
-        )
-    return refused(*faults) if faults else passed(f"{len(new)} new tasks")
+@effect
+def revise_tasks(c: Context) -> Mapping[str, Any]:
+    """Change the tasks as each revision says."""
+    board = c.regions.tasks
+    revised = ((each.id, plans.revised(board.entries[each.id], each, c.now_ms)) for each in c.inputs.tasks)
+    return tasks._put(c, ((name, within_budget(board.rules, task, c.now_ms)) for name, task in revised))
 
 
 # --- work -------------------------------------------------------------------------------------------------------------
@@ -341,12 +350,16 @@ def attempt_current(c: Context) -> Verdict:
 
 @effect
 def finish_task_v2(c: Context) -> Mapping[str, Any]:
-    """Record the submission and its attempt. One that is held awaits a person, also if no approval is needed."""
-    sent = c.inputs
-    held = {"state": "DONE"} if sent.holds else {}
-    notes = {"holds": sent.holds or UNSET, "remarks": sent.remarks or UNSET, "signature": sent.signature or UNSET}
-    finished = amended(c, tasks.finish_task(c), checks=UNSET, check_failure=UNSET, **notes, **held)
-    return _ended(c, finished, _present_attempt(c, "submitted", "", "", sent.attempt), sent.attempt)
+    """Record the submission and its attempt. One that is held awaits a person, also if no approval is needed. So does
+    a proposed plan, unless its goal accepts it unreviewed."""
+    sent, goal = c.inputs, _task(c).goal
+    awaits_plan_review = goal and sent.proposal and not goal.auto_accept
+    holds = (PLAN_HOLD, *sent.holds) if awaits_plan_review else sent.holds
+    state = {"state": "DONE" if holds else "ACCEPTED"} if holds or sent.proposal else {}
+    notes = {"holds": holds or UNSET, "remarks": sent.remarks or UNSET, "signature": sent.signature or UNSET}
+    finished = amended(c, tasks.finish_task(c), checks=UNSET, check_failure=UNSET, **notes, **state)
+    board = _ended(c, finished, _present_attempt(c, "submitted", "", "", sent.attempt), sent.attempt)["tasks"]
+    return {"tasks": plans.with_proposal(board, sent.task, sent.proposal, c.now_ms)}
 
 
 @effect
@@ -395,7 +408,7 @@ def _dependencies(c: Context) -> tuple[str, ...]:
     for name in c.inputs.needs:
         if name in board and name not in after and not depends_on(board, name, c.inputs.task):
             after = (*after, name)
-    return after[: tasks.AFTER_MAX]
+    return after[: limits.DEPENDENCIES_MAX]
 
 
 def depends_on(board: Mapping[str, BoardTask], name: str, other: str) -> bool:
@@ -475,7 +488,11 @@ def answer_question(c: Context) -> Mapping[str, Any]:
     task = _task(c)
     answered = AnsweredQuestion(task.wait.reason if task.wait else "", c.inputs.answer)
     answers = (*(task.answers or ()), answered)[-limits.ANSWERS_KEPT :]
-    return amended(c, tasks._changed(c, state="OPEN", wait=UNSET), answers=answers)
+    board = amended(c, tasks._changed(c, state="OPEN", wait=UNSET), answers=answers)["tasks"]
+    if c.inputs.for_all:
+        shared = (*(board.rules.answers or ()), _for_all(answered.question, answered.answer))
+        board = replace(board, rules=replace(board.rules, answers=shared[-limits.ANSWERS_KEPT :]))
+    return {"tasks": board}
 
 
 # --- verdicts and merges ----------------------------------------------------------------------------------------------
@@ -500,7 +517,10 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     verdicts = dict(judged["tasks"].entries[c.inputs.task].verdicts)
     verdicts[c.principal] = replace(verdicts[c.principal], signature=c.inputs.signature or UNSET)
     held = {"state": "DONE", "since_ms": task.since_ms} if task.holds and not signed_by_operator(c) else {}
-    return amended(c, judged, verdicts=verdicts, **held)
+    board = amended(c, judged, verdicts=verdicts, **held)["tasks"]
+    if c.inputs.tasks:
+        return {"tasks": plans.with_proposal(board, c.inputs.task, c.inputs.tasks, c.now_ms)}
+    return {"tasks": plans.with_plan_added(board, c.inputs.task, c.now_ms)}
 
 
 def _past_verdicts(c: Context) -> tuple[PastVerdict, ...]:
@@ -603,7 +623,9 @@ def _present_attempt(c: Context, outcome: str, cause: str, reason: str, report: 
 
 def _reported(attempt: Attempt, report: AttemptReport) -> Attempt:
     usage = budgets.larger(attempt.usage, report.usage.usage)
-    return replace(attempt, base=report.base, merges=report.merges, usage=usage, transcript=report.transcript)
+    return replace(
+        attempt, base=report.base, merges=report.merges, usage=usage, transcript=report.transcript, kind=report.kind
+    )
 
 
 def _authors(c: Context) -> dict[str, int] | UnsetType:

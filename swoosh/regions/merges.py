@@ -3,7 +3,7 @@
 The log decides what the target is. A merger records each check before it acts on the result, and each move of the
 branch afterwards. So another merger can go on where one has stopped, and notices when the branch loses merged work.
 
-This is the same region as tasks.py, attempts.py and steering.py.
+This is the same region as tasks.py, plans.py, attempts.py and steering.py.
 """
 
 from __future__ import annotations

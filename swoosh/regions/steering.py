@@ -3,7 +3,7 @@
 No claim is accepted while the agents are paused or a budget is spent. Attempts that already run are not ended by
 these rules: their agents read the board, save their work and give their tasks back.
 
-This is the same region as tasks.py, attempts.py and merges.py.
+This is the same region as tasks.py, plans.py, attempts.py and merges.py.
 """
 
 from __future__ import annotations

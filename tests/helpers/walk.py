@@ -217,6 +217,11 @@ def _on_board(name: str, state: str, before: str, by: str = "", **more: Any) -> 
     return make
 
 
+def _revise(at: At) -> Move:
+    revision = {"id": at.one_of(at.r.tasks.entries, "t-0"), "priority": at.rng.randrange(5)}
+    return Move("TASKS_REVISED", {"tasks": [revision]}, signer="op") if at.r.tasks.entries else _new_tasks(at)
+
+
 def _claim_task(at: At) -> Move:
     if at.r.tasks.rules.paused:
         return MOVES["AGENTS_RESUMED"](at)
@@ -296,6 +301,8 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "EXECUTION_QUORUM_LOST": _silence,
     "CONTROL_RECOVERED": _presence,
     "TASKS_ADDED": _new_tasks,
+    "TASKS_REVISED": _revise,
+    "AGENTS_PRESENT": lambda at: Move("AGENTS_PRESENT", {"kind": "sh", "role": "work", "lease_ms": 1_000}, signer="op"),
     "TASKS_CONFIGURED": lambda at: Move("TASKS_CONFIGURED", {"approvals": at.rng.randrange(3)}, signer="op"),
     "TASK_RULES_CHANGED": lambda at: Move("TASK_RULES_CHANGED", {"setup": f"make {at.rng.randrange(3)}"}, signer="op"),
     "TASK_EDITED": _on_board("TASK_EDITED", "OPEN", "TASKS_ADDED", "op", title="other work"),

@@ -25,7 +25,7 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
-from swoosh.state import Budget, Choice, LineComment, Usage
+from swoosh.state import AnsweredQuestion, Budget, Choice, LineComment, ProposedTask, Usage
 
 FORMAT = 3
 WORK, MERGED, TREE, FOREIGN = (digit * 40 for digit in "1234")
@@ -121,6 +121,23 @@ async def fill_steering(board: Board) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def fill_plans(board: Board) -> None:
+    """A task from a file, a proposed and an accepted plan, a pool, and every member that plans add."""
+    origin = {"file": "PLAN.md", "digest": "0badcafe", "phase": "Core"}
+    listed = {"id": "listed", "title": "Listed", "priority": 0, "labels": ["rust"], "files": ["a.rs"], "origin": origin}
+    goals = [{"id": name, "title": f"A goal that is {name}", "goal": True} for name in ("proposed", "planned")]
+    steps = [await board.add([listed, *goals]), await board.revise([{"id": "listed", "order": 7}])]
+    for name in ("proposed", "planned"):
+        steps.append(await board.claim(name, agent="ada", seconds=3600))
+        proposal = [ProposedTask(f"{name}-part", "A part", files=("a.rs",))]
+        steps.append(await board.done(name, evidence="plan:1", proposal=proposal, report=Report(1, kind="claude")))
+    steps.append(await board.judge("planned", "plan:1", "approve"))
+    steps.append(await board.limit_follow_ups(10))
+    steps.append(await board.share_answers([AnsweredQuestion("Tabs or spaces?", "Spaces.")]))
+    steps.append(await board.announce("claude", "work", seconds=3600, size=3, labels=["rust"]))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "cluster"
@@ -132,6 +149,7 @@ async def main(target: Path) -> None:
             await fill(client)
             await fill_attempts(Board(client, "atlas"))
             await fill_queue(Board(client, "atlas"))
+            await fill_plans(Board(client, "atlas"))
             await fill_steering(Board(client, "atlas"))
             state = await client.state("atlas")
         assert cluster.stop("node-1") == 0 and state is not None

@@ -21,6 +21,7 @@ _TASKS_NAMED = 5
 _VERBS = {
     "TASKS_ADDED": "added",
     "TASK_EDITED": "edited",
+    "TASKS_REVISED": "revised",
     "TASK_CLAIMED": "claimed",
     "TASK_RENEWED": "still works on",
     "TASK_DONE": "submitted",
@@ -94,6 +95,8 @@ def _action(record: Record) -> str:
             return "changed the budgets"
         case "AGENTS_PAUSED":
             return "paused the agents" + (" and stopped their attempts" if logged.get("now") else "")
+        case "AGENTS_PRESENT":
+            return f"reported its pool of {logged.get('kind', 'agents')}"
         case "AGENTS_RESUMED":
             return "resumed the agents"
         case _ if step in _VERBS:

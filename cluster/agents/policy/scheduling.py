@@ -25,6 +25,7 @@ from itertools import chain, filterfalse, takewhile
 from swoosh import budgets
 from swoosh.client.task_index import Group, index_of
 from swoosh.client.tasks import Seen
+from swoosh.limits import DEPENDENCIES_MAX
 from swoosh.regions.attempts import depends_on
 from swoosh.regions.tasks import AFTER_MAX
 from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
@@ -197,7 +198,9 @@ def new_dependencies(board: Seen, name: str, needs: Sequence[str]) -> tuple[str,
     """Those of the tasks that an agent says it needs for which the task ``name`` can wait."""
     tasks, after = board.tasks, board.tasks[name].after
     unfinished = (each for each in needs if each in tasks and each not in after and not tasks[each].is_finished)
-    return tuple(each for each in unfinished if not depends_on(tasks, each, name))[: AFTER_MAX - len(after)]
+    return tuple(each for each in unfinished if not depends_on(tasks, each, name))[
+        : min(AFTER_MAX, DEPENDENCIES_MAX - len(after))
+    ]
 
 
 def merges_to_wait(task: BoardTask) -> int:
