@@ -43,6 +43,10 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 demo: $(STAMP) ## The page, with scripted agents at work on a small project, until Ctrl-C
 	@$(BIN)/python -m chaos demo
 
+.PHONY: screenshots
+screenshots: $(STAMP) ## Take the manual's pictures of the page anew, from the demo; needs Chromium
+	@$(BIN)/python -m chaos screenshots
+
 .PHONY: demo-faults
 demo-faults: $(STAMP) ## Agents write a small book together on three nodes, while much goes wrong
 	@$(BIN)/python -m chaos book

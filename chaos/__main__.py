@@ -95,6 +95,12 @@ async def _plans(options: Options, directory: Path) -> Ending:
     return report.tell(result)
 
 
+async def _screenshots(options: Options, directory: Path) -> Ending:
+    from chaos.demo import screenshots  # only this needs Playwright
+
+    return await screenshots.conduct(options.into, directory)
+
+
 async def _judge(options: Options, directory: Path) -> Ending:
     result = judged_again(options.kept)
     if result.plan.name == soak.NAME:
@@ -202,6 +208,9 @@ def _parser() -> argparse.ArgumentParser:
     option("--merges", type=at_least_one, default=10_000)
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("demo", lambda o, d: links.conduct(d), "the page, with scripted agents at work")
+    add("screenshots", _screenshots, "the manual's pictures of the page, taken from the demo")(
+        "--into", type=Path, default=Path("docs")
+    )
     add("book", lambda o, d: book.conduct(d), "agents write a small book together, while much goes wrong")
     option = add(
         "replay", lambda o, d: replay.conduct(o.repository, o.range, o.seed, d),
