@@ -91,14 +91,14 @@ async def test_work_is_watched_answered_reviewed_merged_and_limited(name, root, 
     await page.keyboard.press("Enter")
 
     await page.locator("#needs").get_by_role("link", name="Review").click()
-    await expect(page.get_by_text("goeie", exact=True)).to_be_visible()
+    await expect(page.get_by_role("group", name="greeting.txt")).to_contain_text("goeie")
     for key in "nnc":  # the second change, and a comment on its line
         await page.keyboard.press(key)
     await page.keyboard.type(COMMENT)
     await page.keyboard.press("Control+Enter")
     await page.keyboard.press("r")
     await page.keyboard.press("Control+Enter")
-    await up.until("greet", "CLAIMED")
+    await expect(page.get_by_role("dialog")).to_have_count(0)
     await up.until("greet", "DONE")
     prompt = next(request for request in model.requests if COMMENT in request)
     around = prompt[prompt.index(COMMENT) - 200 : prompt.index(COMMENT) + 200]
@@ -106,7 +106,7 @@ async def test_work_is_watched_answered_reviewed_merged_and_limited(name, root, 
 
     await visit(page, up)
     await page.locator("#needs").get_by_role("link", name="Review").click()
-    await expect(page.get_by_text("oant sjen", exact=True)).to_be_visible()
+    await expect(page.get_by_role("group", name="farewell.txt")).to_contain_text("oant sjen")
     await page.keyboard.press("a")
     await page.keyboard.press("Control+Enter")
     greet = await up.until("greet", "MERGED")
@@ -121,9 +121,9 @@ async def test_work_is_watched_answered_reviewed_merged_and_limited(name, root, 
     await expect(page.locator("#needs")).to_contain_text("Today's budget is spent")
 
     await asyncio.to_thread(up.stop)
-    await expect(page.locator("#banners")).to_contain_text("swoosh up is not running")
+    await expect(page.locator("#banners")).to_contain_text("swoosh up does not answer")
     await asyncio.to_thread(up.start, *options)
-    await expect(page.locator("#banners")).not_to_contain_text("swoosh up is not running")
+    await expect(page.locator("#banners")).not_to_contain_text("swoosh up does not answer")
     assert (await up.task("sign-it")).state in ("OPEN", "DONE"), "the budget holds after the restart"
     await set_day_budget(page, "Raise budget", "1M")
     assert (await up.until("sign-it", "MERGED")).failures == 0
