@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 from tests.helpers.model import Call, Model
+from tests.helpers.scripted_claude import script
 
 TOOLS = Path.home() / ".cache" / "swoosh-test-tools"
 PROGRAMS = {
@@ -46,6 +47,7 @@ def furnish(home: Path, name: str, model: Model) -> dict[str, str]:
     (home / "bin").mkdir(parents=True)
     (home / "bin" / name).symlink_to(found[0])
     (home / "bin" / "node").symlink_to(node)
+    script(home / "bin" / "systemd-inhibit", "exec cat")  # no test changes when this machine sleeps
     (home / ".gitconfig").write_text("[user]\nname = Ada\nemail = ada@example.invalid\n")
     for file, text in _settings(name, model.origin).items():
         (home / file).parent.mkdir(parents=True, exist_ok=True)
