@@ -89,7 +89,7 @@ def test_one_command_leads_to_merged_work(user):
     assert "3 to work (claude), 1 to review (claude); sandbox: protect" in done.stderr
     assert "docs is merged as" in done.stderr and "Warning" not in done.stderr
     assert "all tasks are finished" in done.stdout and "  parser: Write the parser" in done.stdout
-    assert "4,000 tokens in" in done.stdout and "$1.00" in done.stdout, "two attempts and two reviews"
+    assert "4.4k tokens, $1.00" in done.stdout, "two attempts and two reviews"
     assert "Approved-by: claude-review-1" in user.atlas.git("log", "-1", "swoosh/merged")
     assert not is_alive(int((user.bin / "systemd-inhibit.pid").read_text()))
     command = re.search(r"Take over: (git merge \S+)", done.stdout)[1]

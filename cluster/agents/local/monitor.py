@@ -24,6 +24,7 @@ from cluster.runtime.together import until_one_ends
 from swoosh.client import Board, ClientError, Unavailable
 from swoosh.client.tasks import Snapshot
 from swoosh.hlc import time_text
+from swoosh.state import AttemptCause
 from swoosh.text import legible
 
 REFRESH_SECONDS = 1.0
@@ -81,7 +82,8 @@ class Monitor:
         if status.activity is Activity.STOPPED and not status.detail:
             return
         halted = {agent: why for agent, why in self._record.halted.items() if agent != status.agent}
-        if status.activity in (Activity.PAUSED, Activity.STOPPED):
+        is_on_board = status.cause in (AttemptCause.BUDGET, AttemptCause.PAUSE)  # the report names those itself
+        if status.activity in (Activity.PAUSED, Activity.STOPPED) and not is_on_board:
             halted[status.agent] = f"{status.activity}: {status.detail}"
         if halted != self._record.halted:
             self._record = replace(self._record, halted=dict(sorted(halted.items())))

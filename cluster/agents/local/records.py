@@ -71,8 +71,8 @@ def load(home: Home) -> RunRecord | None:
 
 def updated(record: RunRecord, snapshot: Snapshot, now_ms: int) -> RunRecord:
     """The record with the board as it is now."""
-    (rules, tasks), queue, usage, _ = snapshot
-    return replace(record, as_of_ms=now_ms, rules=rules, tasks=tasks, queue=queue, usage=usage)
+    rules, tasks = snapshot.board
+    return replace(record, as_of_ms=now_ms, rules=rules, tasks=tasks, queue=snapshot.queue, usage=snapshot.usage)
 
 
 async def current_report(home: Home, clock: Clock) -> Report:
