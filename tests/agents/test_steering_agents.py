@@ -218,7 +218,7 @@ async def test_a_message_goes_to_the_running_program_or_else_to_a_follow_up(stor
         second.usage = Usage(50, 5)
         second.end()
         assert await alice
-    assert first.told == ["A person has sent this message about your task:\n> Use TOML"]
+    assert first.told == ["Use TOML"]
     assert second.job.is_follow_up and (second.folder, second.job.log_name) == (first.folder, first.job.log_name)
     assert second.job.prompt.index("> Use TOML") < second.job.prompt.index("already") < second.job.prompt.index("> Add")
     task = parser(story)

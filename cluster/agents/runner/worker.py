@@ -184,7 +184,7 @@ class Worker(Agent):
         execution, orders = attempt.executions[-1], self._orders(attempt)
         if isinstance(orders, Answer):
             attempt.requests.answer(orders.answer)
-        elif isinstance(orders, Tell) and execution.tell(prompts.new_messages(orders.messages)):
+        elif isinstance(orders, Tell) and execution.tell("\n\n".join(each.text for each in orders.messages)):
             attempt.messages = orders.messages[-1].number
         if request := execution.request:
             self.show(Activity.WAITING, attempt.name, f"waits for you: {text.head(request.text, text.LINE_CHARS)}")
