@@ -4,7 +4,7 @@
 import { earlierComment, lineName } from "./diff-comments.js";
 import { Rows } from "./diff-rows.js";
 import { element, render } from "./dom.js";
-import { count, plural } from "./format.js";
+import { count, plural, withCode } from "./format.js";
 import { badge, button, icon } from "./ui.js";
 
 export const HEADER = -1; // stands for the file's header among the indexes of its rows
@@ -224,7 +224,7 @@ export class DiffFile {
     return element(
       "div",
       { key: "fold", class: "diff-fold" },
-      this.#error ? element("p", { class: "error", role: "alert" }, this.#error) : element("p", {}, fold),
+      this.#error ? element("p", { class: "error", role: "alert" }, withCode(this.#error)) : element("p", {}, withCode(fold)),
       notes.length > 0 && element("p", { class: "muted" }, notes.join(" · ")),
       hasLines && button(label, { kind: "small", onclick: () => this.toggle() }),
     );

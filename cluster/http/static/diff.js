@@ -7,7 +7,7 @@ import { DiffFile, HEADER, lineCounts, statusIcon } from "./diff-file.js";
 import { navigation, topmostFile } from "./diff-keys.js";
 import { loader } from "./diff-loader.js";
 import { element, render } from "./dom.js";
-import { count, plural, shortCommit } from "./format.js";
+import { count, plural, shortCommit, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
 import { badge, button, empty, icon, notice } from "./ui.js";
 
@@ -164,7 +164,7 @@ class Diff {
   #drawFrame() {
     const { data } = this;
     const retry = button("Try again", { kind: "small", onclick: () => this.#read() });
-    const failure = this.#error && notice("bad", element("div", { class: "row", role: "alert" }, this.#error.message, retry));
+    const failure = this.#error && notice("bad", element("div", { class: "row", role: "alert" }, element("span", {}, withCode(this.#error.message)), retry));
     this.#setKeys();
     if (!data) return render(this.root, failure ?? element("p", { class: "diff-loading muted" }, "Loading the changes…"));
     if (data.nothing) return render(this.root, failure, empty("diff", "No changes to show", data.nothing));

@@ -113,7 +113,7 @@ async def test_a_second_submission_shows_earlier_comments_and_what_is_new(up, pa
 async def test_hostile_text_stays_inert_and_special_files_are_explained(up, page):
     name = '<b onmouseover="window.pwned=1">\n\u202e.html'
     files = {
-        **{name: f"{MARKUP}\n\x1b[2J\u202eevil", "logo.png": b"\0new!", "docs/notes.txt": NOTES},
+        **{name: f"{MARKUP}\n\x1b[2J\u202eevil", "logo.png": b"\0new!", "moved/notes.txt": NOTES},
         **{"uv.lock": "package\n", "long.txt": "a\n" * 9 + "x" * 2_500 + "END\n"},
     }
     await up.submit("odd", files, gone=["notes.txt"])
@@ -122,7 +122,7 @@ async def test_hostile_text_stays_inert_and_special_files_are_explained(up, page
 
     hostile = card(page, '<b onmouseover="window.pwned=1"><LF><U+202E>.html')
     await expect(hostile.locator("code")).to_have_text([MARKUP, "<ESC>[2J<U+202E>evilNo newline at end of file"])
-    await expect(card(page, "docs/notes.txt")).to_contain_text("notes.txt → docs/notes.txtrenamed")
+    await expect(card(page, "moved/notes.txt")).to_contain_text("notes.txt → moved/notes.txtrenamed")
     await expect(card(page, "logo.png")).to_contain_text("This is a binary file.4 bytes → 5 bytes")
     await card(page, "logo.png").get_by_role("button", name="Show as text").click()
     await expect(line(page, "<NUL>new!")).to_be_visible()
