@@ -513,6 +513,8 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     task = _task(c)
     judged = amended(c, tasks.judge_task_v2(c), past_verdicts=_past_verdicts(c))
     if c.inputs.verdict == tasks.REJECT:
+        if task.goal and signed_by_operator(c):  # asking for another plan is an ordinary part of planning
+            judged = amended(c, judged, state="OPEN", failures=task.failures)
         return amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=with_owner(task))
     verdicts = dict(judged["tasks"].entries[c.inputs.task].verdicts)
     verdicts[c.principal] = replace(verdicts[c.principal], signature=c.inputs.signature or UNSET)
