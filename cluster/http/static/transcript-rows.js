@@ -11,6 +11,7 @@ const SUBJECT_LINES = 3;
 const LINE_CHARS = 300;
 const FOLDED_WEIGHT = 500;
 const SLOW_MS = 2_000;
+const TIME_OF_DAY = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const RUNS_COMMANDS = /bash|shell|exec|command|terminal/i;
 const FOLDED_KINDS = new Set(["prompt", "thinking", "call", "result"]);
 const DIFF_CLASSES = { "+": "transcript-added", "-": "transcript-removed", "@": "transcript-hunk" };
@@ -99,7 +100,7 @@ function content({ entry, markdown: tree }, fold) {
 
 function clock({ time_ms: time }) {
   const then = new Date(time);
-  return time && element("time", { datetime: then.toISOString() }, then.toLocaleTimeString([], { hourCycle: "h23" }));
+  return time && element("time", { datetime: then.toISOString() }, TIME_OF_DAY.format(then));
 }
 
 function said(label, ...children) {
