@@ -21,7 +21,7 @@ from chaos.live.programs import Program, Trouble, free_port, git
 from cluster.agents.git.branches import task_branch
 from cluster.agents.git.command import AGENTS_AT
 from cluster.agents.home import home_of
-from cluster.agents.plans.checklist import in_steps
+from cluster.agents.policy.sync_steps import in_steps
 from cluster.agents.policy.target import TARGET
 from swoosh.client import Accepted, Board, Outcome
 
@@ -118,8 +118,8 @@ class Project:
     async def add(self, tasks: Sequence[dict[str, Any]]) -> None:
         """Put tasks on the board."""
         async with self.board() as board:
-            for step in in_steps(tasks, ()):
-                self._require(await board.add(step))
+            for step in in_steps(tasks):
+                self._require(await board.add(step.tasks))
 
     async def submit(self, files: Mapping[str, str], agent: str = "author") -> None:
         """Add tasks and hand in their work, without running an agent. Each task adds one file: {task: file}."""

@@ -50,6 +50,7 @@ CELL_CHARS = 71
 UNKNOWN_EXIT = 75  # EX_TEMPFAIL of sysexits(3): nothing is wrong, ask again
 
 FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+PLAN = click.Path(exists=True, path_type=Path)
 FOLDER = click.Path(exists=True, file_okay=False, path_type=Path)
 
 T = TypeVar("T")

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import sys
+from typing import Any
 
 import click
 
 from cluster.agents import steering
 from cluster.agents.policy.text import one_line
 from cluster.cli.board import accepted, ask, task_argument, your_key
-from cluster.cli.shared import Connection, connected, fail, project_option, say
+from cluster.cli.shared import Command, Connection, connected, fail, project_option, say
+from swoosh import limits
 from swoosh.client import Board, Client, Key
-from swoosh.state import BoardTask, TaskState
+from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
 
 
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
@@ -128,25 +130,82 @@ def drop(connection: Connection, project: str, key: Key, task: str, reason: str)
     accepted(ask(connection, lambda client: Board(client, project).drop(task, reason), key))
 
 
+def hint_options(command: Command) -> Command:
+    """The options that say when a task should begin, and which agent should take it."""
+    for option in (
+        click.option(
+            "--file",
+            "files",
+            multiple=True,
+            metavar="PATH",
+            help="A file or folder that it will probably touch. May be repeated; '' for none.",
+        ),
+        click.option(
+            "--label",
+            "labels",
+            multiple=True,
+            metavar="NAME",
+            help="Only an agent with this label takes it. May be repeated; '' for none.",
+        ),
+        click.option(
+            "--priority", type=click.IntRange(0, PRIORITY_LOWEST), help="From 0 (most urgent) to 4; 2 is normal."
+        ),
+    ):
+        command = option(command)
+    return command
+
+
+def hints(priority: int | None, labels: tuple[str, ...], files: tuple[str, ...]) -> dict[str, Any]:
+    """The members of a task for those ``hint_options`` that are given."""
+    found: dict[str, Any] = {} if priority is None else {"priority": priority}
+    for name, values, most in (("labels", labels, limits.LABELS_MAX), ("files", files, limits.FILE_HINTS_MAX)):
+        if values:
+            found[name] = tuple(dict.fromkeys(filter(None, values)))
+            if len(found[name]) > most:
+                raise click.UsageError(f"a task may have at most {most} {name}; leave some out")
+    return found
+
+
 @click.command(epilog="Example: swoosh task edit parser --title 'Write the TOML parser'")
 @task_argument
 @click.option("--title", help="The new title.")
 @click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
+@hint_options
 @project_option
 @your_key
 @connected
-def edit(connection: Connection, project: str, key: Key, task: str, title: str | None, text: str | None) -> None:
-    """Change the title or the text of an open or stuck task.
+def edit(
+    connection: Connection,
+    project: str,
+    key: Key,
+    task: str,
+    title: str | None,
+    text: str | None,
+    priority: int | None,
+    labels: tuple[str, ...],
+    files: tuple[str, ...],
+) -> None:
+    """Change the title, text, priority, labels or files of a task.
 
-    Without an option, this opens both in your editor. To change a task that an agent works on, stop it first.
+    Without an option, this opens title and text in your editor. Those two change only while the task is open or stuck,
+    so stop a task that an agent works on first. Labels and files replace the earlier ones.
     """
+    revision = hints(priority, labels, files)
     if text == "-":
         text = sys.stdin.read().strip()
-    uses_editor = title is None and text is None
+    uses_editor = title is None and text is None and not revision
     if uses_editor:
         title, text = _in_editor(task, ask(connection, lambda client: steering.find(Board(client, project), task)))
     if title is not None and not title.strip():
         fail("the title is empty, so the task was not changed")
+    if revision:
+        revision |= {
+            name: value for name, value in {"id": task, "title": title, "text": text}.items() if value is not None
+        }
+        outcome = ask(connection, lambda client: Board(client, project).revise([revision]), key)
+        accepted(outcome, until_upgraded="leave out --priority, --label and --file")
+        say(f"{task} is changed.")
+        return
     try:
         accepted(ask(connection, lambda client: steering.edit(Board(client, project), task, title, text), key))
     except click.exceptions.Exit:

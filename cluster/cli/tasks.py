@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
@@ -18,7 +18,7 @@ from cluster.cli import steering, task_diff, task_logs, verdicts
 from cluster.cli.board import accepted, ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
-    FILE,
+    PLAN,
     Connection,
     connected,
     fail,
@@ -26,12 +26,12 @@ from cluster.cli.shared import (
     print_json,
     print_table,
     project_option,
-    read_text,
     say,
 )
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt, Snapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
+from swoosh.task_ids import task_id
 
 if TYPE_CHECKING:
     from cluster.agents.merging.revert import Reverted
@@ -141,7 +141,8 @@ def _transcript(home: Home | None, file_name: str) -> Path | None:
     help="What must be merged first. May be repeated.",
 )
 @click.option("--id", "name", help="Its short name. Default: made from the title.")
-@click.option("--from", "path", type=FILE, help="Add the open items of this Markdown file instead.")
+@click.option("--from", "path", type=PLAN, help="Add the open items of this plan instead, a file or a folder.")
+@steering.hint_options
 @project_option
 @your_key
 @connected
@@ -154,32 +155,48 @@ def add(
     after: tuple[str, ...],
     name: str | None,
     path: Path | None,
+    priority: int | None,
+    labels: tuple[str, ...],
+    files: tuple[str, ...],
 ) -> None:
-    """Add a task, or those of a checklist. Agents may take them at once."""
-    from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks, open_items
+    """Add a task, or those of a plan. Agents may take them at once.
 
+    A plan is read once. To have the board follow its changes, use `swoosh up --tasks` instead.
+    """
     if (title is None) == (path is None):
         raise click.UsageError("say what should be done, or name a file with --from")
+    hints = steering.hints(priority, labels, files)
+    if path:
+        added = _add_plan(connection, project, key, path, hints)
+    else:
+        added = [task_id(name or title or "")]
+        new = {"id": added[0], "title": title, "text": text, "after": [*map(task_id, after)], **hints}
+        outcome = ask(connection, lambda client: Board(client, project).add([new]), key)
+        accepted(outcome, until_upgraded="leave out --priority, --label and --file")
+    say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
+
+
+def _add_plan(connection: Connection, project: str, key: Key, path: Path, hints: dict[str, Any]) -> list[str]:
+    """Add the open items that the board lacks, each with these hints. Returns their ids."""
+    from cluster.agents.plans.applying import add_items
+    from cluster.agents.plans.reading import read_plan
+    from cluster.agents.policy.plan_summary import how_read
+    from cluster.agents.policy.sync import Change
+
+    home, replace = home_here(), msgspec.structs.replace
     try:
-        entries = list(open_items(read_text(path))) if path else [Entry(name or title or "", title or "", text, after)]
-        new_tasks(entries, ())  # two of one name are refused
+        plan = read_plan(path, home.top if home else Path.cwd())
+        plan = replace(plan, items=tuple(replace(item, **hints) for item in plan.items))
+        for line in how_read(plan, all_notes=True):
+            say(line)
+        sync = ask(connection, lambda client: add_items(Board(client, project), [plan]), key)
     except ValueError as error:
         fail(str(error))
-
-    async def put(client: Client) -> list[str]:
-        board = Board(client, project)
-        known = (await board.read()).tasks if path else {}
-        new = new_tasks(entries, known)
-        for sentence in left_out(entries, known):
-            say(sentence)
-        for step in in_steps(new, known):
-            accepted(await board.add(step))
-        return [each["id"] for each in new]
-
-    added = ask(connection, put, key)
-    if not added:
+    for remark in sync.remarks:
+        say(remark)
+    if not sync.changes[Change.ADDED]:
         fail(f"{path} has no open item, `- [ ] Do this`, that the board lacks")
-    say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
+    return sync.changes[Change.ADDED]
 
 
 _NO_SANDBOX = (

@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
+from msgspec import UNSET, UnsetType
 
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.report import print_report
-from cluster.cli.shared import FILE, FOLDER, address, fail, key_option, read_text, run
+from cluster.cli.shared import FILE, FOLDER, PLAN, address, fail, key_option, plain, run
 from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
@@ -26,14 +27,30 @@ if TYPE_CHECKING:
 _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
 
 
+def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | None) -> int | UnsetType | None:
+    if value is None or value == "any":
+        return UNSET if value is None else None
+    if not value.isdecimal() or len(value) > 9:
+        raise click.BadParameter(f"expected a number such as 10, or any, and not {value}")
+    return int(value)
+
+
 @click.command(epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude")
 @click.argument("repository", type=FOLDER, default=Path())
 @click.option(
     "--tasks",
     "lists",
     multiple=True,
-    type=FILE,
-    help="A Markdown file: each open item, `- [ ] Do this`, becomes a task. May be repeated.",
+    type=PLAN,
+    help="A plan that the board follows: a Markdown checklist, `- [ ] Do this`, or another file or folder of "
+    "docs/plans.md. May be repeated.",
+)
+@click.option("--dry-run", is_flag=True, help="Only show how the plans are read, and what would change on the board.")
+@click.option(
+    "--follow-ups",
+    metavar="N",
+    callback=_follow_ups,
+    help="How many tasks agents may add in all, or 'any'. Default: any.",
 )
 @click.option(
     "--agent",
@@ -117,6 +134,8 @@ _NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
 def up(
     repository: Path,
     lists: tuple[Path, ...],
+    dry_run: bool,
+    follow_ups: int | UnsetType | None,
     agent: str | None,
     reviewer: str | None,
     count: int,
@@ -146,7 +165,7 @@ def up(
     """Let agents work on the tasks of a git REPOSITORY, by default the one you are in.
 
     Ctrl-C stops it, and the next `swoosh up` goes on from there. The board keeps --check, --setup, --protect, --cache,
-    --base, --approvals, --tries and the budgets.
+    --base, --approvals, --tries, --follow-ups and the budgets.
     """
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
@@ -178,14 +197,29 @@ def up(
         agents = None if agent is None else Agents(agent, reviewer or agent, count, timeout, until_done)
     except (Invalid, ValueError) as error:
         fail(str(error))
-    plans = {path: read_text(path) for path in lists}
+    if dry_run:
+        _dry_run(repository, lists, base)
+        return
     rules = RuleOptions(base, check, approvals, tries, setup, protect or None, cache or None)
     mode = SandboxMode(sandbox) if sandbox else None
     request = Request(
-        repository, plans, rules, cluster, agents, mode, detach, page_port,
+        repository, lists, rules, cluster, agents, mode, detach, page_port,
         on_terminal=sys.stderr.isatty(), task_budget=task_budget, day_budget=day_budget, notify=notify,
+        follow_ups=follow_ups,
     )  # fmt: skip
     _run(request)
+
+
+def _dry_run(repository: Path, plans: tuple[Path, ...], base: str | None) -> None:
+    from cluster.agents.local.dry_run import dry_run
+    from cluster.agents.local.up import EXPECTED_ERRORS
+
+    if not plans:
+        raise click.UsageError("--dry-run shows how a plan is read; name one with --tasks")
+    try:
+        click.echo(plain("\n".join(run(dry_run(repository, plans, base, SystemClock())))))
+    except EXPECTED_ERRORS as error:
+        fail(str(error))
 
 
 def _run(request: Request) -> None:

@@ -17,7 +17,6 @@ from cluster.agents.local.monitor import Log, Monitor
 from cluster.agents.local.project import check_new_base
 from cluster.agents.local.trial import find_check
 from cluster.agents.names import hold
-from cluster.agents.plans.files import entries_of
 from cluster.agents.policy.report import RunRecord
 from cluster.agents.policy.target import TARGET
 from cluster.cli.local_cluster import LocalServer
@@ -95,16 +94,6 @@ async def test_another_base_gets_no_commits_that_were_made_for_the_old_one(tmp_p
     await check_new_base(home, rules, "trunk")
     atlas.git("branch", "--move", TARGET, "old")
     await check_new_base(home, rules, "release")
-
-
-def test_a_list_without_open_items_is_refused_only_at_the_first_start() -> None:
-    ticked, said = {Path("PLAN.md"): "- [x] Write the parser\n"}, list[str]()
-    with pytest.raises(ValueError, match="has no open item"):
-        entries_of(ticked, said.append, first_start=True)
-    assert entries_of(ticked, said.append, first_start=False) == []
-    assert said == ["All items of PLAN.md are ticked off, so it adds no task."]
-    with pytest.raises(ValueError, match="has no open item"):
-        entries_of({Path("PLAN.md"): "hello\n"}, said.append, first_start=False)
 
 
 async def test_the_check_is_found_in_committed_files_only(tmp_path: Path) -> None:

@@ -25,3 +25,8 @@ def record_file(home: Home) -> Path:
 def no_check_file(home: Home) -> Path:
     """It exists after ``--check ''``. The board cannot tell that from a check that was never set."""
     return home.folder / "no-check"
+
+
+def plans_file(home: Home) -> Path:
+    """The plans as they were when the board last followed them."""
+    return home.folder / "plans.json"

@@ -1,4 +1,4 @@
-"""Prepares the project of a repository on its cluster: the statechart, the project itself, its rules and its tasks."""
+"""Prepares the project of a repository on its cluster: the statechart, the project itself, and its rules."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.agents.git.branches import Branches
@@ -13,7 +14,6 @@ from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
 from cluster.agents.merging.takeover import people_made
-from cluster.agents.plans.checklist import Entry, in_steps, left_out, new_tasks
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.rules import LOWERED, approved_enough
 from cluster.agents.policy.target import TARGET
@@ -136,6 +136,16 @@ async def store_budgets(board: Board, stored: TaskRules, task: Budget | None, da
         _require(await board.set_budgets(task=task, day=day))
 
 
+async def store_follow_ups(board: Board, stored: TaskRules, most: int | None) -> None:
+    """Limit how many tasks agents may add in all, or lift the limit with None.
+
+    Raises:
+        ValueError: the cluster refused it.
+    """
+    if most != (None if stored.follow_ups is UNSET else stored.follow_ups):
+        _require(await board.limit_follow_ups(most))
+
+
 async def accept_approved(client: Client, board: Board, say: Callable[[str], None]) -> None:
     """Accept the waiting submissions that have enough approvals, now that fewer are needed."""
     seen = await board.read()
@@ -149,15 +159,6 @@ async def accept_approved(client: Client, board: Board, say: Callable[[str], Non
         outcome = await board.judge(name, task.commit or task.evidence, "approve", LOWERED)
         if not isinstance(outcome, Accepted):
             say(f"{name} still awaits a review, although {LOWERED}: {why_not(outcome)}")
-
-
-async def add_tasks(board: Board, entries: Sequence[Entry], say: Callable[[str], None]) -> None:
-    """Add those items of a plan that the board does not have yet."""
-    known = (await board.read()).tasks
-    for sentence in left_out(entries, known):
-        say(sentence)
-    for step in in_steps(new_tasks(entries, known), known):
-        _require(await board.add(step))
 
 
 def _require(outcome: Outcome) -> None:

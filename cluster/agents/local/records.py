@@ -82,7 +82,7 @@ async def current_report(home: Home, clock: Clock) -> Report:
         FileNotFoundError: there is neither.
     """
     project, is_up = home.membership().project, home.is_up
-    answer = await _read_board(home) if is_up or not nodes_folder(home).exists() else None
+    answer = await read_board(home)
     record, now_ms = load(home), clock.wall_us() // 1000
     if answer is not None:
         empty = RunRecord(project=project, as_of_ms=now_ms, rules=answer.board.rules, tasks={}, state=RunState.STOPPED)
@@ -113,7 +113,10 @@ async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answe
     )
 
 
-async def _read_board(home: Home) -> Snapshot | None:
+async def read_board(home: Home) -> Snapshot | None:
+    """The board, or None if the cluster is not running or does not answer."""
+    if not home.is_up and nodes_folder(home).exists():
+        return None
     membership = home.membership()
     with suppress(ClientError):
         async with membership.client(home.key(), Policy(budget=ASK_SECONDS)) as client:

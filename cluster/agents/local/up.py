@@ -9,10 +9,12 @@ from __future__ import annotations
 import asyncio
 import os
 import traceback
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+
+from msgspec import UNSET, UnsetType
 
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError, SandboxMode
@@ -24,6 +26,7 @@ from cluster.agents.local.greeting import greeting
 from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes
 from cluster.agents.local.monitor import Display, Log, Monitor
 from cluster.agents.local.nodes import LocalNodes, NodeFailed
+from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import report_on
 from cluster.agents.local.server import Server
 from cluster.agents.local.teams import Agents
@@ -35,8 +38,6 @@ from cluster.agents.notifications.sending import check_urls
 from cluster.agents.page.address import page_url, token_of
 from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
-from cluster.agents.plans.checklist import Entry
-from cluster.agents.plans.files import entries_of
 from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
@@ -61,14 +62,15 @@ EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What the user has asked for. ``plans`` has the text of each file with tasks.
+    """What the user has asked for. ``plans`` are the files and folders with tasks.
 
     ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
-    ``notify`` are the URLs for notifications, which hold secrets.
+    ``notify`` are the URLs for notifications, which hold secrets. ``follow_ups`` is how many tasks agents may add:
+    None for any number, and unset to keep the stored limit.
     """
 
     repository: Path
-    plans: Mapping[Path, str]
+    plans: Sequence[Path]
     rules: RuleOptions
     cluster: OwnCluster | Join
     agents: Agents | None = None
@@ -79,6 +81,7 @@ class Request:
     task_budget: Budget | None = None
     day_budget: Budget | None = None
     notify: Sequence[str] = field(default=(), repr=False)
+    follow_ups: int | UnsetType | None = UNSET
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -92,15 +95,14 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     refuse_agents(home, "up")
     if request.notify:
         await check_urls(request.notify, clock)
-    on_plans, on_sandbox = list[str](), list[str]()
-    entries = entries_of(request.plans, on_plans.append, first_start=not home.file.exists())
+    plans, on_sandbox = await PlanSync.read(home, request.plans, request.rules.base, clock), list[str]()
     base = await project.default_base(home, request.rules.base)
     sandbox = await choose(
         request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, on_sandbox.append
     )
     with exclusively(home):
         log, own = Log(home, display, clock), request.cluster
-        for text in (*on_plans, *on_sandbox):
+        for text in (*plans.how_read(), *on_sandbox):
             log.say(text)
         if isinstance(own, Join):
             await join(home, own)
@@ -117,8 +119,8 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
                 serving(home, request.page_port, clock, log.say, log.write) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)
-                run = _Run(request, home, client, server, sandbox, display, log, clock, page, port, notifier)
-                preparing = asyncio.ensure_future(run.prepare(nodes, base, entries, on_sandbox))
+                run = _Run(request, home, client, server, sandbox, display, log, clock, page, port, notifier, plans)
+                preparing = asyncio.ensure_future(run.prepare(nodes, base, on_sandbox))
                 try:
                     await end_in_order(preparing, *map(asyncio.shield, running))
                 except (*EXPECTED_ERRORS, ClientError) as error:
@@ -148,15 +150,14 @@ class _Run:
     page: Page
     page_port: int
     notifier: Notifier
+    plans: PlanSync
     merger_has_spoken: bool = False
 
     @property
     def board(self) -> Board:
         return Board(self.client, self.home.membership().project)
 
-    async def prepare(
-        self, nodes: LocalNodes | None, base: str, entries: Sequence[Entry], warnings: Sequence[str]
-    ) -> RunRecord:
+    async def prepare(self, nodes: LocalNodes | None, base: str, warnings: Sequence[str]) -> RunRecord:
         """Make the project, store its rules and tasks, and tell the user what comes next. The report repeats
         ``warnings``, and those of the trial run."""
         home, board, say = self.home, self.board, self.log.say
@@ -174,10 +175,12 @@ class _Run:
         await project.store_budgets(board, stored, self.request.task_budget, self.request.day_budget)
         if warning := cost_warning(self.request.task_budget, self.request.day_budget):
             say(warning)
+        if self.request.follow_ups is not UNSET:
+            await project.store_follow_ups(board, stored, self.request.follow_ups)
         if options.check == "":
             no_check_file(home).touch()
         await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
-        await project.add_tasks(board, entries, say)
+        await self.plans.start(board, say)
         seen = await board.read()
         url = page_url(self.page_port)
         with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
@@ -200,7 +203,9 @@ class _Run:
         monitor = Monitor(home, board, record, self.log, self.clock)
         merger = Merger(board, GitMergeRepository(home, self.clock, self.sandbox), self.clock, self._say_for_merger)
         self.page.why_left_out = merger.why_left_out
+        self.page.plan_notices = lambda: self.plans.notices
         parts: list[Awaitable[object]] = [
+            self.plans.run(board, self.log.say, self._explain),
             merger.run(),
             self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             monitor.follow_board(),

@@ -16,7 +16,6 @@ from cluster.agents import steering
 from cluster.agents.changes.comments import COMMENTS_REASON, for_board
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response
-from cluster.agents.plans.checklist import Entry, new_tasks
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import scanner
 from cluster.agents.policy.usage import cost_warning, parse_budget
@@ -61,8 +60,8 @@ class Add(Action, frozen=True):
     id: str = ""
 
     async def take(self, board: Board) -> Outcome:
-        entry = Entry(self._name(), _required(self.title, "title"), self.text, self.after)
-        return await board.add(new_tasks([entry], ()), idem_key=self.idem_key)
+        task = {"id": self._name(), "title": _required(self.title, "title"), "text": self.text}
+        return await board.add([task | {"after": [*map(task_id, self.after)]}], idem_key=self.idem_key)
 
     def done(self) -> Done:
         return Done(f"Added {self._name()}.", self._name())

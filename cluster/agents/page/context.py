@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from aiohttp import web
 
 from cluster.agents.home import Home
+from cluster.agents.policy.sync import Notice
 from cluster.agents.policy.views.source import LocalAgent, Source
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
@@ -31,6 +32,7 @@ class Page:
         agents: what each agent of this process is doing, by its name.
         agents_changed: is set at the next change of ``agents``, and then replaced by a new event.
         why_left_out: asks the merger of this process why it leaves out the user's newest commits.
+        plan_notices: asks where the board does not follow the plans of this run.
     """
 
     home: Home
@@ -40,6 +42,7 @@ class Page:
     agents: dict[str, LocalAgent] = field(default_factory=dict)
     agents_changed: asyncio.Event = field(default_factory=asyncio.Event)
     why_left_out: Callable[[], str | None] = lambda: None
+    plan_notices: Callable[[], Sequence[Notice]] = tuple
     _names: Mapping[str, str] = field(default_factory=dict)
     _names_until: float = -math.inf
 
@@ -73,7 +76,8 @@ class Page:
         snapshot = await board.snapshot()
         if other:
             return Source(board.project, snapshot, self.now_ms, names=names)
-        return Source(board.project, snapshot, self.now_ms, tuple(self.agents.values()), names, self.why_left_out())
+        agents = tuple(self.agents.values())
+        return Source(board.project, snapshot, self.now_ms, agents, names, self.why_left_out(), self.plan_notices())
 
     def observe(self, status: AgentStatus) -> None:
         """Note what an agent is doing, and tell the open tabs."""

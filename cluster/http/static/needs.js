@@ -19,6 +19,7 @@ const LOOKS = {
   day_budget: ["coin", "bad"],
   merge: ["merge", "warn"],
   commits: ["commit", "warn"],
+  plan_file: ["alert", "warn"],
   login: ["lock", "bad"],
 };
 const TROUBLE = ["alert", "bad"];

@@ -57,6 +57,8 @@ class Kind(StrEnum):
     TARGET = "target"
     COMMITS = "commits"
     """The merger leaves the user's newest commits out of the target."""
+    PLAN_FILE = "plan_file"
+    """The board does not follow a plan file."""
     MERGE = "merge"
     LOGIN = "login"
     AGENT = "agent"
@@ -76,6 +78,7 @@ _LABELS = {
     Kind.DAY_BUDGET: "Budget",
     Kind.TARGET: "Broken target",
     Kind.COMMITS: "Your commits",
+    Kind.PLAN_FILE: "Plan file",
     Kind.MERGE: "Merge waits",
     Kind.LOGIN: "Not logged in",
     Kind.AGENT: "Agent stopped",
@@ -136,7 +139,7 @@ class Needs:
 
     def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
-        finders = (_day_budget, _target, _commits, _merges, _logins, _halted)
+        finders = (_day_budget, _target, _commits, _plan_files, _merges, _logins, _halted)
         self._others = [need for find in finders for need in find(source)]
 
     def __len__(self) -> int:
@@ -341,6 +344,13 @@ def _commits(source: Source) -> Iterator[Need]:
         why, _, rest = source.left_out.partition("\n")
         title, detail = "Your newest commits are left out", visible(rest) or None
         yield _need(Kind.COMMITS, _short_hash(why), title, status.capitalized(why), detail=detail)
+
+
+def _plan_files(source: Source) -> Iterator[Need]:
+    for text, name, command in source.plan_notices:
+        task = source.board.tasks.get(name or "")
+        title = task.title if task else "The board does not follow the plan"
+        yield _need(Kind.PLAN_FILE, _short_hash(text), title, text, task=name, command=command)
 
 
 def _merges(source: Source) -> Iterator[Need]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from cluster.agents.policy.queue_status import running_check
+from cluster.agents.policy.sync import Notice
 from cluster.agents.policy.text import one_line
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import AttemptCause, BoardTask, RunningCheck
@@ -56,6 +57,7 @@ class Source:
         names: the registered name of each principal, as ``Board.names`` gives them.
         left_out: why the merger of this process leaves out the user's newest commits. Its first line says why, and its
             last what to do.
+        plan_notices: where the board does not follow the plans of this process.
     """
 
     project: str
@@ -64,6 +66,7 @@ class Source:
     agents: Sequence[LocalAgent] = ()
     names: Mapping[str, str] = field(default_factory=dict)
     left_out: str | None = None
+    plan_notices: Sequence[Notice] = ()
 
     @property
     def board(self) -> Seen:

@@ -1,0 +1,131 @@
+"""Finds out whether a plan file should be followed now. It may be half saved, or git may have changed it for a while.
+
+It only reads. Git is asked when a file has changed, and never takes a lock in the user's repository for that.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from cluster.agents.git.command import Git, GitError
+from cluster.agents.home import Home
+from cluster.agents.plans.reading import plan_files
+from cluster.agents.policy.plan import PlanError
+
+_OPERATIONS = {
+    "rebase-merge": "a rebase",
+    "rebase-apply": "a rebase",
+    "MERGE_HEAD": "a merge",
+    "CHERRY_PICK_HEAD": "a cherry-pick",
+    "REVERT_HEAD": "a revert",
+    "BISECT_LOG": "a bisection",
+}
+"""What git keeps in its folder while an operation is unfinished."""
+_CONFLICT = re.compile(rb"^<{7} .*?^={7}\r?$.*?^>{7} ", re.MULTILINE | re.DOTALL)
+
+
+class Copy(msgspec.Struct, frozen=True):
+    """A plan as it was in the checkout at one moment.
+
+    Attributes:
+        files: the content of each of its files.
+        branch: the one that was checked out. None if git does not track the plan, so that no branch changes it.
+        stash: the newest stash.
+        is_committed: whether the files are as in the latest commit.
+    """
+
+    files: dict[str, bytes]
+    branch: str | None = None
+    stash: str | None = None
+    is_committed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PlanCheckout:
+    """The user's checkout. ``git_folder`` is its own, which differs from the repository's in a linked worktree."""
+
+    home: Home
+    git: Git
+    git_folder: Path
+
+    @classmethod
+    async def of(cls, home: Home) -> PlanCheckout:
+        git = Git(home.top, variables={"GIT_OPTIONAL_LOCKS": "0", "GIT_LITERAL_PATHSPECS": "1"})
+        return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")))
+
+    def stamp(self, plans: Iterable[Path]) -> list[object]:
+        """A value that changes with the plans, and with all that the other methods ask git. It starts no process."""
+        paths = [self.git_folder / name for name in ("HEAD", "logs/HEAD", *_OPERATIONS)]
+        paths.append(self.home.git_folder / "logs/refs/stash")
+        for plan in plans:
+            with suppress(OSError, PlanError):
+                paths += plan_files(plan)
+        found: list[object] = []
+        for path in paths:
+            with suppress(OSError):
+                stat = path.stat()
+                found.append((path, stat.st_ino, stat.st_size, stat.st_mtime_ns, stat.st_ctime_ns))
+        return found
+
+    async def copy_of(self, path: Path, name: str) -> Copy:
+        """The plan at ``path`` as it is now. ``name`` is its path in the repository, or an absolute one.
+
+        Raises:
+            OSError: a file cannot be read.
+        """
+        files = {os.path.relpath(each, path): each.read_bytes() for each in plan_files(path)}
+        try:
+            if not await self.git("ls-files", "--", name):
+                return Copy(files, stash=await self._stash())
+            is_committed = not await self.git("status", "--porcelain", "--", name)
+            return Copy(files, await self.git("branch", "--show-current"), await self._stash(), is_committed)
+        except GitError:  # the plan is outside the repository, or the repository is bare
+            return Copy(files)
+
+    async def _stash(self) -> str | None:
+        return await self.git("for-each-ref", "--format=%(objectname)", "refs/stash") or None
+
+    async def is_on_other_branch(self, now: Copy, before: Copy) -> bool:
+        """Whether another branch is checked out than when the plan was last followed, and that one still exists."""
+        if not before.branch or now.branch == before.branch:
+            return False
+        if now.branch is None and await self.git("branch", "--show-current") == before.branch:
+            return False
+        return (await self.git.answer("show-ref", "--quiet", "--verify", f"refs/heads/{before.branch}"))[0]
+
+    async def why_unsettled(self, name: str, now: Copy, before: Copy | None) -> str | None:
+        """Why the plan should not be followed as it is ``now``, if it was last followed as it was ``before``."""
+        for file, what in _OPERATIONS.items():
+            if now.branch is not None and (self.git_folder / file).exists():
+                return f"{what} is in progress"
+        for file, content in () if now.is_committed else now.files.items():
+            which = "it" if file == "." else file
+            if conflict := _CONFLICT.search(content):
+                return f"{which} has conflict markers in line {len(content[: conflict.start() + 1].splitlines())}"
+            if before and _is_cut_off(before.files.get(file, b""), content):
+                return f"{which} seems to be cut off; if it is not, end it with a line break"
+        if before and now.files != before.files and await self._is_stashed(name, now, before):
+            return "your changes to it are stashed; `git stash pop` brings them back"
+        return None
+
+    async def _is_stashed(self, name: str, now: Copy, before: Copy) -> bool:
+        if not (now.is_committed and now.stash and now.stash != before.stash):
+            return False
+        changed = await self.git("diff-tree", "-r", "--name-only", f"{now.stash}^", now.stash, "--", name)
+        with suppress(GitError):  # only a stash with untracked files has a third parent
+            changed += await self.git("ls-tree", "-r", "--name-only", f"{now.stash}^3", "--", name)
+        return bool(changed)
+
+
+def _is_cut_off(before: bytes, now: bytes) -> bool:
+    """Whether a file has become empty, or has lost its end from the middle of a line on."""
+    if len(now) >= len(before) or not before.startswith(now):
+        return False
+    return not now or (before.endswith(b"\n") and not now.endswith(b"\n") and before[len(now)] not in b"\r\n")

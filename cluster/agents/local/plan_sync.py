@@ -1,0 +1,282 @@
+"""Keeps the board in sync with the plans that `swoosh up --tasks` names. ``policy/sync.py`` decides what changes.
+
+It looks at the files' sizes and times every second, and reads them once they have stayed the same for that long. After
+the start, nothing that goes wrong here ends the run: the user is told once, and it is tried again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import platform
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import msgspec
+
+from cluster.agents.home import Home
+from cluster.agents.local.files import nodes_folder, plans_file
+from cluster.agents.local.plan_checkout import Copy, PlanCheckout
+from cluster.agents.plans.applying import add_items, take
+from cluster.agents.plans.reading import read_plan
+from cluster.agents.policy import plan_summary
+from cluster.agents.policy.plan import Plan, PlanError
+from cluster.agents.policy.plan_validation import validate
+from cluster.agents.policy.refusals import is_chart_too_old, why_not
+from cluster.agents.policy.sync import Checkout, Notice, Sync, follow, only_add
+from cluster.agents.policy.sync_matching import short_hash
+from cluster.runtime.clock import Clock, within
+from cluster.runtime.together import until_one_ends
+from swoosh.client import Board, ClientError
+from swoosh.errors import UNREADABLE
+from swoosh.state import BoardTask, TaskState
+
+LOOK_SECONDS = 1.0
+RETRY_SECONDS = 15.0
+"""How soon a plan that was refused is tried again although it is the same. The cause may have been on the board."""
+_TRIES = 5
+"""How often a sync begins anew after a refusal. An agent may have claimed a task since the board was read."""
+_OUTDATED = "the plan has changed this task, and the attempt had begun with its old version"
+
+
+class _Followed(msgspec.Struct, frozen=True):
+    """What is stored about a plan's last sync. ``versions`` is its part of ``Checkout.before``."""
+
+    copy: Copy
+    versions: dict[str, tuple[str, ...]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Reading:
+    """All plans at one moment. They may depend on each other, so none is followed if there is a reason to ``wait``.
+
+    ``only_adds`` says that the reason is another branch. The start then still adds that branch's new items.
+    """
+
+    plans: Sequence[Plan]
+    copies: Mapping[str, Copy]
+    wait: Notice | None = None
+    only_adds: bool = False
+
+
+@dataclass(slots=True)
+class PlanSync:
+    """The plans of one run. ``notices`` says where the board does not follow them now."""
+
+    checkout: PlanCheckout
+    paths: Sequence[Path]
+    clock: Clock
+    notices: Sequence[Notice] = ()
+    _followed: dict[str, _Followed] = field(default_factory=dict)
+    _stamp: object = None
+    _reading: _Reading = _Reading((), {})
+    _said: set[str] = field(default_factory=set)
+    _waiting: dict[str, BoardTask] = field(default_factory=dict)
+    """The tasks whose change waits, as they were at the last sync."""
+    _outdated: Sequence[str] = ()
+    _is_chart_too_old: bool = False
+
+    @classmethod
+    async def read(cls, home: Home, paths: Sequence[Path], base: str | None, clock: Clock) -> PlanSync:
+        """Read the plans, and check them as far as that needs no board. It writes nothing.
+
+        If the user has named the branch that is checked out as ``base``, the plans are followed there from now on.
+
+        Raises:
+            PlanError: a plan is not valid.
+        """
+        sync = cls(await PlanCheckout.of(home), list(dict.fromkeys(path.absolute() for path in paths)), clock)
+        with suppress(OSError, *UNREADABLE):  # without it, only a little caution is lost
+            sync._followed = msgspec.json.decode(plans_file(home).read_bytes(), type=dict[str, _Followed])
+        sync._stamp = sync.checkout.stamp(sync.paths)
+        sync._reading = await sync._read(base)
+        plans = sync._reading.plans
+        may_be_on_board = {name for plan in plans for item in plan.items for name in (item.id, *item.after)}
+        validate(plans, may_be_on_board if home.file.exists() else ())
+        for plan in () if home.file.exists() else plans:
+            if not any(item.is_open for item in plan.items):
+                raise PlanError(
+                    "", None, f"{plan.name} has no open item: write a line like `- [ ] Do this` for each task"
+                )
+        return sync
+
+    def how_read(self, *, all_notes: bool = False) -> list[str]:
+        """What the user is told about the reading."""
+        return [line for plan in self._reading.plans for line in plan_summary.how_read(plan, all_notes=all_notes)]
+
+    def preview(self, board: Mapping[str, BoardTask]) -> list[str]:
+        """The tasks of the plans, and what ``start`` would do to this board.
+
+        Raises:
+            PlanError: the plans are not valid for it.
+        """
+        reading = self._reading
+        sync = only_add(reading.plans, board) if reading.wait else self._decide(board)
+        outcome = plan_summary.preview(sync, board) if reading.only_adds or not reading.wait else ()
+        return [*plan_summary.outline(sync.items), *outcome, *([reading.wait.text] if reading.wait else ())]
+
+    async def start(self, board: Board, say: Callable[[str], None]) -> None:
+        """The first sync.
+
+        Raises:
+            ValueError: the plans are not valid for the board, or the cluster has refused a step.
+        """
+        reading = self._reading
+        if reading.wait:
+            remarks = (await add_items(board, reading.plans)).remarks if reading.only_adds else []
+            self._tell(say, [reading.wait], remarks)
+        elif reading.plans:
+            await self._sync(board, say, tells_changes=bool((await board.read()).tasks))
+
+    async def run(self, board: Board, say: Callable[[str], None], explain: Callable[[Exception], str]) -> None:
+        """Follow the plans until this is cancelled. ``explain`` puts an error into words."""
+        changed = asyncio.Event()
+
+        async def listen() -> None:
+            while True:
+                with suppress(ClientError):
+                    async for _ in board.changes("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED"):
+                        if self._waiting:
+                            changed.set()
+                await self.clock.sleep(LOOK_SECONDS)
+
+        async def look() -> None:
+            last, since, retry_at = self._stamp, self.clock.monotonic(), None
+            while True:
+                with suppress(TimeoutError):
+                    await within(self.clock, LOOK_SECONDS, changed.wait())
+                now, stamp = self.clock.monotonic(), self.checkout.stamp(self.paths)
+                if stamp != last:
+                    last, since = stamp, now
+                is_settled = stamp != self._stamp and now - since >= LOOK_SECONDS
+                is_due = stamp == self._stamp and retry_at is not None and now >= retry_at
+                has_board_changed = changed.is_set() and stamp == self._stamp
+                changed.clear()
+                try:
+                    if is_settled or is_due:
+                        retry_at = None
+                        await self._read_and_sync(board, say, stamp)
+                    elif has_board_changed and await self._has_waiting_task_changed(board):
+                        await self._sync(board, say, tells_changes=True)
+                except Exception as error:  # the agents matter more
+                    retry_at, self._waiting = now + RETRY_SECONDS, {}
+                    if not isinstance(error, ClientError):
+                        why = str(error) if isinstance(error, ValueError) else explain(error)
+                        self._tell(say, [Notice(f"The board does not follow the plan for now: {why}")])
+
+        if self.paths and not self._is_chart_too_old:
+            await until_one_ends(listen(), look())
+        await asyncio.Event().wait()
+
+    async def _read(self, base: str | None = None) -> _Reading:
+        plans = [read_plan(path, self.checkout.home.top) for path in self.paths]
+        copies = {
+            plan.name: await self.checkout.copy_of(path, plan.name)
+            for path, plan in zip(self.paths, plans, strict=True)
+        }
+        for name, now in copies.items():
+            before = self._followed[name].copy if name in self._followed else None
+            if why := await self.checkout.why_unsettled(name, now, before):
+                return _Reading(plans, copies, Notice(f"The board does not follow {name} for now: {why}."))
+            if before and not (base and base == now.branch) and await self.checkout.is_on_other_branch(now, before):
+                if now.files == before.files:
+                    copies[name] = before
+                    continue
+                text = (
+                    f"The board follows {name} on the branch {before.branch}, which is not checked out. Switch back, "
+                    f"or start again with `swoosh up --base {now.branch or 'BRANCH'}` to follow it there."
+                )
+                return _Reading(plans, copies, Notice(text), only_adds=True)
+        return _Reading(plans, copies)
+
+    async def _read_and_sync(self, board: Board, say: Callable[[str], None], stamp: object) -> None:
+        self._stamp = stamp
+        reading = await self._read()
+        if self.checkout.stamp(self.paths) != stamp:  # it was written meanwhile
+            self._stamp = None
+        elif reading.wait:
+            self._waiting = {}
+            self._tell(say, [reading.wait])
+        else:
+            known = {(note.file, note.text) for plan in self._reading.plans for note in plan.notes}
+            notes = [note for plan in reading.plans for note in plan.notes if (note.file, note.text) not in known]
+            for note in notes[: plan_summary.NOTES_SHOWN]:
+                say(str(note))
+            self._reading = reading
+            await self._sync(board, say, tells_changes=True)
+
+    async def _has_waiting_task_changed(self, board: Board) -> bool:
+        tasks = (await board.read()).tasks
+        return any(
+            (tasks[name].state, tasks[name].claims) != (old.state, old.claims) for name, old in self._waiting.items()
+        )
+
+    def _decide(self, board: Mapping[str, BoardTask]) -> Sync:
+        home, copies = self.checkout.home, self._reading.copies
+        known = [self._followed[name].versions for name in copies if name in self._followed]
+        before = {item: version for versions in known for item, version in versions.items()} if known else None
+        unconfirmed = [name for name, copy in copies.items() if "." in copy.files and not copy.is_committed]
+        place = "" if nodes_folder(home).exists() else short_hash([platform.node(), ascii(home.folder)])
+        return follow(self._reading.plans, board, Checkout(place, before, unconfirmed))
+
+    async def _sync(self, board: Board, say: Callable[[str], None], *, tells_changes: bool) -> None:
+        """Raises a ValueError if the plans are not valid for the board, or the cluster keeps refusing a step."""
+        stopped, failures = list[str](), 0
+        try:
+            while True:
+                tasks = (await board.read()).tasks
+                sync = self._decide(tasks)
+                if late := [name for name in sync.outdated if name not in stopped and self._is_late(name, tasks[name])]:
+                    for name in late:
+                        stopped.append(name)
+                        await board.stop(name, _OUTDATED)
+                elif (failure := await take(board, sync.steps)) is None:
+                    break
+                elif is_chart_too_old(failure):
+                    await self._add_once(board, say)
+                    return
+                elif (failures := failures + 1) == _TRIES:
+                    raise ValueError(why_not(failure))
+        finally:
+            for name in stopped:
+                task = (await board.read()).tasks[name]
+                if task.state == TaskState.STUCK and task.wait and task.wait.reason == _OUTDATED:
+                    await board.reopen(name, _OUTDATED)
+        self._waiting, self._outdated = {name: tasks[name] for name in sync.waiting}, sync.outdated
+        if tells_changes and (changes := plan_summary.changes_text(sync)):
+            say(f"The board follows {', '.join(self._reading.copies)}: {changes}.")
+        self._tell(say, sync.notices, sync.remarks)
+        self._store(sync)
+
+    def _is_late(self, name: str, task: BoardTask) -> bool:
+        """Whether a task was open again, and an agent has claimed it before its change could be applied."""
+        old = self._waiting.get(name) if name in self._outdated else None
+        return old is not None and task.state == TaskState.CLAIMED and task.claims > old.claims
+
+    async def _add_once(self, board: Board, say: Callable[[str], None]) -> None:
+        self._is_chart_too_old = True
+        sync = await add_items(board, self._reading.plans)
+        too_old = (
+            "The plan's new items are added, but the board does not follow its changes: this cluster's statechart is "
+            "too old for that. An admin changes that by upgrading all nodes and then running `swoosh upgrade activate`."
+        )
+        self._tell(say, [], [*sync.remarks, too_old])
+
+    def _tell(self, say: Callable[[str], None], notices: Sequence[Notice], remarks: Iterable[str] = ()) -> None:
+        """Say what was not said the last time."""
+        lines = [*map(str, notices), *remarks]
+        for line in (line for line in lines if line not in self._said):
+            say(line)
+        self.notices, self._said = notices, set(lines)
+
+    def _store(self, sync: Sync) -> None:
+        before = dict(self._followed)
+        for plan in self._reading.plans:
+            versions = {item.id: sync.versions[item.id] for item in plan.items if item.id in sync.versions}
+            self._followed[plan.name] = _Followed(self._reading.copies[plan.name], versions)
+        if self._followed != before:
+            path = plans_file(self.checkout.home)
+            with suppress(OSError):
+                path.with_suffix(".new").write_bytes(msgspec.json.encode(self._followed))
+                path.with_suffix(".new").replace(path)
