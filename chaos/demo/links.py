@@ -51,12 +51,13 @@ class Demo:
 
 
 @asynccontextmanager
-async def running(folder: Path, log: Path | None = None) -> AsyncIterator[Demo]:
+async def running(folder: Path, log: Path | None = None, nodes: int = 1) -> AsyncIterator[Demo]:
     """Make the repository, start `swoosh up` and add the tasks. Without a ``log``, it writes to this terminal."""
     project = tomllib.loads(scripted_agent.PROJECT.read_text())
     top = _repository(folder / "links", project["files"])
     own = {"XDG_CACHE_HOME": str(folder / "cache"), "PATH": f"{_programs(folder / 'bin')}:{os.environ['PATH']}"}
-    up = Program(log, *SWOOSH, "up", "--port", free_ports(1)[0], *OPTIONS, cwd=top, variables=own)
+    cluster = ("--nodes", nodes, "--port", free_ports(nodes)[0])
+    up = Program(log, *SWOOSH, "up", *cluster, *OPTIONS, cwd=top, variables=own)
     up.start()
     try:
         home = await home_of(top)

@@ -58,6 +58,8 @@ async def _take_all(demo: Demo, camera: Camera) -> None:
     await page.get_by_role("button", name="Comment on line 18").first.click()
     await page.keyboard.type("A link should already be gone at the second it expires: use <=, and test that.")
     await page.keyboard.press("Control+Enter")
+    await page.evaluate("scrollTo(0, 0)")
+    await page.mouse.move(0, 0)
     await camera.take("page-review")
 
     await page.emulate_media(color_scheme="dark")
@@ -79,7 +81,7 @@ async def _take_all(demo: Demo, camera: Camera) -> None:
 async def conduct(target: Path, folder: Path) -> Ending:
     """Run the demo in ``folder``, and write the pictures into ``target``."""
     require("chromium")
-    async with running(folder, folder / "up.log") as demo, async_playwright() as playwright:
+    async with running(folder, folder / "up.log", nodes=3) as demo, async_playwright() as playwright:
         browser = await playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_OPTIONS)
         page = await browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, reduced_motion="reduce")
         await _take_all(demo, Camera(demo, page, target))
