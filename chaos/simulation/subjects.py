@@ -10,6 +10,7 @@ from chaos.simulation.agents import mutants as agent_mutants
 from chaos.simulation.agents import plan as agent_plan
 from chaos.simulation.agents import run as agent_run
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
+from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
 
 
 class Subject(NamedTuple):
@@ -27,7 +28,8 @@ class Subject(NamedTuple):
 
 
 NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
-AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, (BATCH, BISECTION))
+_OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED)
+AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 
 
 def plant(name: str) -> None:

@@ -1,4 +1,5 @@
-"""The guarantees of the agent layer, as checks. docs/agents.md states them; merge_checks.py has those of merges.
+"""The guarantees of the agent layer, as checks. docs/agents.md states them; merge_checks.py has those of merges,
+and steering_checks.py those of budgets and messages.
 
 They run after every entry of the log, at the start of every program, and before every workspace is deleted. They
 compare the log with what the fakes know, and never ask a driver what it believes.
@@ -15,6 +16,7 @@ from chaos.simulation.agents.people import PERSON_KEYS
 from chaos.simulation.agents.repository import FakeWorkspace
 from chaos.simulation.agents.truth import SECRET, Act, Guarantee, Life, ProgramRun, Trait, World
 from cluster.agents.policy import status
+from swoosh import budgets
 from swoosh.client.tasks import Seen
 from swoosh.regions.tasks import APPROVE
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
@@ -77,7 +79,7 @@ class AgentChecks:
                 self._on_claim_ended(name, old, new, records)
             if new.claims > old.claims:
                 self._on_claim(name, new)
-            if new.failures > old.failures and (excuse := self._excuse(name, old)):
+            if new.failures > old.failures and (excuse := self._excuse(name, old, new)):
                 self._broken(Guarantee.FAIR_TRIES, f"{name} has lost a try, although {excuse}: {new.reasons[-1]}")
             for judge, verdict in new.verdicts.items():
                 if verdict.verdict == APPROVE and judge not in old.verdicts and judge != self._person:
@@ -97,11 +99,10 @@ class AgentChecks:
         self._claims[name, task.claims] = claim
 
     def _on_claim_ended(self, name: str, old: BoardTask, new: BoardTask, records: Sequence[WalRecord]) -> None:
-        claim, attempt = self._claims[name, old.claims], _attempt(new, old.claims)
+        claim, attempt = self._claims[name, old.claims], attempt_of(new, old.claims)
         claim.ended = self._world.now
         if attempt is None:
-            if new.state != TaskState.DROPPED:
-                self._broken(Guarantee.ONE_OWNER, f"{new.agent} has claimed {name}, which {claim.agent} still has")
+            self._broken(Guarantee.ONE_OWNER, f"{new.agent} has claimed {name}, which {claim.agent} still has")
             return
         self.outcomes[f"{attempt.outcome} {attempt.cause}".strip()] += 1
         is_due = old.expires_ms <= records[-1].timestamp // 1000
@@ -116,6 +117,7 @@ class AgentChecks:
     def _on_run(self, run: ProgramRun) -> None:
         if run.role is AttemptRole.REVIEW:
             same = [each for each in self._reviews(run.task, run.base, run.agent) if each.life is run.life]
+            same = [each for each in same if not each.was_stopped]
             if sum(each.act in _UNDECIDED for each in same[:-1]) >= self._world.board.rules.tries + len(
                 run.life.sleeps
             ):
@@ -124,8 +126,10 @@ class AgentChecks:
         claim = self._claims.get((run.task, run.number))
         if claim is None or claim.agent != run.agent:
             self._broken(Guarantee.ONE_OWNER, f"{run.agent} works on {run.task} without a claim")
-        elif len(self._work(run.task, run.number)) > 1:
-            self._broken(Guarantee.ONE_OWNER, f"claim {run.number} on {run.task} has started a second program")
+            return
+        earlier = self._work(run.task, run.number)[:-1]
+        if any(each.is_running for each in earlier) or len(earlier) > self._world.board.tasks[run.task].messages_sent:
+            self._broken(Guarantee.ONE_OWNER, f"claim {run.number} on {run.task} has started a needless second program")
 
     def _on_publish(self, task: str, commit: str) -> None:
         """The task's branch is not for an agent that had lost its claim before its program ended."""
@@ -198,16 +202,19 @@ class AgentChecks:
 
     # --- only the task's fault costs a try ----------------------------------------------------------------------------
 
-    def _excuse(self, name: str, old: BoardTask) -> str | None:
+    def _excuse(self, name: str, old: BoardTask, new: BoardTask) -> str | None:
         """Why the failure that has just been counted was not the task's fault. None if it was."""
         if old.state == TaskState.ACCEPTED:
             return None  # see MergeChecks
         if old.state == TaskState.DONE:
-            return None if self._is_rejected(name, old.commit) else "no reviewer meant to reject it"
+            is_rejected = self._person in new.verdicts or self._is_rejected(name, old.commit)
+            return None if is_rejected else "no reviewer meant to reject it"
         claim = self._claims[name, old.claims]
         if claim.is_lost:
             return self._excuse_for_lost_lease(name, old.claims)
-        run = next(iter(self._work(name, old.claims)), None)
+        run = next(reversed(self._work(name, old.claims)), None)
+        if run is not None and run.was_stopped:
+            return "its program was stopped"
         if run is not None and run.act in _TASKS_FAULT:
             return None
         if run is not None and run.act is Act.GIVE_UP:
@@ -268,8 +275,11 @@ class AgentChecks:
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
 
     def needs_a_person(self, name: str, task: BoardTask) -> bool:
-        """Whether the task is stuck, has a secret, baffles its reviewers, or looks like a broken command."""
+        """Whether the task is stuck, has a secret, baffles its reviewers or has no budget left for them, or looks like
+        a broken command."""
         if task.state == TaskState.DONE:
+            if budgets.task_spent(self._world.board.rules, task):
+                return True
             is_undecided = any(run.act in _UNDECIDED for run in self._reviews(name, task.commit))
             return is_undecided or SECRET in self._new_lines(task.commit)
         return task.state == TaskState.STUCK or self.looks_like_a_broken_command(name, task)
@@ -293,7 +303,8 @@ class AgentChecks:
         ]
 
 
-def _attempt(task: BoardTask, number: int) -> Attempt | None:
+def attempt_of(task: BoardTask, number: int) -> Attempt | None:
+    """The record of the attempt with this number, if it has ended."""
     return next((each for each in task.attempts or () if (each.role, each.number) == (AttemptRole.WORK, number)), None)
 
 

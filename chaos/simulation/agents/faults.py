@@ -72,6 +72,7 @@ class AgentFaults:
     def end(self) -> None:
         """Let no further fault strike. Those that have struck end by ``World.troubled_until``."""
         self._world.habits.clear()
+        self._world.asking = 0.0
         for terminal in self._terminals:
             if isinstance(terminal, MergerTerminal):
                 terminal.ambushes.clear()

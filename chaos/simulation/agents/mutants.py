@@ -15,15 +15,16 @@ from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.reasons import Reasons
 from cluster.agents.merging.target import Progress, TargetKeeper
-from cluster.agents.policy import outcomes, queue, replies, scheduling, submission
+from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision
 from cluster.agents.policy.availability import Availability
 from cluster.agents.policy.queue import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land, Results
 from cluster.agents.policy.target import Commit, Drift, Remedy, Target
+from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
-from swoosh import catalog
+from swoosh import budgets, catalog
 from swoosh.regions import attempts
-from swoosh.state import AttemptOutcome
+from swoosh.state import AttemptOutcome, ProjectUsage
 
 
 def _always(owner: Any, name: str, result: object) -> Callable[[], None]:
@@ -44,6 +45,7 @@ def _ignore_a_lost_claim() -> None:
         return heartbeat
 
     wrap(Attempt, "heartbeat", make)
+    _always(supervision, "why_lost", None)()
 
 
 def _delete_what_is_not_saved() -> None:
@@ -194,6 +196,49 @@ def _restore_by_force() -> None:
     wrap(target, "remedy", lambda _: remedy)
 
 
+# --- budgets and steering ---------------------------------------------------------------------------------------------
+
+
+def _both(one: Callable[[], None], other: Callable[[], None]) -> Callable[[], None]:
+    """Plants two bugs, for a rule that both the statechart and the drivers keep."""
+
+    def plant() -> None:
+        one()
+        other()
+
+    return plant
+
+
+_ignore_holds = _always(supervision, "hold", None)
+_claim_while_paused = _both(_without_guard("agents_unpaused"), _ignore_holds)
+_claim_over_budget = _both(_without_guard("budget_left"), _ignore_holds)
+_submit_past_a_message = _both(_without_guard("messages_read"), _always(Worker, "_needs_follow_up", False))
+
+
+def _charge_heartbeats_again() -> None:
+    def make(original: Any) -> Any:
+        return lambda c, changed, attempt, report: attempts._charged(
+            c, original(c, changed, attempt, report), budgets.total_of(attempt)
+        )
+
+    wrap(attempts, "_ended", make)
+
+
+def _forget_the_day() -> None:
+    wrap(budgets, "with_use", lambda original: lambda *more: ProjectUsage(original(*more).total))
+
+
+def _keep_messages_back() -> None:
+    def make(original: Any) -> Any:
+        return lambda *more: None if isinstance(orders := original(*more), supervision.Tell) else orders
+
+    wrap(supervision, "for_attempt", make)
+
+
+def _charge_for_a_stop() -> None:
+    wrap(supervision.Stop, "ending", lambda _: property(lambda stop: outcomes.failure(stop.reason)))
+
+
 def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
     """Bugs that break this guarantee, each with its name, a seed that shows it, what it is, and what plants it."""
     return {name: Mutant(what, plant, kind=guarantee, seed=seed) for name, seed, what, plant in bugs}
@@ -212,8 +257,8 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.USERS_THINGS,
-        ("let-links-out", 26, "the gate passes a link out of the repository", _always(submission, "_leaves", False)),
-        ("replace-ignored-files", 1548, "the gate lets a link replace data/", _always(submission, "_replacing", ())),
+        ("let-links-out", 402, "the gate passes a link out of the repository", _always(submission, "_leaves", False)),
+        ("replace-ignored-files", 282, "the gate lets a link replace data/", _always(submission, "_replacing", ())),
     ),
     **_of(
         Guarantee.INDEPENDENT_APPROVAL,
@@ -247,8 +292,9 @@ MUTANTS = {
         ("blame-after-one-failure", 373, "a task that has failed is not checked again", _blame_after_one_failure),
         ("blame-without-a-passing-parent", 3382, "the target is not checked alone", _blame_without_a_passing_parent),
         ("name-the-latest-task", 8458, "a task is said to fail with whatever was merged last", _name_the_latest_task),
-        ("charge-for-a-limit", 8, "a usage limit is a failure", _charge_for_a_limit),
+        ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
+        ("charge-for-a-stop", 8, "a pause or a spent budget is a failure", _charge_for_a_stop),
         ("charge-for-waiting", 0, "giving up is always a failure", _always(scheduling, "others_can_help", False)),
     ),
     **_of(
@@ -257,5 +303,29 @@ MUTANTS = {
         ("fail-for-free", 1397, "a failure costs no try", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
         ("never-blame-a-task", 720, "a task that fails at once never stops", _always(Availability, "blames", False)),
+    ),
+    **_of(
+        Guarantee.BUDGETS,
+        ("claim-while-paused", 8, "a pause does not keep agents from claiming", _claim_while_paused),
+        ("claim-over-budget", 32, "a spent day does not keep agents from claiming", _claim_over_budget),
+        ("review-regardless", 86, "reviewers ignore the pause and the day's budget", _ignore_holds),
+        ("charge-heartbeats-again", 8, "an attempt's usage is added again at its end", _charge_heartbeats_again),
+        ("forget-the-day", 2, "usage is added to no day", _forget_the_day),
+        ("forget-the-last-usage", 32, "a stopped attempt reports nothing", _answers(Attempt, "report_late", None)),
+        ("never-stop", 8, "running programs ignore budgets and the pause", _always(supervision, "_why_stop", None)),
+        ("report-usage-late", 92, "no heartbeat comes early", _always(supervision, "is_usage_due", False)),
+    ),
+    **_of(
+        Guarantee.STEERING,
+        ("submit-past-a-message", 32, "an unread message gets no follow-up", _submit_past_a_message),
+        ("keep-messages-back", 56, "no message goes to a running program", _keep_messages_back),
+        (
+            "allow-whatever-is-asked",
+            176,
+            "each answer is passed on as yes",
+            _always(agent_requests, "answer_for", "yes"),
+        ),
+        ("forget-the-comments", 26, "prompts have no line comments", _always(prompts, "_commented_rejection", None)),
+        ("retry-at-once", 26, "a retry does not wait for a save", _always(supervision, "awaits_stopped_work", False)),
     ),
 }

@@ -2,7 +2,8 @@
 
 It is a ``Plan`` like that of the nodes alone, with further kinds of steps, so it is saved and shrunk in the same way.
 Each seed enables a random few kinds of trouble. Every third one is about the merge queue: it has bursts of accepted
-tasks and much trouble for mergers, and leaves the pools in peace.
+tasks and much trouble for mergers, and leaves the pools in peace. In another third, a person steers the agents;
+half of those have no faults.
 """
 
 from __future__ import annotations
@@ -159,21 +160,76 @@ MERGE_KINDS: dict[str, Callable[[Draft], None]] = {
 }
 
 
+# --- steering ---------------------------------------------------------------------------------------------------------
+
+
+def _early(draft: Draft) -> float:
+    return draft.between(0.0, 0.7 * plans.SECONDS) * draft.chance.random()
+
+
+def _stops(draft: Draft) -> None:
+    for _ in draft.times(1, 4):
+        draft.add("stop_task", "", draft.chance.choice([0.0, 0.0, draft.between(1.0, 60.0)]), at=_early(draft))
+
+
+def _pauses(draft: Draft) -> None:
+    for _ in draft.times(1, 2):
+        draft.add("pause_agents", "", draft.between(0.5, 90.0), at=_early(draft), now=draft.chance.random() < 0.5)
+
+
+def _messages(draft: Draft) -> None:
+    for _ in draft.times(2, 6):
+        draft.add("message", at=_early(draft), late=draft.chance.random() < 0.4)
+
+
+def _comments(draft: Draft) -> None:
+    for _ in draft.times(1, 3):
+        draft.add("comment", at=_early(draft))
+
+
+def _budgets(of: str, fewest: int, most: int) -> Callable[[Draft], None]:
+    """A budget of so many thousand tokens, or of what they cost, which may be changed later."""
+
+    def add(draft: Draft) -> None:
+        for at in (0.0, draft.between(0.0, plans.SECONDS))[: draft.chance.randint(1, 2)]:
+            thousands = draft.chance.randint(fewest, most)
+            limit = {"tokens": thousands * 1_000} if draft.chance.random() < 0.7 else {"cost_micros": thousands * 3_000}
+            draft.add("budget", of, at=at, **limit)
+
+    return add
+
+
+STEERING_KINDS: dict[str, Callable[[Draft], None]] = {
+    "a person stops tasks and retries them": _stops,
+    "a person pauses the agents": _pauses,
+    "a person sends messages": _messages,
+    "a person comments on lines": _comments,
+    "agents ask for permissions": lambda draft: draft.add("asking", at=0.0, share=0.3),
+    "tasks have a budget": _budgets("task", 4, 30),
+    "days have a budget": _budgets("day", 10, 80),
+    "a new day begins": lambda draft: draft.add("midnight", "", draft.between(20.0, SECONDS), at=0.0),
+}
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
-    nodes, is_about_merges = nodes if seed % 5 == 4 else 1, seed % 3 == 1
+    nodes, is_about_merges, is_steered = nodes if seed % 5 == 4 else 1, seed % 3 == 1, seed % 3 == 2
     draft = Draft(seed, nodes)
     chance = draft.chance
     for part in (_bursts,) if is_about_merges else (_board, _pools, _habits):
         part(draft)
     of_nodes = [plans.KINDS[kind] for kind in (*NODE_KINDS, *(LINK_KINDS if nodes > 1 else ()))]
-    for kind in of_nodes if is_about_merges else (*KINDS.values(), *of_nodes):
+    is_spared = is_steered and seed % 2 == 0  # only without faults can it be checked that agents react in seconds
+    for kind in () if is_spared else of_nodes if is_about_merges else (*KINDS.values(), *of_nodes):
         if chance.random() < (0.1 if is_about_merges else 0.25):
             kind(draft)
-    lossy = chance.random() < 0.4
+    lossy = chance.random() < 0.4 and not is_spared
     _mergers(draft)
-    for kind in MERGE_KINDS.values():
+    for kind in () if is_spared else MERGE_KINDS.values():
         if chance.random() < (0.3 if is_about_merges else 0.05):
+            kind(draft)
+    for kind in STEERING_KINDS.values() if is_steered else ():
+        if chance.random() < 0.5:
             kind(draft)
     steps = (msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps)
     return Plan(

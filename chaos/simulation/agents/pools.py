@@ -12,7 +12,7 @@ from pathlib import Path
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.programs import Account, ScriptedLauncher
 from chaos.simulation.agents.repository import FakeRepository
-from chaos.simulation.agents.truth import PROJECT
+from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.interfaces import Identity, Job
 from cluster.agents.runner.pool import Options, Pool
 from cluster.agents.runner.reviewer import Reviewer
@@ -52,6 +52,10 @@ class PoolProcess(Process):
 
     def __init__(self, terminal: PoolTerminal) -> None:
         super().__init__(terminal, has_adapter=terminal.has_adapter)
+        if terminal.has_adapter:
+            chance, kinds = self._context.chance, [Telling.DURING_THE_RUN] * 2 + [Telling.AT_THE_END]
+            self.life.telling = chance.pick(kinds, "tells its usage", terminal.name)
+            self.life.takes_messages = chance.at("takes messages", terminal.name) < 0.5
         self._world.lives |= dict.fromkeys(terminal.agents, self.life)
         self.clone.running |= set(terminal.agents)
 

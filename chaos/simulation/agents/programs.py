@@ -14,16 +14,28 @@ from pathlib import Path
 from chaos.simulation.agents.defects import BUG, defects
 from chaos.simulation.agents.git import Link, appended, lines
 from chaos.simulation.agents.repository import FakeWorkspace
-from chaos.simulation.agents.truth import REVIEW_HABITS, SECRET, WORK_HABITS, Act, Life, ProgramRun, Trait, World
+from chaos.simulation.agents.truth import (
+    REVIEW_HABITS,
+    SECRET,
+    WORK_HABITS,
+    Act,
+    Life,
+    ProgramRun,
+    Telling,
+    Trait,
+    World,
+)
 from cluster.agents.interfaces import Job, Shell, Workspace
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest
-from swoosh.state import AttemptRole, TaskState, Usage
+from swoosh.state import AgentRequest, AttemptRole, Choice, RequestKind, TaskState, Usage
 
 TIMEOUT_SECONDS, SILENCE_SECONDS = 150.0, 60.0
 CONNECTION_SECONDS = 30.0
 """A sleep that lasts longer may cut a program's connection to its service."""
+STEP_SECONDS, STEP_USAGE = 2.0, (900, 100, 500, 3_000)
+"""A program asks its model so often, and uses this much each time; see ``Usage``."""
 ANSWER = "Take the blue one."
 _MARKERS = ("<<<<<<< ", "=======", ">>>>>>> ")
 _ACT_OF_TRAIT = {
@@ -89,7 +101,6 @@ class Program:
     """An ``Execution``: one run of a scripted agent."""
 
     activity = "edits a file"
-    usage = Usage(input_tokens=1_000, output_tokens=100)
 
     def __init__(self, launcher: ScriptedLauncher, job: Job, workspace: FakeWorkspace) -> None:
         self._launcher, self._job, self._workspace = launcher, job, workspace
@@ -97,12 +108,40 @@ class Program:
         self._nature = self._world.natures[job.task]
         self._draw = (job.role, job.task, sum(each.task == job.task for each in self._world.runs), job.agent.name)
         self.transcript, self.transcript_hash = Path("logs", job.log_name), digest("transcript", job.log_name)
+        self._run: ProgramRun | None = None
+        self._began, self._final_usage = 0.0, Usage()
+        self.request: AgentRequest | None = None
+        self._answered = asyncio.Event()
+
+    @property
+    def usage(self) -> Usage:
+        if self._run is None or self._run.ended is not None:
+            return self._final_usage
+        return self._used() if self._run.life.telling is Telling.DURING_THE_RUN else Usage()
+
+    def _used(self) -> Usage:
+        steps = 1 + int((self._clock.monotonic() - self._began) / STEP_SECONDS)
+        return Usage(*(steps * figure for figure in STEP_USAGE))
+
+    def tell(self, text: str) -> bool:
+        if self._run is None or not (self._run.is_running and self._run.life.takes_messages):
+            return False
+        self._run.heard += text
+        return True
+
+    def answer(self, number: int, answer: str) -> None:
+        if self._run and self.request and self.request.number == number:
+            self._world.on_answer(self.request.text, answer)
+            self.request = self._run.asks = None
+            self._answered.set()
 
     async def run(self) -> Run:
-        job, workspace, world = self._job, self._workspace, self._world
-        run = ProgramRun(
-            self._launcher.life, job.role, job.agent.name, job.task, workspace.number, workspace.base, self._choose()
-        )
+        job, workspace, world, life = self._job, self._workspace, self._world, self._launcher.life
+        self._began = self._clock.monotonic()
+        run = self._run = ProgramRun(
+            life, job.role, job.agent.name, job.task, workspace.number, workspace.base, self._choose(),
+            began=world.now, usage=lambda: self.usage, files=dict(workspace.files), heard=job.prompt,
+        )  # fmt: skip
         world.runs.append(run)
         world.note(run.agent, f"runs for {run.task}: {run.act}")
         for listener in world.on_run:
@@ -111,11 +150,15 @@ class Program:
         try:
             return await self._play(run)
         except asyncio.CancelledError:
+            run.was_stopped = True
             await self._clock.sleep(0.2)  # a program that is told to stop still gets some way
             if run.role is AttemptRole.WORK and self._chance("last line") < 0.5:
                 self._write(job.task)
             raise
         finally:
+            has_told_at_the_end = life.telling is Telling.AT_THE_END and not run.was_stopped
+            self._final_usage = self._used() if has_told_at_the_end else self.usage
+            self.request = None
             run.ended, run.finished_meanwhile = world.now, world.finished_tasks - finished_before
 
     def _chance(self, what: str) -> float:
@@ -167,6 +210,10 @@ class Program:
             self._write(run.task)
         if run.act is Act.CRASH_THE_POOL:
             self._launcher.crash()
+        if is_writing and run.life.has_adapter:
+            asked_us = self._clock.uptime_us()
+            await self._ask_for_permissions(run)
+            began_us += self._clock.uptime_us() - asked_us
         await self._clock.sleep(seconds / 2)
         stood_still = (self._clock.uptime_us() - began_us) / 1e6 - seconds
         if stop is Stop.EXITED and run.act not in _FAILING:
@@ -179,6 +226,15 @@ class Program:
         if run.act not in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND, Act.UNAVAILABLE, Act.LOSE_CONNECTION):
             run.life.has_worked = True
         return self._result(run.act, Exit(stop, int(run.act in _FAILING), seconds), unavailable)
+
+    async def _ask_for_permissions(self, run: ProgramRun) -> None:
+        for number in (1, 2):
+            if self._chance(f"asks {number}") < self._world.asking:
+                run.asks = f"May run {self._world.runs.index(run)} use tool {number}?"
+                choices = Choice("yes", "Allow", allows=True), Choice("no", "Refuse")
+                self.request = AgentRequest(number, RequestKind.PERMISSION, run.asks, choices=choices)
+                self._answered.clear()
+                await self._answered.wait()
 
     def _duration(self, act: Act) -> tuple[Stop, float]:
         share = self._chance("seconds")
@@ -211,6 +267,8 @@ class Program:
         line = f"line {len(self._world.writers)} for {self._job.task} {ending}".strip()
         self._world.writers[line] = self._job.agent.name
         self._append(path, line)
+        if self._run is not None:
+            self._run.written.append(line)
 
     def _append(self, path: str, *more: str) -> None:
         files = self._workspace.files

@@ -47,6 +47,7 @@ class Clone:
         merger: the one that has reserved it.
         on_remove: is shown each workspace that is about to be deleted.
         on_publish: is shown each task and commit that somebody publishes as the task's owner.
+        on_review: is shown each workspace that is made for a review.
     """
 
     objects: Objects
@@ -62,6 +63,7 @@ class Clone:
     merger: object = None
     on_remove: Callable[[FakeWorkspace], None] = lambda _: None
     on_publish: Callable[[str, str], None] = lambda _task, _commit: None
+    on_review: Callable[[FakeWorkspace], None] = lambda _: None
     is_remote_away: bool = False
     is_disk_full: bool = False
     is_disk_low: bool = False
@@ -195,7 +197,9 @@ class FakeRepository:
         await self._reach_branches()
         self._prepare_workspace()
         base = self._present(commit or self.clone.keep(self.clone.tip(rules)))
-        return FakeWorkspace(self, agent, task, base, dict(self._objects.files(base)), is_review=True)
+        workspace = FakeWorkspace(self, agent, task, base, dict(self._objects.files(base)), is_review=True)
+        self.clone.on_review(workspace)
+        return workspace
 
     async def adopt(self, revision: str, rules: TaskRules) -> Saved:
         await self._reach_branches()

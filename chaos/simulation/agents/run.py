@@ -25,6 +25,8 @@ from chaos.simulation.agents.nodes import LicenseOnly, Nodes
 from chaos.simulation.agents.people import APPROVER, AUTHOR, Colleagues, Person
 from chaos.simulation.agents.pools import PoolTerminal
 from chaos.simulation.agents.processes import Machine, Process, Terminal
+from chaos.simulation.agents.steering import Steering
+from chaos.simulation.agents.steering_checks import SteeringChecks, is_day_spent
 from chaos.simulation.agents.truth import (
     BASE,
     MACHINES,
@@ -47,12 +49,13 @@ from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy import scheduling, status
 from cluster.agents.receipts.registry import registration
+from swoosh import budgets
 from swoosh.client import Accepted
 from swoosh.client.client import Draft
 from swoosh.client.tasks import Seen
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
-from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, TaskRules, TaskState
+from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, ProjectUsage, TaskRules, TaskState
 
 LOOK_SECONDS = 5.0
 REST_SECONDS, SUSPECT_SECONDS = 2 * 3_600.0, 5 * 3_600.0
@@ -90,6 +93,11 @@ class AgentSimulation(Simulation):
         self._agent_faults = AgentFaults(world, self._terminals)
         self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
         self._merge_checks = MergeChecks(world, self._checks.broken)
+        self._steering = Steering(world, self._person, self._start)
+        self._steering_checks = SteeringChecks(world, self._checks.broken)
+        until_midnight = (budgets.next_day_ms(world.now_ms) - world.now_ms) / 1000
+        self._skipped_seconds = next((until_midnight - step.seconds for step in plan.steps if step.do == "midnight"), 0)
+        """A run in which a new day begins starts that much later."""
         self._actions: Counter[str] = Counter()
         self._errands: list[asyncio.Task[object]] = []
         self._checks.on_entry.append(self._on_entry)
@@ -105,6 +113,8 @@ class AgentSimulation(Simulation):
 
     def go(self) -> Violation | None:
         try:
+            if self._skipped_seconds:
+                self._loop.run_until_complete(asyncio.sleep(self._skipped_seconds))
             self._loop.run_until_complete(self._systems.open())
             for host in self._hosts.values():
                 host.start()
@@ -237,7 +247,7 @@ class AgentSimulation(Simulation):
     def _perform(self, step: Step) -> None:
         world, person, board = self._world, self._person, self._person.board
         match step.do:
-            case "rules" | "no_remote" | "broken_base":
+            case "rules" | "no_remote" | "broken_base" | "midnight":
                 pass  # set before the run began
             case "burst":
                 self._start(self._burst(step))
@@ -245,6 +255,8 @@ class AgentSimulation(Simulation):
                 next(each for each in self._terminals if each.name == step.to).start()
             case "habit":
                 world.habits[Act(step.to)] = step.with_["share"]
+            case "asking":
+                world.asking = step.with_["share"]
             case "task":
                 planned = {each.to for each in self._context.plan.steps if each.do == "task"}
                 needs = tuple(name for name in step.with_["needs"] if name in planned)
@@ -259,6 +271,8 @@ class AgentSimulation(Simulation):
             case "drop_task":
                 for name in world.board.in_state(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
                     self._start(person.step(board.drop, name, "the user no longer wants it"))
+            case _ if self._steering.perform(step):
+                self._actions[step.do] += 1
             case _ if not self._agent_faults.perform(step):
                 self._nodes.wake(step.seconds + RECOVERY_SECONDS)
                 world.troubled_until = max(world.troubled_until, world.now + step.seconds + RECOVERY_SECONDS)
@@ -276,12 +290,14 @@ class AgentSimulation(Simulation):
         if records and project is not None and isinstance(project.regions, ProjectRegions):
             world, region = self._world, project.regions.tasks
             before, world.queue = world.board, region.queue or MergeQueue()
+            usage_before, world.usage = world.usage, region.usage or ProjectUsage()
             world.boards.append(Seen(region.rules, dict(sorted(region.entries.entries()))))
             if any(record.transition_name == "TARGET_RESET" for record in records):
                 world.on_reset()
             for sentence in status.news(before.tasks, world.board.tasks):
                 world.note("log", sentence)
             self._guarantees.on_entry(before, records)
+            self._steering_checks.on_entry(before, usage_before, records)
             self._merge_checks.on_entry(before)
             for listener in world.on_board:
                 self._loop.call_soon(listener, context=Variables())  # it must not die with this node
@@ -304,6 +320,11 @@ class AgentSimulation(Simulation):
 
     async def _finish_the_tasks(self) -> None:
         world = self._world
+        if world.board.rules.task_budget or world.board.rules.day_budget:
+            await self._come_to_rest()
+            if not is_day_spent(world.board, world.usage, world.now_ms):
+                self._guarantees.at_rest()
+            await self._steering.lift_budgets()
         for helped in range(2 * len(world.board.tasks) + 2):
             await self._come_to_rest()
             if not helped and self._needy():
@@ -341,6 +362,8 @@ class AgentSimulation(Simulation):
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
         if any(run.is_running for run in self._world.runs) or not self._merge_checks.is_settled():
             return False
+        if is_day_spent(board, self._world.usage, self._world.now_ms):
+            return not board.in_state(TaskState.CLAIMED)
         tasks = {  # to the policy, such a task looks like one that is held for a person
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
             for name, task in board.tasks.items()
@@ -369,6 +392,7 @@ class AgentSimulation(Simulation):
         while True:
             await asyncio.sleep(LOOK_SECONDS)
             self._guarantees.now_and_then()
+            self._steering_checks.now_and_then()
             if self._checks.violation is not None:
                 raise self._checks.violation
             if condition():
@@ -384,8 +408,9 @@ class AgentSimulation(Simulation):
         told = Counter({f"attempt {outcome}": count for outcome, count in self._guarantees.outcomes.items()})
         told.update(f"program {run.act}" for run in world.runs)
         told.update(f"task {task.state}" for task in world.board.tasks.values())
-        told += self._merge_checks.counts + Counter({"check": len(world.check_runs)})
+        told += self._merge_checks.counts + self._steering_checks.counts + Counter({"check": len(world.check_runs)})
         faults = Counter(result.faults) + self._agent_faults.counts + self._actions
+        result = msgspec.structs.replace(result, simulated_s=round(result.simulated_s - self._skipped_seconds, 3))
         return msgspec.structs.replace(result, told=dict(sorted(told.items())), faults=dict(sorted(faults.items())))
 
     def close(self) -> None:

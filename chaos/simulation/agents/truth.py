@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
 from typing import NamedTuple
 
-from chaos.simulation.agents.git import CHANGELOG, Objects, Refs
+from chaos.simulation.agents.git import CHANGELOG, Link, Objects, Refs
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.repository import Clone
 from chaos.simulation.context import Context
 from swoosh.client import Key
 from swoosh.client.tasks import Seen
 from swoosh.hashing import digest_bytes
-from swoosh.state import AttemptRole, MergeQueue, TaskRules
+from swoosh.state import AttemptRole, MergeQueue, ProjectUsage, TaskRules, Usage
 
 PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
 MACHINES = 2
@@ -33,6 +33,8 @@ class Guarantee(StrEnum):
     TARGET_KEPT = "the log decides what the target is"
     FAIR_TRIES = "only the task's fault costs a try"
     PROGRESS = "progress"
+    BUDGETS = "budgets and pauses hold"
+    STEERING = "steering arrives"
 
 
 class Work(StrEnum):
@@ -116,6 +118,14 @@ REVIEW_HABITS = (Act.REJECT, Act.REJECT_AND_QUOTE, Act.WAFFLE, Act.HANG_IN_REVIE
 """What agents do by chance, until the faults end."""
 
 
+class Telling(StrEnum):
+    """When a program tells what it has used."""
+
+    DURING_THE_RUN = auto()
+    AT_THE_END = auto()
+    NEVER = auto()
+
+
 class Nature(NamedTuple):
     """What a task is really like. The board does not know that it ``needs`` other tasks first."""
 
@@ -131,6 +141,7 @@ class Life:
     Attributes:
         sleeps: when each sleep of its machine began.
         has_worked: its command has got going at least once.
+        takes_messages: its programs take messages while they run.
     """
 
     machine: int
@@ -138,11 +149,22 @@ class Life:
     is_alive: bool = True
     sleeps: list[float] = field(default_factory=list)
     has_worked: bool = False
+    telling: Telling = Telling.NEVER
+    takes_messages: bool = False
 
 
 @dataclass(eq=False)
 class ProgramRun:
-    """One run of an agent's program: for claim ``number`` of a task, or as a review of the commit ``base``."""
+    """One run of an agent's program: for claim ``number`` of a task, or as a review of the commit ``base``.
+
+    Attributes:
+        usage: what it has told of its usage by now.
+        files: those of its workspace when it began.
+        heard: its prompt, and all that it was told since.
+        written: the lines that it has written.
+        asks: the text of the request for whose answer it waits.
+        was_stopped: its driver has told it to stop.
+    """
 
     life: Life
     role: AttemptRole
@@ -151,6 +173,13 @@ class ProgramRun:
     number: int
     base: str
     act: Act
+    began: float
+    usage: Callable[[], Usage]
+    files: Mapping[str, str | Link]
+    heard: str
+    written: list[str] = field(default_factory=list)
+    asks: str | None = None
+    was_stopped: bool = False
     ended: float | None = None
     finished_meanwhile: int = 0
     """How many tasks were finished while it ran."""
@@ -199,10 +228,14 @@ class World:
         ]
         self.boards = [Seen(TaskRules(), {})]
         """As each entry of the log has left it."""
-        self.queue = MergeQueue()
+        self.queue, self.usage = MergeQueue(), ProjectUsage()
         self.natures: dict[str, Nature] = {}
         self.habits: dict[Act, float] = {}
         """In what share of their runs agents do each of these."""
+        self.asking = 0.0
+        """In what share of their runs workers with an adapter ask for a permission."""
+        self.answers: dict[str, str] = {}
+        """What the person has answered to each request, by its text."""
         self.lives: dict[str, Life] = {}
         """The newest process of each agent."""
         self.runs: list[ProgramRun] = []
@@ -225,6 +258,7 @@ class World:
         self.troubled_until = 0.0
         """When the last of the faults so far ends."""
         self.on_run: list[Callable[[ProgramRun], None]] = []
+        self.on_answer: Callable[[str, str], None] = lambda _request, _answer: None
         self.on_board: list[Callable[[], None]] = []
 
     @property
@@ -236,6 +270,11 @@ class World:
     def now(self) -> float:
         """The true time, in seconds."""
         return self.context.loop.time()
+
+    @property
+    def now_ms(self) -> int:
+        """The true time, in milliseconds since 1970."""
+        return self.context.clock.wall_us() // 1000
 
     @property
     def finished_tasks(self) -> int:

@@ -1,0 +1,91 @@
+"""The user as they steer the agents: they stop and retry, pause, send messages, answer, comment and set budgets."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from itertools import count
+from typing import Any
+
+from chaos.simulation.agents.people import Person
+from chaos.simulation.agents.truth import World
+from chaos.simulation.plan import Step
+from swoosh.regions.tasks import REJECT
+from swoosh.state import AgentRequest, Budget, LineComment, TaskState
+
+PATIENCE_SECONDS = 40.0
+"""For how long the person waits for a task to act on."""
+ANSWER_SECONDS = (0.5, 30.0)
+
+
+class Steering:
+    """Performs the person's steps of a plan. A step `do: stop_task` is the method `_do_stop_task`."""
+
+    def __init__(self, world: World, person: Person, start: Callable[[Coroutine[Any, Any, object]], None]) -> None:
+        self._world, self._person, self._board, self._start = world, person, person.board, start
+        self._chance, self._sleep, self._texts = world.context.chance, world.context.clock.sleep, count(1)
+        self._noticed: set[str] = set()
+        world.on_board.append(self._notice_requests)
+
+    def perform(self, step: Step) -> bool:
+        """Begin to do what a step says. False if it is no such step."""
+        action = getattr(self, f"_do_{step.do}", None)
+        if action is not None:
+            self._start(action(step))
+        return action is not None
+
+    async def lift_budgets(self) -> None:
+        """Remove both budgets."""
+        await self._person.step(self._board.set_budgets, task=Budget(), day=Budget())
+
+    async def _task_in(self, step: Step, state: TaskState) -> str | None:
+        """A task in this state, as soon as there is one."""
+        deadline = self._world.now + PATIENCE_SECONDS
+        while not (names := self._world.board.in_state(state)) and self._world.now < deadline:
+            await self._sleep(1.0)
+        name = self._chance.pick(sorted(names), "task", step.do, step.at) if names else None
+        self._world.note("user", f"{step.do} {name}")
+        return name
+
+    async def _do_stop_task(self, step: Step) -> None:
+        """Stop a task, and retry it after the step's seconds."""
+        name = await self._task_in(step, TaskState.CLAIMED)
+        if name and await self._person.step(self._board.stop, name, "that is the wrong way"):
+            await self._sleep(step.seconds)
+            if self._world.board.tasks[name].state == TaskState.STUCK:
+                await self._person.step(self._board.reopen, name, "try another way")
+
+    async def _do_pause_agents(self, step: Step) -> None:
+        self._world.note("user", f"pauses the agents {step.with_}")
+        await self._person.step(self._board.pause, now=step.with_["now"])
+        await self._sleep(step.seconds)
+        await self._person.step(self._board.resume)
+
+    async def _do_message(self, step: Step) -> None:
+        """Send a message at once, or just when a program has ended, so that it races with the submission."""
+        name = await self._task_in(step, TaskState.CLAIMED)
+        while step.with_["late"] and any(run.is_running and run.task == name for run in self._world.runs):
+            await asyncio.sleep(0.25)
+        if name:
+            await self._person.step(self._board.message, name, f"Mind point {next(self._texts)}.")
+
+    async def _do_comment(self, step: Step) -> None:
+        if name := await self._task_in(step, TaskState.DONE):
+            comments = [LineComment(name, 1, f"Rename thing {next(self._texts)}.", "line 1")]
+            commit = self._world.board.tasks[name].commit
+            await self._person.step(self._board.judge, name, commit, REJECT, "see my comment", comments=comments)
+
+    async def _do_budget(self, step: Step) -> None:
+        self._world.note("user", f"sets the budget of a {step.to}: {step.with_}")
+        await self._person.step(self._board.set_budgets, **{step.to: Budget(**step.with_)})
+
+    def _notice_requests(self) -> None:
+        for name, task in self._world.board.tasks.items():
+            if (request := task.open_request) and request.text not in self._noticed:
+                self._noticed.add(request.text)
+                self._start(self._answer(name, task.claims, request))
+
+    async def _answer(self, name: str, attempt: int, request: AgentRequest) -> None:
+        await self._sleep(self._chance.between(*ANSWER_SECONDS, "answer after", request.text))
+        answer = self._world.answers[request.text] = self._chance.pick(request.choices, "answer", request.text).id
+        await self._person.step(self._board.answer_request, name, attempt, request.number, answer)

@@ -1,0 +1,258 @@
+"""The guarantees about budgets, the pause and a person's steering, as checks.
+
+They run after every entry of the log, at the start of every program, and each second while one runs. They do their own
+arithmetic, so that a fault in ``swoosh.budgets`` cannot hide itself.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+
+from chaos.simulation.agents.checks import NOTICE_SECONDS, attempt_of
+from chaos.simulation.agents.git import lines
+from chaos.simulation.agents.repository import FakeWorkspace
+from chaos.simulation.agents.truth import Guarantee, ProgramRun, World
+from chaos.simulation.plan import Http
+from swoosh.client.tasks import Seen
+from swoosh.hlc import time_text
+from swoosh.state import AttemptCause, AttemptRole, BoardTask, Budget, ProjectUsage, TaskState, Usage
+from swoosh.wal import WalRecord
+
+REACTION_SECONDS, OVERSHOOT_SECONDS = 2.0, 6.0
+"""Without faults, a program gets a person's word so soon, and is stopped so soon after it has told usage beyond a
+budget. The manual says about one and about five."""
+RECORD_SECONDS = 10.0
+"""Without faults, an attempt or a review is recorded so soon after its program has ended."""
+STOPPED_BY_BUDGET, RESUMED = "program stopped by a budget", "stopped work resumed"
+_FREE = (AttemptCause.STOPPED, AttemptCause.PAUSE, AttemptCause.BUDGET)
+
+Amount = Counter[str]
+"""Tokens and money."""
+Duty = tuple[Guarantee, str, float]
+"""What should happen to a running program, and within how many seconds."""
+
+
+class SteeringChecks:
+    """The checks of one run. ``broken`` notes a violation."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None]) -> None:
+        self._world, self._broken = world, broken
+        self._is_lossy = world.context.plan.http != Http()
+        self._closed_since: dict[str, float] = {}
+        """Since when nothing may begin for each task."""
+        self._claim_ended: dict[tuple[str, int], float] = {}
+        self._messages_at_claim: dict[tuple[str, int], int] = {}
+        self._uncounted: list[ProgramRun] = []
+        """The runs whose usage has not been looked for in the log yet."""
+        self._counted: dict[str, Amount] = {}
+        self.counts: Counter[str] = Counter()
+        world.on_run.append(self._on_run)
+        world.on_answer = self._on_answer
+        for clone in world.clones:
+            clone.on_review = self._on_review
+
+    def on_entry(self, before: Seen, usage_before: ProjectUsage, records: Sequence[WalRecord]) -> None:
+        """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
+        world, now_ms = self._world, records[0].timestamp // 1000
+        for name, new in world.board.tasks.items():
+            old = before.tasks.get(name, new)
+            if new.claims > old.claims:
+                self._messages_at_claim[name, new.claims] = new.messages_sent
+                if len(records) == 1 and (why := _why_closed(before, usage_before, old, now_ms)):
+                    self._broken(Guarantee.BUDGETS, f"{new.agent} has claimed {name}, although {why}")
+            if old.state == TaskState.CLAIMED and (new.state, new.claims) != (old.state, old.claims):
+                self._on_claim_ended(name, old, new)
+            if new.used != old.used and not _used(new) <= _sum(run.usage() for run in self._runs(name)):
+                self._broken(Guarantee.BUDGETS, f"{name} is charged {dict(_used(new))}, more than its agents have told")
+            if _why_closed(world.board, world.usage, new, now_ms):
+                self._closed_since.setdefault(name, world.now)
+            else:
+                self._closed_since.pop(name, None)
+        of_tasks = _sum(task.used.usage for task in world.board.tasks.values() if task.used)
+        of_days = _sum(day.usage for day in world.usage.days.values())
+        if not of_tasks == of_days == _amount(world.usage.total.usage):
+            self._broken(Guarantee.BUDGETS, f"tasks have used {of_tasks}, days {of_days}, all {world.usage.total}")
+
+    def _on_claim_ended(self, name: str, old: BoardTask, new: BoardTask) -> None:
+        self._claim_ended[name, old.claims] = self._world.now
+        runs = self._runs(name, old.claims)
+        if new.state in (TaskState.DONE, TaskState.ACCEPTED) and runs:
+            for message in old.messages or ():
+                if not any(message.text in run.heard for run in runs):
+                    self._broken(Guarantee.STEERING, f"{name} is submitted, but {old.agent} has missed {message.text}")
+        attempt = attempt_of(new, old.claims)
+        if attempt and attempt.cause == AttemptCause.BUDGET and runs and runs[-1].was_stopped:
+            self.counts[STOPPED_BY_BUDGET] += 1
+
+    # --- when a program starts ----------------------------------------------------------------------------------------
+
+    def _on_run(self, run: ProgramRun) -> None:
+        task = self._world.board.tasks[run.task]
+        self._uncounted.append(run)
+        self._look_at(run, {})
+        if run.role is AttemptRole.WORK:
+            self._check_prompt(run, task, run.number, self._messages_at_claim.get((run.task, run.number), 0))
+            if len(self._runs(run.task, run.number)) > 1:
+                self.counts["follow-up run"] += 1
+            else:
+                self._check_resumed(run, task)
+        elif (task.state, task.commit) == (TaskState.DONE, run.base):
+            self._check_prompt(run, task, task.claims, task.messages_sent)
+
+    def _on_review(self, workspace: FakeWorkspace) -> None:
+        world, name = self._world, workspace.task
+        task = world.board.tasks[name]
+        why = _why_closed(world.board, world.usage, task, world.now_ms) if task.commit == workspace.base else None
+        if why and self._is_overdue(self._closed_since.get(name, world.now), REACTION_SECONDS):
+            self._broken(Guarantee.BUDGETS, f"{workspace.agent.name} begins to review {name}, although {why}")
+
+    def _check_prompt(self, run: ProgramRun, task: BoardTask, attempt: int, messages: int) -> None:
+        """It has the messages so far, and the comments of the verdict before this attempt."""
+        verdicts = [each for each in task.past_verdicts or () if each.attempt < attempt]
+        texts = [each.text for each in task.messages or () if each.number <= messages]
+        texts += [comment.text for last in verdicts[-1:] for comment in last.comments]
+        if missing := [text for text in texts if text not in run.heard]:
+            self._broken(Guarantee.STEERING, f"the prompt of {run.agent} for {run.task} lacks {missing}")
+
+    def _check_resumed(self, run: ProgramRun, task: BoardTask) -> None:
+        """Without faults, the workspace has all that the attempt before had written when it was stopped."""
+        before, ended = self._runs(run.task, run.number - 1), attempt_of(task, run.number - 1)
+        if not before or ended is None or ended.cause not in _FREE:
+            return
+        last = before[-1]
+        if last.life.is_alive and last.was_stopped and self._is_calm_since(last.began):
+            self.counts[RESUMED] += 1
+            if missing := sorted(set(last.written) - {line for text in run.files.values() for line in lines(text)}):
+                self._broken(Guarantee.STEERING, f"{run.agent} goes on with {run.task} without {missing}")
+        elif last.is_running and self._is_calm_since(last.began):
+            self._broken(Guarantee.STEERING, f"{run.agent} goes on with {run.task} before {last.agent} has stopped")
+
+    # --- while a program runs -----------------------------------------------------------------------------------------
+
+    def _look_at(self, run: ProgramRun, due_since: dict[Duty, float]) -> None:
+        world = self._world
+        if not run.is_running or run.was_stopped:
+            return
+        due_since = {duty: due_since.get(duty, world.now) for duty in self._duties(run)}
+        for (guarantee, what, seconds), since in due_since.items():
+            if self._is_overdue(since, seconds):
+                self._broken(guarantee, f"for {world.now - since:.0f} s, {run.agent} at {run.task} {what}")
+        world.context.clock.call_later(1.0, partial(self._look_at, run, due_since))
+
+    def _on_answer(self, request: str, answer: str) -> None:
+        if answer != (given := self._world.answers.get(request)):
+            self._broken(Guarantee.STEERING, f"'{request}' is answered with {answer}, but the person said {given}")
+
+    def _duties(self, run: ProgramRun) -> Iterator[Duty]:
+        rules, task = self._world.board.rules, self._world.board.tasks[run.task]
+        is_work = run.role is AttemptRole.WORK
+        if task.state == TaskState.DROPPED or (is_work and (run.task, run.number) in self._claim_ended):
+            yield Guarantee.ONE_OWNER, "has not been stopped, although its task is gone", REACTION_SECONDS
+            return
+        if rules.paused and rules.paused.now:
+            yield Guarantee.BUDGETS, "has not been stopped for the pause", REACTION_SECONDS
+        if budget := self._spent_budget(run, task):
+            yield Guarantee.BUDGETS, f"has been over the {budget}'s budget", OVERSHOOT_SECONDS
+        elif is_work and not rules.paused:
+            for message in (task.messages or ()) if run.life.takes_messages else ():
+                if message.text not in run.heard:
+                    yield Guarantee.STEERING, f"has not been told {message.text}", REACTION_SECONDS
+            if task.request and task.request.text == run.asks and task.request.answer:
+                yield Guarantee.STEERING, "has not had its answer", REACTION_SECONDS
+
+    def _spent_budget(self, run: ProgramRun, task: BoardTask) -> str | None:
+        """Which budget is spent, by the log and by what this program and all running attempts have told."""
+        world, rules = self._world, self._world.board.rules
+        if rules.task_budget and _is_spent(rules.task_budget, _against_budget(task) + self._unreported(run)):
+            return "task"
+        if not rules.day_budget:
+            return None
+        running = (each for each in world.runs if each is run or (each.is_running and each.role is AttemptRole.WORK))
+        today = sum(map(self._unreported, running), _used_today(world.usage, world.now_ms))
+        return "day" if _is_spent(rules.day_budget, today) else None
+
+    def _unreported(self, run: ProgramRun) -> Amount:
+        """What this program, and the earlier runs of its attempt, have told their driver and the log lacks."""
+        if run.role is AttemptRole.REVIEW:
+            return _amount(run.usage())
+        if (run.task, run.number) in self._claim_ended:
+            return Counter()
+        told = _sum(each.usage() for each in self._runs(run.task, run.number))
+        return told - _amount(self._world.board.tasks[run.task].so_far or Usage())
+
+    def _is_overdue(self, since: float, seconds: float) -> bool:
+        """Whether so many seconds have passed. After faults, agents get more time."""
+        return self._world.calm_seconds(since) > (seconds if self._is_calm_since(since) else NOTICE_SECONDS)
+
+    def _is_calm_since(self, moment: float) -> bool:
+        """Whether no request was lost, and no fault or its aftermath has delayed anything, since that moment."""
+        until = self._world.troubled_until
+        return not self._is_lossy and (not until or moment > until + NOTICE_SECONDS)
+
+    # --- after a program has ended ------------------------------------------------------------------------------------
+
+    def now_and_then(self) -> None:
+        """All that a program has told is in the log soon after its end, unless its pool has died."""
+        for run in list(self._uncounted):
+            ended = run.ended if run.role is AttemptRole.REVIEW else self._claim_ended.get((run.task, run.number))
+            if ended is not None and run.ended is not None and self._is_overdue(max(ended, run.ended), RECORD_SECONDS):
+                self._uncounted.remove(run)
+                if run.life.is_alive:
+                    self._check_counted(run)
+
+    def _check_counted(self, run: ProgramRun) -> None:
+        task = self._world.board.tasks[run.task]
+        counted = self._counted[run.task] = self._counted.get(run.task, Counter()) + _amount(run.usage())
+        if not counted <= _used(task):
+            self._broken(Guarantee.BUDGETS, f"{run.task} is charged {dict(_used(task))}, less than {dict(counted)}")
+        attempt = attempt_of(task, run.number) if run.role is AttemptRole.WORK else None
+        told = [each.usage() for each in self._runs(run.task, run.number)]
+        is_unknown = all(each == Usage() for each in told)
+        if attempt and (_amount(attempt.usage), attempt.usage == Usage()) != (_sum(told), is_unknown):
+            self._broken(Guarantee.BUDGETS, f"attempt {run.number} at {run.task} has {attempt.usage}, but told {told}")
+
+    def _runs(self, task: str, attempt: int | None = None) -> list[ProgramRun]:
+        """All runs for a task, or those of one attempt at it."""
+        runs = (run for run in self._world.runs if run.task == task)
+        return [run for run in runs if attempt is None or (run.role, run.number) == (AttemptRole.WORK, attempt)]
+
+
+def is_day_spent(board: Seen, usage: ProjectUsage, now_ms: int) -> bool:
+    """Whether the log has as much usage for this day as its budget allows."""
+    return bool(board.rules.day_budget and _is_spent(board.rules.day_budget, _used_today(usage, now_ms)))
+
+
+def _why_closed(board: Seen, usage: ProjectUsage, task: BoardTask, now_ms: int) -> str | None:
+    """Why no attempt and no review may begin for this task."""
+    if board.rules.paused:
+        return "the agents are paused"
+    if board.rules.task_budget and _is_spent(board.rules.task_budget, _against_budget(task)):
+        return "its budget is spent"
+    return "the day's budget is spent" if is_day_spent(board, usage, now_ms) else None
+
+
+def _amount(usage: Usage) -> Amount:
+    return Counter(tokens=(usage.input_tokens or 0) + (usage.output_tokens or 0), micros=usage.cost_micros or 0)
+
+
+def _sum(usages: Iterable[Usage]) -> Amount:
+    return sum(map(_amount, usages), Counter())
+
+
+def _used(task: BoardTask) -> Amount:
+    return _amount(task.used.usage if task.used else Usage())
+
+
+def _against_budget(task: BoardTask) -> Amount:
+    return _used(task) - _amount(task.budget_start or Usage())
+
+
+def _used_today(usage: ProjectUsage, now_ms: int) -> Amount:
+    return _sum(total.usage for day, total in usage.days.items() if time_text(now_ms).startswith(day))
+
+
+def _is_spent(budget: Budget, used: Amount) -> bool:
+    limits = {"tokens": budget.tokens, "micros": budget.cost_micros}
+    return any(limit and used[figure] >= limit for figure, limit in limits.items())
