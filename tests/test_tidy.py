@@ -178,8 +178,8 @@ PLACES = (
     Place(
         thing="YAML",
         names="yaml",
-        homes=("swoosh/chart.py",),
-        advice="let chart.py read it",
+        homes=("swoosh/chart.py", "cluster/agents/plans/front_matter.py"),
+        advice="let chart.py read it; only the front matter of other tools' files has a reader of its own",
     ),
     Place(
         thing="the error of decoding",

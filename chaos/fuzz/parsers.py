@@ -22,7 +22,9 @@ import swoosh
 from chaos.workload import receipts
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
-from cluster.agents.plans import checklist
+from cluster.agents.plans.reading import parse_plan
+from cluster.agents.policy.plan import PlanError
+from cluster.agents.policy.plan_validation import validate
 from cluster.agents.receipts.audit import Demands, History, audit
 from cluster.agents.receipts.format import TRAILER, VERSION, Commit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import audit_lines
@@ -265,9 +267,16 @@ PARSERS = {
         not_after, lambda: [b"-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"], (ValueError,)
     ),
     "list of tasks": Parser(
-        _text(lambda text: checklist.new_tasks(checklist.open_items(text), ())),
-        lambda: [b"# Plan\n\n- [ ] one: write it\n  more\n- [x] two\n\n1. [ ] three (after: one)\n"],
-        (ValueError,),
+        _text(lambda text: validate([parse_plan(text, "plan")])),
+        lambda: [
+            b"# Plan\n\n- [ ] one {#a files=x.py}\n  more\n  - [x] two\n\n1. [ ] three {#c after=a priority=1}\n",
+            b"## Phase 1\n- [ ] T001 [P] one in a/b.py\n- [ ] T002 two (depends on T001)\n\nT001 blocks T002\n",
+            b'- [-] 1. one\n- [ ]* 1.1 two\n```json\n{"waves": [{"tasks": ["1.1"]}]}\n```\n',
+            b"---\nid: task-1\ntitle: 'one'\nstatus: To Do\nlabels: [a]\ndependencies: []\n---\n- [ ] #1 two\n",
+            b'{"master": {"tasks": [{"id": 1, "title": "one",\n"subtasks": [{"id": 1, "title": "two"}]}]}}',
+            b'{"id":"a","title":"one"}\n{"id":"b","title":"two","dependencies":[{"depends_on_id":"a"}]}\n',
+        ],
+        (PlanError,),
     ),
     "commit with a receipt": Parser(lambda data: _audited(parse_commit(COMMIT, data)), _merge_commits),
     "body of a receipt": Parser(

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.agents.plans.checklist import open_items
+from cluster.agents.plans import first_notation
+from cluster.agents.plans.markdown import Document
 from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.task_ids import name_of
@@ -28,20 +29,20 @@ def plan_of(markdown: str) -> Plan:
         NoPlan: no item is open, two have the same name, one is too long or has a broken mark, or there are too many.
     """
     tasks: dict[str, str] = {}
-    try:
-        items = list(open_items(markdown))
-    except ValueError as error:
-        raise NoPlan(str(error)) from None
-    for item in items:
-        name = name_of(item.name)
-        if name in tasks:
+    for box in filter(first_notation.is_open, Document(markdown, "the brief").checkboxes):
+        written, title = first_notation.name_and_title(box)
+        name = name_of(written)
+        if mark := first_notation.broken_mark(box):
             raise NoPlan(
-                f"two open items are called {name}: {tasks[name]!r} and {item.title!r}; mark one with {{#name}}"
+                f"the item {title[:80]!r} has the mark {mark[:80]}, which cannot be read; write one, such as "
+                "{#name after=first,second}, or put text that is no mark into `backticks`"
             )
-        if len(item.title) > limits.TEXT_CHARS_MAX:
+        if name in tasks:
+            raise NoPlan(f"two open items are called {name}: {tasks[name]!r} and {title!r}; mark one with {{#name}}")
+        if len(title) > limits.TEXT_CHARS_MAX:
             longest = limits.TEXT_CHARS_MAX
-            raise NoPlan(f"the item {name} has {len(item.title)} characters; write at most {longest} in its paragraph")
-        tasks[name] = item.title
+            raise NoPlan(f"the item {name} has {len(title)} characters; write at most {longest} in its paragraph")
+        tasks[name] = title
     if not tasks:
         raise NoPlan("the brief has no open item: a line like `- [ ] Do this`")
     if len(tasks) > limits.TASKS_MAX:

@@ -1,0 +1,160 @@
+"""Turns the order that a plan implies into dependencies.
+
+A parent comes after its parts, its parts wait for what it waits for, and a reader may say that an item follows others.
+Dependencies that the plan states win over all of that: an implied order never makes a circle.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.text import listed
+from swoosh import limits
+
+_ANCESTORS_MAX = 50
+_AFTER_PARTS = "The parts of this task are tasks of their own, and come first. Do what they have left open."
+
+
+@dataclass(slots=True)
+class Draft:
+    """An item with only its stated dependencies, the id of its parent, and the ids of the items that it follows."""
+
+    item: PlanItem
+    parent: str | None = None
+    follows: tuple[str, ...] = ()
+
+
+def ordered_plan(name: str, plan_format: PlanFormat, drafts: Sequence[Draft], notes: Iterable[Note]) -> Plan:
+    """The plan whose items have all their dependencies. Of two drafts with one id, an open one is ordered.
+
+    Raises:
+        PlanError: parents form a circle.
+    """
+    by_id = {each.item.id: each for each in sorted(reversed(drafts), key=lambda each: each.item.is_open)}
+    by_id = {each.item.id: each for each in drafts if by_id[each.item.id] is each}
+    items, notes = {key: each.item for key, each in by_id.items()}, list(notes)
+    ancestors = {key: _ancestors(each, by_id) for key, each in by_id.items()}
+    inherited = {key: _inherited(key, items, ancestors) for key in items}
+    notes += _defer(items, {key: (*item.after, *inherited[key], *ancestors[key]) for key, item in items.items()})
+    parts: dict[str, list[str]] = {}
+    for key, above in ancestors.items():
+        if above:
+            parts.setdefault(above[0], []).append(key)
+    implied = {key: (*inherited[key], *each.follows, *parts.get(key, ())) for key, each in by_id.items()}
+    if any(implied.values()):
+        notes += _add_implied(items, implied)
+    for key, own in parts.items():
+        if not set(own).isdisjoint(items[key].after):
+            items[key] = replace(items[key], text=f"{items[key].text}\n\n{_AFTER_PARTS}".lstrip())
+    ordered = tuple(items[each.item.id] if by_id[each.item.id] is each else each.item for each in drafts)
+    return Plan(name, plan_format, ordered, tuple(sorted(notes, key=lambda note: (note.file, note.line or 0))))
+
+
+def follow_in_groups(groups: Iterable[Sequence[Draft]]) -> None:
+    """Let the drafts of each group follow all those of the group before."""
+    before: tuple[str, ...] = ()
+    for group in filter(None, groups):
+        for draft in group:
+            draft.follows += before
+        before = tuple(draft.item.id for draft in group)
+
+
+def _ancestors(draft: Draft, drafts: Mapping[str, Draft]) -> list[str]:
+    """The ids of its parent, its parent's parent and so on."""
+    found, item = list[str](), draft.item
+    while draft.parent and draft.parent in drafts:
+        found.append(draft.parent)
+        draft = drafts[draft.parent]
+        if len(found) > _ANCESTORS_MAX:
+            cause = f"the parents of {item.id} form a circle, or are more than {_ANCESTORS_MAX}; remove one of them"
+            raise PlanError(item.file, item.line, cause)
+    return found
+
+
+def _inherited(key: str, items: Mapping[str, PlanItem], ancestors: Mapping[str, list[str]]) -> list[str]:
+    """What the ancestors of an item wait for, except for their own parts."""
+    return [name for above in ancestors[key] for name in items[above].after if above not in ancestors.get(name, ())]
+
+
+def _defer(items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]) -> list[Note]:
+    """Defer the open items that need a deferred one, since the board would never let them begin."""
+    deferred, notes = [key for key, item in items.items() if item.state is ItemState.DEFERRED], list[Note]()
+    needed_by: dict[str, list[str]] = {}
+    for key, names in needs.items() if deferred else ():
+        for name in names:
+            needed_by.setdefault(name, []).append(key)
+    while deferred:
+        name = deferred.pop()
+        for item in (items[key] for key in needed_by.get(name, ()) if items[key].is_open):
+            items[item.id] = replace(item, state=ItemState.DEFERRED)
+            deferred.append(item.id)
+            notes.append(Note(item.file, item.line, f"{item.id} is left out until {name} is open or done"))
+    return notes
+
+
+def _add_implied(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]]) -> list[Note]:
+    """Add the implied dependencies to the stated ones.
+
+    Items that both kinds together would put into a circle take one place in the implied order. An item that is not open
+    passes on the open items before it, so that ticking off an item in the middle does not cut the order in two.
+    """
+    graph = {key: (*item.after, *implied[key]) for key, item in items.items()}
+    stands_for: dict[str, Sequence[str]] = {}
+    notes = []
+    for group in _strong_components(graph):
+        members = set(group)
+        before = implied[group[0]] if len(group) == 1 else [name for key in group for name in graph[key]]
+        added = [
+            *dict.fromkeys(each for name in before if name not in members for each in stands_for.get(name, [name]))
+        ]
+        are_open = [items[key] for key in group if items[key].is_open]
+        if len(are_open) > 1 and any(not members.isdisjoint(implied[key]) for key in group):
+            first, names = are_open[0], listed([item.id for item in are_open], 5)
+            text = f"the dependencies of {names} contradict their places in the plan; the dependencies count"
+            notes.append(Note(first.file, first.line, text))
+        for item in (items[key] for key in group):
+            room = max(limits.DEPENDENCIES_MAX - len(item.after), 0)
+            if len(added) > room and item.is_open:
+                text = (
+                    f"{item.id} waits only for the last {room} of the {len(added):,} items before it; a task may have"
+                )
+                notes.append(Note(item.file, item.line, f"{text} {limits.DEPENDENCIES_MAX} dependencies"))
+            after = dict.fromkeys((*item.after, *added[max(len(added) - room, 0) :]))
+            items[item.id] = replace(item, after=tuple(after))
+        passed_on = (
+            () if are_open else (name for name in items[group[0]].after if name in items and items[name].is_open)
+        )
+        stands_for.update(dict.fromkeys(group, (*passed_on, *group)))
+    return notes
+
+
+def _strong_components(graph: Mapping[str, Sequence[str]]) -> Iterator[list[str]]:
+    """The sets of nodes that all reach each other, each after those that it reaches: Tarjan's algorithm, as a loop."""
+    position = {key: number for number, key in enumerate(graph)}
+    lowest, stack, finished = dict[str, int](), list[str](), len(graph)
+    for root in graph:
+        path = [] if root in lowest else [(root, len(stack), iter(graph[root]))]
+        while path:
+            node, depth, edges = path[-1]
+            if node not in lowest:
+                lowest[node] = depth
+                stack.append(node)
+            for other in edges:
+                if other in lowest:
+                    lowest[node] = min(lowest[node], lowest[other])
+                elif other in graph:
+                    path.append((other, len(stack), iter(graph[other])))
+                    break
+            else:
+                path.pop()
+                if lowest[node] == depth:
+                    group = sorted(stack[depth:], key=position.__getitem__)
+                    del stack[depth:]
+                    lowest.update(dict.fromkeys(group, finished))
+                    yield group
+                elif path:
+                    lowest[path[-1][0]] = min(lowest[path[-1][0]], lowest[node])

@@ -1,0 +1,156 @@
+"""Reads the ``tasks.md`` of GitHub's Spec Kit: ``- [ ] T012 [P] [US1] Create the model in src/cart.py``.
+
+The order is that of Spec Kit's own ``implement`` command: phase by phase and item by item, except that neighbours with
+``[P]`` run side by side.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby
+
+from msgspec.structs import replace
+
+from cluster.agents.plans.markdown import Checkbox, Document
+from cluster.agents.plans.marks import PRIORITIES
+from cluster.agents.plans.notation import phase_name, phase_of, read_item
+from cluster.agents.plans.numbered import enclosing_task, feature_of, numbered_item, parts_of
+from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
+from cluster.agents.policy.plan import Note, Plan, PlanError, PlanFormat
+from cluster.agents.policy.text import short_line
+from swoosh.state import PRIORITY_NORMAL
+
+_NUMBER = r"T\d{3,5}(?:[a-z]|[.-]\d{1,2})?\b"
+_TAGS = r"(?:[\s*`]*+\[[A-Z][\w, +/-]{0,20}\](?!\()[*`]*+)*"
+_HEAD = re.compile(
+    rf"(?P<before>{_TAGS})[\s*`\[]*+(?P<number>{_NUMBER})[*`\]:.]*+(?P<tags>{_TAGS})(?:\s*+[—–:-]\s)?\s*"
+)
+_RANGE = re.compile(rf"({_NUMBER})(?:\s*(?:[-–—]|\.\.+|to|through)\s*({_NUMBER}))?")
+_NUMBERS = rf"[\s*`(\[]{{0,8}}(?:tasks? )?{_NUMBER}(?>(?:(?:[\s*`,&+/–—-]|\.\.|and\b|to\b|through\b)+{_NUMBER})*)"
+_DEPENDS = r"(?i:depends(?: on| upon)?|dependent on|dependenc(?:y|ies)|deps|blocked by)[*:]*+"
+_STATED = re.compile(rf"\b{_DEPENDS}({_NUMBERS})")
+_HINTED = re.compile(rf"\b(?i:after|requires|needs)[*:]*+({_NUMBERS})")
+_IN_WORDS = re.compile(r"\((?i:depends on)[^()]*\)")
+_RELATION = re.compile(
+    rf"(?P<left>{_NUMBERS})[\s*`):]*+"
+    rf"(?=(?:(?P<first>blocks?|before|must complete before|→|->)|{_DEPENDS}|requires?|after)(?P<right>{_NUMBERS}))"
+    r"|" + _NUMBERS
+)
+_PRIORITY = re.compile(r"Priority:? *(P\d)", re.IGNORECASE)
+_INTRODUCTION_CHARS = 1_000
+
+
+def is_spec_kit(document: Document) -> bool:
+    """Whether the items are numbered from T001: any of them in ``specs/NAME/tasks.md``, and half of them elsewhere."""
+    numbers = [found["number"] for box in document.checkboxes if (found := _HEAD.match(box.paragraph))]
+    if numbers and re.search(r"(?:^|/)specs/[^/]+/tasks\.md$", document.name):
+        return True
+    outermost = sum(box.parent is None for box in document.checkboxes)
+    return any(number.startswith("T0") for number in numbers) and 2 * len(numbers) >= outermost
+
+
+def read_spec_kit(document: Document) -> Plan:
+    """Raises PlanError if an item depends on a number that the list lacks."""
+    notes = list(document.missed_checkboxes())
+    tasks = _tasks(document, notes)
+    drafts = {box: _draft(document, box, tasks, notes) for box in tasks}
+    numbers = _Numbers({head["number"]: drafts[box] for box, head in tasks.items() if head})
+    for box, draft in drafts.items():
+        parent = enclosing_task(box, tasks)
+        draft.parent = drafts[parent].item.id if parent else None
+        _add_dependencies(draft, f"{box.paragraph}\n{document.text_below(box, parts_of(box, tasks))}", numbers, notes)
+    parts_first = sorted(tasks, key=lambda box: (box.body.stop, -box.line))
+    groups = groupby(parts_first, lambda box: (box.headings, box.parent) if _is_parallel(tasks[box]) else box)
+    follow_in_groups([drafts[box] for box in group] for _, group in groups)
+    notes += _add_relations(document, numbers)
+    return ordered_plan(document.name, PlanFormat.SPEC_KIT, list(drafts.values()), notes)
+
+
+class _Numbers:
+    """The items that have a number, in the order of the file."""
+
+    def __init__(self, drafts: Mapping[str, Draft]) -> None:
+        self._drafts = list(drafts.values())
+        self._positions = {number: position for position, number in enumerate(drafts)}
+
+    def unknown(self, text: str) -> list[str]:
+        return [number for number in re.findall(_NUMBER, text) if number not in self._positions]
+
+    def named(self, text: str) -> Iterator[Draft]:
+        """The items that a text such as "T002, T004-T007" names."""
+        for first, last in _RANGE.findall(text):
+            ends = [self._positions[number] for number in (first, last) if number in self._positions]
+            yield from self._drafts[min(ends) : max(ends) + 1] if ends else ()
+
+
+def _tasks(document: Document, notes: list[Note]) -> dict[Checkbox, re.Match[str] | None]:
+    """The checkboxes that are tasks. One without a number must stand in a phase or among numbered ones."""
+    heads = {box: _HEAD.match(box.paragraph) for box in document.checkboxes}
+    sections = {box.headings[-1].line if box.headings else 0 for box, head in heads.items() if head}
+    tasks = dict[Checkbox, re.Match[str] | None]()
+    for box, head in heads.items():
+        is_among_tasks = (box.headings[-1].line if box.headings else 0) in sections or phase_of(box)
+        if head or (is_among_tasks and not enclosing_task(box, tasks)):
+            tasks[box] = head
+        elif box.symbol == " " and not enclosing_task(box, tasks):
+            text = f"{short_line(box.paragraph, 60)!r} is left out: it is in no phase, and has no number such as T001"
+            notes.append(Note(document.name, box.line, text))
+    return tasks
+
+
+def _draft(document: Document, box: Checkbox, tasks: Mapping[Checkbox, object], notes: list[Note]) -> Draft:
+    parsed = read_item(document, box, parts_of(box, tasks), notes)
+    phase = phase_of(box) or (box.headings[-1] if box.headings and box.headings[-1].level > 1 else None)
+    name, title, source = parsed.item.id, parsed.item.title, f"This is a task of {document.name}."
+    if head := _HEAD.match(title):
+        tags = [tag for tag in re.findall(r"\[(.*?)\]", head["before"] + head["tags"]) if tag != "P"]
+        name, title = f"{feature_of(document.name) or ''} {head['number']}", title[head.end() :]
+        title = title.replace("**", "", title.count("**") % 2)
+        source = f"This is {head['number']} of {document.name}{f''', for {', '.join(tags)}''' if tags else ''}."
+    introduction = "\n\n".join(phase.paragraphs)[:_INTRODUCTION_CHARS] if phase else ""
+    item = numbered_item(parsed, name, title, source, introduction and f"About its phase:\n\n{introduction}")
+    if phase:
+        stated = _PRIORITY.search(phase.title) if item.priority == PRIORITY_NORMAL else None
+        priority = PRIORITIES.get(stated[1].lower(), PRIORITIES["lowest"]) if stated else item.priority
+        item = replace(item, phase=phase_name(phase.title), priority=priority)
+    return Draft(item)
+
+
+def _is_parallel(head: re.Match[str] | None) -> bool:
+    return head is not None and "[P]" in head[0]
+
+
+def _add_dependencies(draft: Draft, text: str, numbers: _Numbers, notes: list[Note]) -> None:
+    """Read "depends on T002". Since "after T002" may be mere prose, it counts only if that item comes earlier."""
+    item = draft.item
+    stated = " , ".join(_STATED.findall(text))
+    if item.is_open and (unknown := numbers.unknown(stated)):
+        cause = f"{item.id} depends on {unknown[0]}, which is not in this list; correct the number, or add that task"
+        raise PlanError(item.file, item.line, cause)
+    if after := [other.item.id for other in numbers.named(stated) if other is not draft]:
+        draft.item = replace(item, after=tuple(dict.fromkeys([*item.after, *after])))
+    draft.follows += _earlier(draft, list(numbers.named(" , ".join(_HINTED.findall(text)))))
+    if item.is_open and not stated and (words := _IN_WORDS.search(text)):
+        sentence = f"{short_line(words[0], 80)} names no task, so {item.id} waits only for the items before it"
+        notes.append(Note(item.file, item.line, sentence))
+
+
+def _add_relations(document: Document, numbers: _Numbers) -> Iterator[Note]:
+    """Follow sentences outside of the items, such as "T008 blocks T009", as far as they agree with the order."""
+    for line, text in document.prose():
+        for found in (each for each in _RELATION.finditer(text) if each["left"]):
+            left, right = list(numbers.named(found["left"])), list(numbers.named(found["right"]))
+            first, later = (left, right) if found["first"] else (right, left)
+            earlier = [_earlier(draft, first) for draft in later]
+            for draft, names in zip(later, earlier, strict=True):
+                draft.follows += names
+            if any(len(names) < len(first) for names in earlier):
+                sentence = (
+                    "this contradicts the order of the items, which counts; move them, or add `(depends on T001)`"
+                )
+                yield Note(document.name, line, sentence)
+
+
+def _earlier(draft: Draft, others: Sequence[Draft]) -> tuple[str, ...]:
+    return tuple(other.item.id for other in others if (other.item.line or 0) < (draft.item.line or 0))

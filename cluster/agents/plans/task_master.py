@@ -1,0 +1,80 @@
+"""Reads the ``tasks.json`` of Task Master: ``{"master": {"tasks": [...]}}``, or the older ``{"tasks": [...]}``.
+
+Each tag numbers its tasks from 1, so an id begins with the tag: subtask 2 of task 1 is ``master-1-2``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from cluster.agents.plans.notation import phase_name
+from cluster.agents.plans.ordering import Draft, ordered_plan
+from cluster.agents.plans.records import Record, check_distinct, joined, unread_fields
+from cluster.agents.policy.plan import Note, Plan, PlanFormat, PlanItem
+from swoosh.task_ids import task_id
+
+_DEFAULT_TAG = "master"
+_IGNORED = "parentId parentTaskId complexity recommendedSubtasks expansionPrompt previousStatus metadata assignee type"
+
+
+def tags_of(top: Record) -> dict[str, Record]:
+    """The tags of a file. There are none if it is not Task Master's."""
+    tags = {name: each for name, each in top.fields.items() if isinstance(each, Record) and "tasks" in each.fields}
+    return {_DEFAULT_TAG: top, **tags} if isinstance(top.fields.get("tasks"), list) else tags
+
+
+def read_task_master(top: Record) -> Plan:
+    """All tags are read. A task that was copied to another tag, with its number and title, is one task."""
+    drafts, notes, records = list[Draft](), list[Note](), list[Record]()
+    first_tags: dict[tuple[str, str], str] = {}
+    for position, (tag, content) in enumerate(tags_of(top).items()):
+        tasks = content.records("tasks")
+        if tasks and position and drafts:
+            notes.append(content.note(f"the tasks of the tag {tag[:40]!r} are read too, and wait for no other tag"))
+        owners = [first_tags.setdefault((task.required("id"), task.required("title")), tag) for task in tasks]
+        prefixes = {task.required("id"): task_id(owner) for task, owner in zip(tasks, owners, strict=True)}
+        for task, owner in zip(tasks, owners, strict=True):
+            if owner == tag:
+                drafts += _drafts(task, tag, prefixes, notes)
+                records += [task, *task.records("subtasks")]
+            else:
+                notes.append(task.note(f"this task is left out, because the tag {owner[:40]!r} has it too"))
+    check_distinct([draft.item for draft in drafts])
+    return ordered_plan(top.file, PlanFormat.TASK_MASTER, drafts, notes + unread_fields(records, _IGNORED))
+
+
+def _drafts(task: Record, tag: str, prefixes: Mapping[str, str], notes: list[Note]) -> Iterator[Draft]:
+    """A task and its subtasks. In a subtask, a plain number names a sibling if there is one, and otherwise a task."""
+
+    def full_id(number: str) -> str:
+        return task_id(f"{prefixes.get(number.partition('.')[0], task_id(tag))} {number}")
+
+    number, subtasks = task.required("id"), task.records("subtasks")
+    parent = _item(task, full_id(number), tuple(map(full_id, task.texts("dependencies"))), tag, None, notes)
+    yield Draft(parent)
+    siblings = [each.required("id").removeprefix(f"{number}.") for each in subtasks]
+    numbers = {own: f"{number}.{own}" for own in siblings}
+    for subtask, own in zip(subtasks, siblings, strict=True):
+        named = subtask.texts("dependencies")
+        after = tuple(full_id(each if each == own and each in prefixes else numbers.get(each, each)) for each in named)
+        yield Draft(_item(subtask, full_id(numbers[own]), after, tag, parent, notes), parent.id)
+
+
+def _item(
+    task: Record, item_id: str, after: tuple[str, ...], tag: str, parent: PlanItem | None, notes: list[Note]
+) -> PlanItem:
+    """A subtask has its parent's priority unless it has its own, and is open only while its parent is."""
+    sections = task.sections(details="Details", acceptanceCriteria="Acceptance criteria", testStrategy="Test strategy")
+    is_closed = parent is not None and not parent.is_open
+    state = task.state(item_id, [] if is_closed else notes)
+    return PlanItem(
+        item_id,
+        task.required("title"),
+        joined(f"This is part of: {parent.title}" if parent else "", task.text("description"), *sections, task.tags()),
+        after,
+        task.priority(notes, parent.priority) if parent else task.priority(notes),
+        phase="" if tag == _DEFAULT_TAG else phase_name(tag),
+        state=parent.state if parent and is_closed else state,
+        file=task.file,
+        line=task.line,
+    )

@@ -1,0 +1,271 @@
+"""The plans of other tools keep their ids, order, phases, dependencies, priorities and descriptions."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from cluster.agents.plans.reading import parse_plan, plan_files, read_plan
+from cluster.agents.policy.plan import PlanFormat
+from cluster.agents.policy.plan_validation import validate
+
+SAMPLES = Path(__file__).parent / "plan_samples"
+MANUAL = Path(__file__).parents[2] / "docs" / "plans.md"
+SPEC_KIT, KIRO = "specs/001-loans/tasks.md", "kiro/reminders/tasks.md"
+
+
+def sample(name):
+    return read_plan(SAMPLES / name, SAMPLES)
+
+
+def items(plan, prefix=""):
+    return {item.id.removeprefix(prefix): item for item in validate([plan])}
+
+
+def waits(plan, prefix=""):
+    """The open items in their order, each with what it waits for."""
+    return [
+        " ".join([name, *sorted(each.removeprefix(prefix) for each in item.after)])
+        for name, item in items(plan, prefix).items()
+        if item.is_open
+    ]
+
+
+def noted(plan):
+    return [note.line for note in plan.notes]
+
+
+def lines_of(*values):
+    return "".join(f"{json.dumps(value)}\n" for value in values)
+
+
+# --- Spec Kit ---------------------------------------------------------------------------------------------------------
+
+
+def test_spec_kit_runs_item_by_item_except_for_neighbours_with_p():
+    plan = sample(SPEC_KIT)
+    assert plan.format is PlanFormat.SPEC_KIT
+    assert waits(plan, "001-loans-") == [
+        "t002",
+        "t003",
+        "t004 t002 t003",
+        "t005 t004",
+        "t006 t004",
+        "t007 t004 t006",
+        "t008 t002 t005 t006 t007",
+        "t009 t008",
+    ]
+    assert [note.text.partition(":")[0] for note in plan.notes] == ["'All contracts have tests' is left out"]
+
+
+def test_a_spec_kit_item_keeps_its_phase_story_steps_and_paths():
+    found = items(sample(SPEC_KIT), "001-loans-")
+    loan = found["t006"]
+    assert (loan.title, loan.priority, loan.line) == ("Create the loan in src/models/loan.py", 1, 24)
+    assert loan.phase.startswith("Phase 2: User Story 1")
+    assert all(words in loan.text for words in ("for US1", "- [ ] A loan ends on", "for three weeks"))
+    assert [found[name].files for name in ("t001", "t002", "t003", "t004")] == [
+        (),
+        ("pyproject.toml",),
+        ("tests/conftest.py",),
+        ("tests/contract/test_loans.py",),
+    ]
+
+
+def test_prose_gives_no_file_hints():
+    text = "- [ ] T001 Use Node.js and/or v1.2, e.g. from https://example.org/a.js, in ./web/ and src/[id].tsx."
+    assert parse_plan(text, "tasks.md").items[0].files == ("web/", "src/[id].tsx")
+
+
+def test_a_second_feature_changes_no_id_of_the_first():
+    first, second = (parse_plan("- [ ] T001 Begin", f"specs/{name}/tasks.md") for name in ("001-a", "002-b"))
+    assert [item.id for item in validate([first, second])] == ["001-a-t001", "002-b-t001"]
+    assert [item.id for item in validate([first, second], {"t001-begin"})] == ["t001-begin", "002-b-t001"]
+    assert [item.id for item in validate([first], {"t001-begin", "001-a-t001"})] == ["001-a-t001"]
+
+
+def test_a_dependency_on_a_later_item_keeps_both_in_their_place():
+    text = "- [ ] T001 a\n- [ ] T002 b (Depends: T003)\n- [ ] T003 c, removed after T004\n- [ ] T004 d\n"
+    plan = parse_plan(text, "tasks.md")
+    assert (waits(plan), noted(plan)) == (["t001", "t002 t001 t003", "t003 t001", "t004 t002 t003"], [2])
+
+
+def test_ticking_items_off_keeps_the_order_of_the_rest():
+    text = "- [ ] T001 a\n- [ ] T002 b\n- [ ] T003 c\n- [ ] Also this\n"
+    assert waits(parse_plan(text.replace("[ ] T002", "[X] T002"), "tasks.md")) == [
+        "t001",
+        "t003 t001",
+        "also-this t003",
+    ]
+    before, after = (parse_plan(each, "tasks.md").items for each in (text, text.replace("[ ]", "[X]", 2)))
+    assert before[2:] == after[2:]
+
+
+def test_a_phase_may_have_hundreds_of_tasks():
+    text = "## Phase 1\n" + "".join(f"- [ ] T{number:03} [P] a\n" for number in range(1, 201))
+    assert len(items(parse_plan(f"{text}## Phase 2\n- [ ] T201 [P] b", "tasks.md"))["t201"].after) == 200
+
+
+# --- Kiro -------------------------------------------------------------------------------------------------------------
+
+
+def test_kiro_loses_no_item_and_runs_parts_before_their_parent():
+    plan = sample(KIRO)
+    assert plan.format is PlanFormat.KIRO
+    assert waits(plan, "reminders-") == ["2 2-1 2-2", "2-1", "2-2 2-1", "3 2", "3-1 3", "4 3-1"]
+    found = items(plan, "reminders-")
+    assert "_Requirements: 2.1, 2.2_" in found["2-1"].text
+    assert (found["2-1"].files, found["2-2"].priority) == (("src/overdue.py",), 3)
+    assert found["3"].former_id == "3-write-the-reminder"
+    assert noted(plan) == [6, 7, 10, 13, 15]
+
+
+def test_kiro_follows_its_waves():
+    text = (
+        "- [ ] 1. a\n  - [ ] 1.1 b\n  - [ ] 1.2 c\n- [ ] 2. Checkpoint\n- [ ] 3. d\n  - [ ] 3.1 e\n\n"
+        '## Task Dependency Graph\n```json\n{"waves": [{"tasks": ["1.1", "3.1"]}, {"tasks": ["1.2"]}]}\n```\n'
+    )
+    plan = parse_plan(text, "tasks.md")
+    assert waits(plan, "task-") == ["1 1-1 1-2", "1-1", "1-2 1-1 3-1", "2 1 1-1 1-2", "3 3-1", "3-1"]
+    assert noted(plan) == [4]
+
+
+# --- task files -------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("folder", ["backlog", "backlog/tasks"])
+def test_backlog_has_one_task_in_each_file(folder):
+    plan = sample(folder)
+    assert (plan.name, plan.format) == (folder, PlanFormat.BACKLOG)
+    assert waits(plan) == ["task-2 task-2-1", "task-2-1", "task-10 task-2"]
+    assert [item.state for item in plan.items[3:]] == ["done", "cancelled"]
+    task = plan.items[0]
+    assert (task.title, task.priority, task.phase, task.labels) == ("Reserve a book: the queue", 1, "Spring", ())
+    assert task.text.startswith(
+        "## Description\n\nReaders queue for a book that is lent.\n\n## Acceptance Criteria\n"
+        "- [ ] #1 The first in the queue gets the book\n- [ ] #2 A reader can leave the queue\n\nTags: backend"
+    )
+    assert len(plan_files(SAMPLES / folder)) == 3
+
+
+def test_one_backlog_file_does_not_wait_for_a_completed_one():
+    assert waits(sample("backlog/tasks/task-2 - Reserve-a-book.md")) == ["task-2"]
+
+
+def test_front_matter_stays_text_and_names_what_is_not_understood():
+    text = "---\nid: 1.10\ntitle: No\nstatus: Cooking\npriority: soon\nmood: good\nassignee: @ada\n---\n"
+    plan = parse_plan(text, "one.md")
+    assert [(item.id, item.title, item.is_open) for item in plan.items] == [("1-10", "No", True)]
+    assert [re.findall("'(.*?)'", note.text) for note in plan.notes] == [["soon"], ["Cooking"], ["mood"]]
+
+
+def test_a_checklist_with_front_matter_stays_a_checklist():
+    assert waits(parse_plan("---\nid: plan\ntitle: Our plan\n---\n- [ ] a\n- [ ] b", "plan.md")) == ["a", "b"]
+
+
+def test_a_folder_of_task_files(tmp_path):
+    folder = shutil.copytree(SAMPLES / "task-files", tmp_path / "work")
+    for name in ("README.md", ".draft.md", "01-count.md~", "notes.txt"):
+        (folder / name).write_text("No task")
+    (folder / "10-move.md").write_text("---\nafter: 2\n---\nCarry it all.")
+    (folder / "3-sort.md").write_text("# Sort\n\n**Status:** done\n")
+    plan = read_plan(folder, tmp_path)
+    assert plan.format is PlanFormat.TASK_FILES
+    assert waits(plan) == ["01-count", "02-labels 01-count", "3-sort", "10-move 02-labels"]
+    labels = plan.items[1]
+    assert (labels.title, labels.text, labels.files) == (
+        "Print labels",
+        "- [ ] They fit on a spine",
+        ("src/labels.py",),
+    )
+    assert [(note.file, note.line) for note in plan.notes] == [("work/3-sort.md", 3), ("work/notes.txt", None)]
+
+
+@pytest.mark.parametrize("folder", ["specs", "specs/001-loans"])
+def test_a_folder_with_a_list_gives_the_items_of_that_list(folder):
+    assert sample(folder).items == sample(SPEC_KIT).items
+
+
+# --- Task Master ------------------------------------------------------------------------------------------------------
+
+
+def test_task_master_has_tags_and_subtasks():
+    plan = sample("tasks.json")
+    assert waits(plan, "master-") == ["2 2-1 2-2", "2-1", "2-2 2-1", "3 2-2", "kiosk-3 2"]
+    found = items(plan, "master-")
+    assert [(item.line, item.priority) for item in map(found.get, ("2", "2-1", "3"))] == [(5, 1), (15, 1), (19, 3)]
+    assert all(words in found["2"].text for words in ("Late readers pay.", "Ten cents", "after 60 days"))
+    assert (found["5"].state, found["kiosk-3"].phase) == ("deferred", "kiosk")
+    assert noted(plan) == [20, 21, 25, 27]
+
+
+def test_task_master_without_tags_has_the_ids_that_it_gets_with_them():
+    tasks = [
+        {"id": 7, "title": "a", "status": "cancelled", "subtasks": [{"id": 1, "title": "b", "status": "pending"}]},
+        {"id": 8, "title": "e\u0301\ud800"},
+        {"id": 9, "title": "d", "dependencies": [7], "subtasks": [{"id": "9.1", "title": "e", "dependencies": [8]}]},
+    ]
+    for top in ({"meta": {}, "tasks": tasks}, {"master": {"tasks": tasks}}):
+        plan = parse_plan(json.dumps(top), "tasks.json")
+        assert waits(plan, "master-") == ["8", "9 9-1", "9-1 8"]
+        assert plan.items[2].title == "é?"
+
+
+# --- beads ------------------------------------------------------------------------------------------------------------
+
+
+def test_beads_waits_for_blockers_and_children_but_not_for_links():
+    plan = sample("issues.jsonl")
+    assert waits(plan, "lib-") == ["a1 a1-1 c3", "a1-1 c3", "c3"]
+    assert [(item.priority, item.state) for item in plan.items[2:]] == [(2, "done"), (0, "open"), (2, "cancelled")]
+    assert plan.items[1].text == (
+        "This is part of: Branches\n\nBy van.\n\n## Acceptance criteria\n\nNo book is lost.\n\nTags: transport"
+    )
+    assert "discovered-from lib-a1.1" in plan.items[3].text
+    assert not plan.notes
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"status": "deferred"},
+        {"issue_type": "gate"},
+        {"defer_until": "2030-01-01T00:00:00Z"},
+        {"dependencies": [{"depends_on_id": "z", "type": "conditional-blocks"}]},
+        {"dependencies": [{"depends_on_id": "external:other:login", "type": "blocks"}]},
+    ],
+)
+def test_what_beads_would_not_offer_is_left_out_with_all_that_needs_it(fields):
+    text = lines_of(
+        {"_type": "memory", "key": "k", "value": "v"},
+        {"id": "a", "title": "a", **fields},
+        {"id": "b", "title": "b", "dependencies": [{"depends_on_id": "a", "type": "parent-child"}]},
+        {"id": "c", "title": "c", "dependencies": [{"depends_on_id": "b", "type": "waits-for"}]},
+        {"id": "z", "title": "z"},
+    )
+    plan = parse_plan(text, "issues.jsonl")
+    assert (waits(plan), noted(plan)) == (["z"], [2, 3, 4])
+
+
+# --- all formats ------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_files_from_windows_are_read_the_same(tmp_path, encoding):
+    copy = shutil.copytree(SAMPLES, tmp_path / "copy")
+    for file in filter(Path.is_file, copy.rglob("*")):
+        file.write_bytes(file.read_text(encoding="utf-8").replace("\n", "\r\n").encode(encoding))
+    for each in SAMPLES.iterdir():
+        assert read_plan(copy / each.name, copy) == sample(each.name)
+
+
+def test_each_example_in_the_manual_is_read_as_the_manual_says():
+    examples = re.findall(
+        r"^`([^`\n]+)`:\n\n```\w+\n(.*?)^```\n\n(This gives .*?)\n\n", MANUAL.read_text(), re.M | re.S
+    )
+    plans = [parse_plan(text, name) for name, text, _ in examples]
+    assert {plan.format for plan in plans} == set(PlanFormat)
+    for plan, (_, _, sentence) in zip(plans, examples, strict=True):
+        assert re.findall("`(.*?)`", sentence) == [item.id for item in validate([plan]) if item.is_open]
