@@ -65,7 +65,7 @@ def in_steps(additions: Sequence[Inputs], revisions: Sequence[Inputs] = (), grap
 def _cut(tasks: Iterable[Inputs]) -> Iterator[list[Inputs]]:
     step, members, size = list[Inputs](), 0, 0
     for task in tasks:
-        more = 1 + len(task) + sum(len(each) for each in task.values() if isinstance(each, list | dict))
+        more = 1 + len(task) + sum(len(each) for each in task.values() if isinstance(each, list | tuple | dict))
         length = len(msgspec.json.encode(task))
         if step and (members + more > _STEP_MEMBERS or size + length > _STEP_BYTES):
             yield step
