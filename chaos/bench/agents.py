@@ -76,6 +76,11 @@ async def _board(folder: Path) -> list[Row]:
     return [_cost_row("board of 10,000 against board of 100", costs, 2)]
 
 
+async def _plan(folder: Path) -> list[Row]:
+    seconds = await measure.cost_of_plan(folder, 10_000)
+    return [Row("CPU seconds to read and add a plan of 10,000 tasks in one chain", seconds, 5, 3)]
+
+
 async def _busy(folder: Path) -> list[Row]:
     costs = await measure.cost_by_agents(folder, 5, 100, ROUNDS, tasks=100, chained=False)
     return [_cost_row("100 agents against 5, all busy", costs, 1.5)]
@@ -98,6 +103,7 @@ _ROWS: dict[str, Callable[[Path], Awaitable[list[Row]]]] = {
     "mixed": _mixed,
     "changelog": _changelog,
     "board": _board,
+    "plan": _plan,
     "busy": _busy,
     "idle": _idle,
 }

@@ -87,6 +87,23 @@ class Costs(msgspec.Struct, frozen=True):
         return statistics.median(self.ratios)
 
 
+async def cost_of_plan(folder: Path, tasks: int) -> float:
+    """Processor seconds of `swoosh up` and its node for a plan with one chain of tasks, beyond an empty start."""
+    with Project(folder / "empty") as project:
+        project.up()
+        empty = project.cpu_seconds()
+    with Project(folder / "chain") as project:
+        items = (f"- [ ] Write part {number} {{#t{number} after=t{number - 1}}}\n" for number in range(1, tasks))
+        (project.top / "PLAN.md").write_text("".join(["- [ ] Begin {#t0}\n", *items]))
+        project.up("", 0, "--tasks", "PLAN.md")
+        used = project.cpu_seconds()
+        async with project.board() as board:
+            seen = await board.read()
+        if len(seen.tasks) != tasks or seen.ready != ["t0"]:
+            raise project.trouble(f"the board should have a chain of {tasks} tasks, but {len(seen.ready)} can begin")
+        return used - empty
+
+
 async def cost_by_board(folder: Path, small: int, large: int, rounds: int, merges: int) -> Costs:
     """One agent works on a board with ``small`` open tasks, and one on a board with ``large`` ones.
 

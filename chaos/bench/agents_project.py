@@ -74,10 +74,10 @@ class Project:
 
     # --- programs -----------------------------------------------------------------------------------------------------
 
-    def up(self, check: str = "", approvals: int = 0) -> Program:
+    def up(self, check: str = "", approvals: int = 0, *options: str) -> Program:
         """Start `swoosh up`, and wait until it takes tasks."""
         port = () if self._programs else ("--port", free_port())
-        up = self._start("up", *port, "--approvals", approvals, "--check", check)
+        up = self._start("up", *port, "--approvals", approvals, "--check", check, *options)
         up.until_said("Ctrl-C")
         return up
 

@@ -94,6 +94,33 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
     assert again.interrupt() == 0
 
 
+def test_the_board_follows_the_plan_while_up_runs_and_after_a_stop(top: Path, up: Callable[..., Program]) -> None:
+    def shown(name: str) -> dict[str, object]:
+        return json.loads(swoosh("task", "show", name, "-o", "json", cwd=top).stdout)
+
+    first = up("--tasks", "PLAN.md", "--follow-ups", 3, "--port", free_port())
+    assert "PLAN.md was read as a checklist: 2 tasks, 1 of which can begin first." in first.said()
+    edit = ("--title", "Describe it well", "--priority", "0", "--label", "prose", "--file", "docs")
+    assert not swoosh("task", "edit", "docs", *edit, cwd=top).returncode
+    (top / "PLAN.md").write_text(PLAN.replace("[ ] Write", "[x] Write") + "- [ ] Measure it\n")
+    first.until_said("The board follows PLAN.md: added measure-it; dropped parser")
+    (top / "more.md").write_text("- [ ] Ship it {#ship after=docs}\n")
+    assert "  added: ship" in swoosh("up", "--tasks", "more.md", "--dry-run", cwd=top).stdout
+    assert "Added ship." in swoosh("task", "add", "--from", "more.md", "--priority", "4", cwd=top).stderr
+    assert first.interrupt() == 0
+    (top / "PLAN.md").write_text(PLAN)
+    up("--tasks", "PLAN.md")
+    assert tasks(top) == {"parser": "OPEN", "docs": "OPEN", "measure-it": "DROPPED", "ship": "OPEN"}
+    docs = shown("docs")
+    assert [docs[name] for name in ("Title", "Priority", "Labels", "Files")] == [
+        "Describe it well",
+        0,
+        ["prose"],
+        ["docs"],
+    ]
+    assert shown("ship")["Priority"] == 4 and rules(top)["FollowUps"] == 3
+
+
 def test_a_person_approves_a_commit_and_fewer_approvals_accept_what_is_done(
     top: Path, up: Callable[..., Program], start: Start
 ) -> None:
@@ -253,11 +280,11 @@ def test_agents_on_several_machines_share_a_board(
         ("git checkout -q --detach", ("up",), "has no branch checked out; name the one where agents begin with --base"),
         ("git branch -m swoosh", ("up",), "has a branch swoosh, so git cannot make swoosh/merged; rename it:"),
         ("true", ("up", "--base", "nowhere"), "has no branch nowhere; `git branch` lists those that it has"),
-        ("echo hello > notes.md", ("up", "--tasks", "notes.md"), "has no open item: write a line like `- [ ] Do this`"),
+        ("echo hello > notes.md", ("up", "--tasks", "notes.md"), "has no open item; write a line like `- [ ] Do this`"),
         (
             "echo '- [ ] Describe it {#docs after=parser}' > notes.md",
             ("up", "--tasks", "notes.md"),
-            "task docs waits for parser, which is not in the list; mark it with {#parser}",
+            "notes.md:1: docs waits for parser, which is neither in the plan nor on the board",
         ),
         ("true", ("up", "--join", "http://127.0.0.1:9"), "--join needs --key"),
         ("true", ("up", "--agent", "cloud"), "cloud"),

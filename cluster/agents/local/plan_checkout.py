@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -111,6 +111,8 @@ class PlanCheckout:
                 return f"{which} has conflict markers in line {len(content[: conflict.start() + 1].splitlines())}"
             if before and _is_cut_off(before.files.get(file, b""), content):
                 return f"{which} seems to be cut off; if it is not, end it with a line break"
+        if before and not now.is_committed and (file := _shortened_list(before.files, now.files)):
+            return f"{file} is missing or has lost its last items; if you mean that, commit it, or tick them instead"
         if before and now.files != before.files and await self._is_stashed(name, now, before):
             return "your changes to it are stashed; `git stash pop` brings them back"
         return None
@@ -122,6 +124,15 @@ class PlanCheckout:
         with suppress(GitError):  # only a stash with untracked files has a third parent
             changed += await self.git("ls-tree", "-r", "--name-only", f"{now.stash}^3", "--", name)
         return bool(changed)
+
+
+def _shortened_list(before: Mapping[str, bytes], now: Mapping[str, bytes]) -> str | None:
+    """A list in a folder that has lost several items at its end. For a plan of one file, the policy looks for that."""
+    for file, old in before.items():
+        new = now.get(file, b"")
+        if os.path.basename(file) == "tasks.md" and old.startswith(new) and old.count(b"[ ]", len(new)) > 1:
+            return file
+    return None
 
 
 def _is_cut_off(before: bytes, now: bytes) -> bool:

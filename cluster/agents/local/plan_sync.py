@@ -16,6 +16,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.home import Home
+from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import nodes_folder, plans_file
 from cluster.agents.local.plan_checkout import Copy, PlanCheckout
 from cluster.agents.plans.applying import add_items, take
@@ -69,7 +70,9 @@ class PlanSync:
     clock: Clock
     notices: Sequence[Notice] = ()
     _followed: dict[str, _Followed] = field(default_factory=dict)
-    _stamp: object = None
+    _latest_stamp: object = None
+    _read_at: float | None = None
+    """When to read the files again, by the monotonic clock. None while the last reading holds."""
     _reading: _Reading = _Reading((), {})
     _said: set[str] = field(default_factory=set)
     _waiting: dict[str, BoardTask] = field(default_factory=dict)
@@ -89,7 +92,7 @@ class PlanSync:
         sync = cls(await PlanCheckout.of(home), list(dict.fromkeys(path.absolute() for path in paths)), clock)
         with suppress(OSError, *UNREADABLE):  # without it, only a little caution is lost
             sync._followed = msgspec.json.decode(plans_file(home).read_bytes(), type=dict[str, _Followed])
-        sync._stamp = sync.checkout.stamp(sync.paths)
+        sync._latest_stamp = sync.checkout.stamp(sync.paths)
         sync._reading = await sync._read(base)
         plans = sync._reading.plans
         may_be_on_board = {name for plan in plans for item in plan.items for name in (item.id, *item.after)}
@@ -130,7 +133,7 @@ class PlanSync:
             await self._sync(board, say, tells_changes=bool((await board.read()).tasks))
 
     async def run(self, board: Board, say: Callable[[str], None], explain: Callable[[Exception], str]) -> None:
-        """Follow the plans until this is cancelled. ``explain`` puts an error into words."""
+        """Follow the plans until this is cancelled. ``explain`` puts an unexpected error into words."""
         changed = asyncio.Event()
 
         async def listen() -> None:
@@ -141,33 +144,40 @@ class PlanSync:
                             changed.set()
                 await self.clock.sleep(LOOK_SECONDS)
 
-        async def look() -> None:
-            last, since, retry_at = self._stamp, self.clock.monotonic(), None
+        async def keep_looking() -> None:
             while True:
                 with suppress(TimeoutError):
                     await within(self.clock, LOOK_SECONDS, changed.wait())
-                now, stamp = self.clock.monotonic(), self.checkout.stamp(self.paths)
-                if stamp != last:
-                    last, since = stamp, now
-                is_settled = stamp != self._stamp and now - since >= LOOK_SECONDS
-                is_due = stamp == self._stamp and retry_at is not None and now >= retry_at
-                has_board_changed = changed.is_set() and stamp == self._stamp
                 changed.clear()
                 try:
-                    if is_settled or is_due:
-                        retry_at = None
-                        await self._read_and_sync(board, say, stamp)
-                    elif has_board_changed and await self._has_waiting_task_changed(board):
-                        await self._sync(board, say, tells_changes=True)
+                    await self.look(board, say)
                 except Exception as error:  # the agents matter more
-                    retry_at, self._waiting = now + RETRY_SECONDS, {}
-                    if not isinstance(error, ClientError):
-                        why = str(error) if isinstance(error, ValueError) else explain(error)
-                        self._tell(say, [Notice(f"The board does not follow the plan for now: {why}")])
+                    self._give_up_for_now(say, explain(error))
 
         if self.paths and not self._is_chart_too_old:
-            await until_one_ends(listen(), look())
+            await until_one_ends(listen(), keep_looking())
         await asyncio.Event().wait()
+
+    async def look(self, board: Board, say: Callable[[str], None]) -> None:
+        """Sync if the files have changed and come to rest, or if a task whose change waits has another state."""
+        now, stamp = self.clock.monotonic(), self.checkout.stamp(self.paths)
+        if stamp != self._latest_stamp:
+            self._latest_stamp, self._read_at = stamp, now + LOOK_SECONDS
+        try:
+            if self._read_at is None:
+                if await self._has_waiting_task_changed(board):
+                    await self._sync(board, say, tells_changes=True)
+            elif now >= self._read_at:
+                self._read_at = None
+                await self._read_and_sync(board, say)
+        except ClientError:  # those who need the cluster more say that it is away
+            self._read_at = now + LOOK_SECONDS
+        except (ValueError, OSError, RepositoryError) as error:
+            self._give_up_for_now(say, str(error))
+
+    def _give_up_for_now(self, say: Callable[[str], None], why: str) -> None:
+        self._read_at = self.clock.monotonic() + RETRY_SECONDS
+        self._tell(say, [Notice(f"The board does not follow the plan for now: {why}")])
 
     async def _read(self, base: str | None = None) -> _Reading:
         plans = [read_plan(path, self.checkout.home.top) for path in self.paths]
@@ -190,12 +200,11 @@ class PlanSync:
                 return _Reading(plans, copies, Notice(text), only_adds=True)
         return _Reading(plans, copies)
 
-    async def _read_and_sync(self, board: Board, say: Callable[[str], None], stamp: object) -> None:
-        self._stamp = stamp
+    async def _read_and_sync(self, board: Board, say: Callable[[str], None]) -> None:
         reading = await self._read()
-        if self.checkout.stamp(self.paths) != stamp:  # it was written meanwhile
-            self._stamp = None
-        elif reading.wait:
+        if self.checkout.stamp(self.paths) != self._latest_stamp:  # it was written meanwhile, as the next look finds
+            return
+        if reading.wait:
             self._waiting = {}
             self._tell(say, [reading.wait])
         else:
@@ -207,7 +216,7 @@ class PlanSync:
             await self._sync(board, say, tells_changes=True)
 
     async def _has_waiting_task_changed(self, board: Board) -> bool:
-        tasks = (await board.read()).tasks
+        tasks = (await board.read()).tasks if self._waiting else {}
         return any(
             (tasks[name].state, tasks[name].claims) != (old.state, old.claims) for name, old in self._waiting.items()
         )

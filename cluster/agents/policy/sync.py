@@ -161,7 +161,7 @@ class _Follower:
     def __init__(self, plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: Checkout) -> None:
         self.board, self.checkout, self.before = board, checkout, checkout.before or {}
         ids, own = task_ids(plans, board, self.before), items_of_tasks(plans, board)
-        self.plans = renamed(plans, ids)
+        self.plans = renamed(plans, ids, board)
         self.sync = Sync(_validated(self.plans, board))
         self.items = {item.id: item for item in self.sync.items}
         self.item_ids = own | {name: item for item, name in ids.items()}
@@ -291,12 +291,12 @@ class _Follower:
         self.sync.waiting.append(name)
         if task.is_finished:
             self.sync.outdated += [name] * bool(pending)
-            before = self.before.get(self.item_ids[name])
-            if "title" in pending and (before is None or before[0] != self._hashes(item)[0]):
-                self.sync.remarks.append(
+            if "title" in pending:
+                text = (
                     f"{name} has another title in {plan}, but is {task.state.lower()} already. "
-                    f"`swoosh task retry {name}` has it done as it is written now."
+                    "If nothing is left to do, tick the item."
                 )
+                self.sync.notices.append(Notice(text, name, f"swoosh task retry {name}"))
             return
         unmet = [each for each in item.after if each not in task.after and self._will_be_unfinished(each)]
         differences = [*pending, *[f"dependency on {listed(unmet, 5)}"] * bool(unmet)]
@@ -399,7 +399,7 @@ class _Follower:
         if self.checkout.before is not None and any(map(self._will_be_unfinished, self.plan_of)):
             unseen = [name for name in held if self.item_ids[name] not in self.before and name not in sync.waiting]
             sync.remarks += _finished_already(unseen, board, all_of_them=True)
-        elif self.checkout.before is None:
+        else:
             sync.remarks += _finished_already(held, board, all_of_them=bool(new))
         sync.remarks += _look_alike(new, board, self.item_ids)
         recorded_here = set(self.closed)

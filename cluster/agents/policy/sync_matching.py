@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
 from itertools import count
 from typing import NamedTuple
@@ -77,14 +77,33 @@ def items_of_tasks(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dic
 
 
 def recorded_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
-    """The id of each item's task, as far as a task records the item. An item may have moved to another of the plans."""
-    in_plan = {item.id: plan.name for plan in plans for item in plan.items}
-    found: dict[str, str] = {}
-    for name, item in items_of_tasks(plans, board).items():
-        origin = board[name].origin
-        if item in in_plan and (item not in found or (origin and origin.file == in_plan[item])):
-            found[item] = name
-    return found
+    """The id of each item's task, as far as a task records the item.
+
+    Some tools renumber their lists. So if an item has got the id or the title of another, its title decides.
+    """
+    items, own = _items_by_id(plans), items_of_tasks(plans, board)
+    titles = {name: record.hashes[0] for name in own if (record := recorded(board[name]))}
+    best_last = sorted(own, key=lambda name: (not board[name].is_finished, board[name].number))
+    by_id = {own[name]: name for name in best_last if own[name] in items}
+    found = {
+        own[name]: name
+        for name in best_last
+        if own[name] in items and titles[name] == short_hash(items[own[name]].title)
+    }
+    with_title: dict[str, list[str]] = {}
+    for name in own.keys() - found.values():
+        with_title.setdefault(titles[name], []).append(name)
+    others = [item for item in items.values() if item.id not in found] if with_title else []
+    pairs = [(item.id, name) for item in others for name in with_title.get(short_hash(item.title), ())[:2]]
+    found |= _unambiguous([(item, name) for item, name in pairs if item in by_id or own[name] in items])
+    taken = set(found.values())
+    return {item: name for item, name in by_id.items() if name not in taken} | found
+
+
+def _items_by_id(plans: Sequence[Plan]) -> dict[str, PlanItem]:
+    """Of two items with one id, the open one counts."""
+    items = [item for plan in plans for item in plan.items]
+    return {item.id: item for item in items} | {item.id: item for item in items if item.is_open}
 
 
 def task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapping[str, object]) -> dict[str, str]:
@@ -93,9 +112,7 @@ def task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapp
     An item gets the task that records it; else an unrecorded one with its id; else that of a similar item that is gone.
     If a different task has its id, a new task gets a number appended.
     """
-    items = {item.id: item for plan in plans for item in plan.items}
-    items |= {item.id: item for plan in plans for item in plan.items if item.is_open}
-    found, own = recorded_ids(plans, board), items_of_tasks(plans, board)
+    items, found, own = _items_by_id(plans), recorded_ids(plans, board), items_of_tasks(plans, board)
     taken = set(found.values())
     for item in items.values():
         for name in () if item.id in found else filter(None, (item.id, item.former_id)):
@@ -134,7 +151,8 @@ def reworded(items: Sequence[PlanItem], tasks: Mapping[str, BoardTask]) -> dict[
     """The task of each item that is like exactly one of these tasks, if no other item is like that task."""
     with_title: dict[str, list[str]] = {}
     for name, task in tasks.items():
-        with_title.setdefault(task.title, []).append(name)
+        if not task.is_finished:  # giving an item another id is the way to have it done again
+            with_title.setdefault(task.title, []).append(name)
     found = _unambiguous([(item.id, name) for item in items for name in with_title.get(item.title, ())[:2]])
     others = [item for item in items if item.id not in found and item.id == task_id(item.title)]
     left = tasks.keys() - found.values()
@@ -166,11 +184,15 @@ def _unambiguous(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
     return {item: task for item, task in pairs if items[item] == tasks[task] == 1}
 
 
-def renamed(plans: Sequence[Plan], ids: Mapping[str, str]) -> list[Plan]:
-    """The plans with these ids in place of those of their items."""
+def renamed(plans: Sequence[Plan], ids: Mapping[str, str], known: Container[str | None] = ()) -> list[Plan]:
+    """The plans with these ids in place of those of their items, and without the former ids that are ``known``."""
     other = {old: new for old, new in ids.items() if old != new}
 
     def rename(item: PlanItem) -> PlanItem:
-        return replace(item, id=other.get(item.id, item.id), after=tuple(other.get(each, each) for each in item.after))
+        if not other and item.former_id is None:
+            return item
+        after = tuple(other.get(each, each) for each in item.after)
+        former_id = None if item.former_id in known else item.former_id
+        return replace(item, id=other.get(item.id, item.id), after=after, former_id=former_id)
 
-    return [replace(plan, items=tuple(map(rename, plan.items))) for plan in plans] if other else list(plans)
+    return [replace(plan, items=tuple(map(rename, plan.items))) for plan in plans]

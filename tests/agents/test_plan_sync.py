@@ -1,0 +1,195 @@
+"""The driver that follows plan files: real files and git, and the real statechart without a network."""
+
+import pytest
+
+from chaos.workload.steer import drive
+from cluster.agents.home import home_of
+from cluster.agents.local.dry_run import dry_run
+from cluster.agents.local.plan_sync import LOOK_SECONDS, RETRY_SECONDS, PlanSync
+from cluster.agents.policy.views.needs import Kind, Needs
+from cluster.agents.policy.views.source import Source
+from cluster.runtime.clock import ManualClock
+from swoosh.client import Accepted, Board
+from swoosh.client.transport import SystemEntropy
+from tests.helpers.gits import Repository
+from tests.helpers.worker_world import PROJECT, World, sdk
+
+PLAN = "- [ ] Paint it red {#paint}\n- [ ] Feed the walrus {#walrus}\n- [ ] Watch the heron {#heron}\n"
+SHORTER = PLAN.replace("- [ ] Feed the walrus {#walrus}\n", "")
+ALL = ["paint", "walrus", "heron"]
+
+
+class Run:
+    """A repository with a committed plan, and what `swoosh up` does about it."""
+
+    def __init__(self, folder):
+        self.repository, self.clock, self.said = Repository(folder / "atlas"), ManualClock(), []
+        self.repository.commit({"PLAN.md": PLAN})
+        self.file, self.git, world = self.repository.path / "PLAN.md", self.repository.git, World()
+        drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
+        world.busy = False
+        self.board, self.agent = (Board(sdk(world, who, SystemEntropy()), PROJECT) for who in ("op", "alice"))
+
+    async def start(self, base=None, path=None):
+        home = await home_of(self.repository.path)
+        home.folder.mkdir(exist_ok=True)
+        self.plans = await PlanSync.read(home, [path or self.file], base, self.clock)
+        await self.plans.start(self.board, self.said.append)
+
+    async def look(self, seconds=LOOK_SECONDS):
+        """What is said after the files have been at rest for so long."""
+        self.said.clear()
+        await self.plans.look(self.board, self.said.append)
+        self.clock.advance(seconds)
+        await self.plans.look(self.board, self.said.append)
+        return "\n".join(self.said)
+
+    async def unfinished(self):
+        return (await self.board.read()).unfinished
+
+
+@pytest.fixture
+async def run(tmp_path):
+    run = Run(tmp_path)
+    await run.start()
+    return run
+
+
+async def test_a_file_is_followed_once_it_is_at_rest_and_also_after_a_stop(run):
+    run.file.write_text(SHORTER)
+    assert not await run.look(LOOK_SECONDS / 2) and await run.unfinished() == ALL
+    assert await run.look() == "The board follows PLAN.md: dropped walrus."
+    run.file.write_text(PLAN.replace("red", "blue"))
+    await run.start()
+    assert run.said[-1] == "The board follows PLAN.md: reopened walrus; changed paint."
+
+
+@pytest.mark.parametrize(
+    ("content", "why"),
+    [
+        (None, "PLAN.md"),
+        ("", "PLAN.md"),
+        (PLAN[:-14], "seems to be cut off"),
+        (PLAN.splitlines(keepends=True)[0], "may be cut off"),
+        (f"{SHORTER}\n<<<<<<< HEAD\nred\n\n=======\nblue\n>>>>>>> other\n", "conflict"),
+        (f"{SHORTER}- [ ] Again {{#paint}}\n", "PLAN.md:3: two open items are called paint"),
+        (f"{SHORTER}- [ ] Dry {{#dry after=sun}}\n", "PLAN.md:3: dry waits for sun"),
+    ],
+)
+async def test_a_broken_file_changes_nothing_and_is_reported_once(run, content, why):
+    before = (await run.board.read()).tasks
+    run.file.unlink()
+    if content is not None:
+        run.file.write_text(content)
+    assert why in await run.look()
+    assert not await run.look(RETRY_SECONDS) and (await run.board.read()).tasks == before
+    (need,) = Needs(Source(PROJECT, await run.board.snapshot(), 0, plan_notices=run.plans.notices))
+    assert need.kind is Kind.PLAN_FILE and why in need.sentence
+    run.file.write_text(SHORTER)
+    assert "dropped walrus" in await run.look() and not run.plans.notices
+
+
+async def test_a_commit_confirms_that_the_last_items_are_gone(run):
+    run.file.write_text(PLAN.splitlines(keepends=True)[0])
+    await run.look()
+    run.repository.commit({})
+    assert "dropped walrus, heron" in await run.look()
+
+
+async def test_another_branch_drops_nothing_unless_it_becomes_the_base(run):
+    run.git("switch", "--create", "other")
+    assert not await run.look()
+    run.repository.commit({"PLAN.md": f"{SHORTER}- [ ] Otter\n"})
+    assert "on the branch main, which is not checked out" in await run.look()
+    assert await run.unfinished() == ALL
+    await run.start()
+    run.git("switch", "main")
+    await run.look()
+    assert await run.unfinished() == [*ALL, "otter"], "a start adds the items of any branch"
+    run.git("switch", "other")
+    await run.start(base="other")
+    assert await run.unfinished() == ["paint", "heron", "otter"]
+
+
+async def test_a_plan_that_git_does_not_track_is_followed_on_every_branch(run):
+    notes = run.repository.path / "notes.md"
+    notes.write_text("- [ ] Otter\n")
+    await run.start(path=notes)
+    run.git("switch", "--create", "other")
+    notes.write_text("- [ ] Seal\n")
+    await run.look()
+    assert await run.unfinished() == [*ALL, "seal"], "and the plan that was left out drops nothing"
+
+
+async def test_in_a_folder_a_deleted_task_is_dropped_but_an_emptied_one_is_not(run):
+    run.repository.commit({"tasks/otter.md": "# Feed the otter\n", "tasks/seal.md": "# Feed the seal\n"})
+    await run.start(path=run.repository.path / "tasks")
+    before, file = await run.unfinished(), run.repository.path / "tasks/otter.md"
+    file.write_text("")
+    assert "otter.md" in await run.look() and await run.unfinished() == before
+    file.unlink()
+    assert "dropped" in await run.look() and len(await run.unfinished()) == len(before) - 1
+
+
+async def test_a_list_in_a_folder_drops_nothing_while_it_is_missing(run):
+    run.repository.commit({"specs/a/tasks.md": "- [ ] Otter\n- [ ] Seal\n", "specs/b/tasks.md": "- [ ] Crab\n"})
+    await run.start(path=run.repository.path / "specs")
+    (run.repository.path / "specs/a/tasks.md").unlink()
+    assert "a/tasks.md is missing" in await run.look() and "otter" in await run.unfinished()
+
+
+async def test_a_stash_drops_nothing(run):
+    run.file.write_text(f"- [ ] Otter\n{PLAN}")
+    await run.look()
+    run.git("stash")
+    assert "stashed" in await run.look() and "otter" in await run.unfinished()
+    run.git("stash", "pop")
+    assert not await run.look()
+    run.file.write_text(PLAN)
+    assert "dropped otter" in await run.look()
+
+
+async def test_a_rebase_drops_nothing(run):
+    run.repository.commit({"PLAN.md": f"- [ ] Otter\n{PLAN}"})
+    await run.look()
+    run.git("-c", "sequence.editor=sed -i.old 1s/pick/edit/", "rebase", "--interactive", "--root")
+    assert "a rebase is in progress" in await run.look()
+    run.git("rebase", "--continue")
+    assert not await run.look() and "otter" in await run.unfinished()
+
+
+@pytest.mark.parametrize("is_claimed_at_once", [False, True])
+async def test_no_further_attempt_goes_on_with_the_old_text(run, is_claimed_at_once):
+    assert isinstance(await run.agent.claim("paint", agent="a", seconds=60), Accepted)
+    run.file.write_text(PLAN.replace("red", "blue"))
+    assert "paint has changed in PLAN.md (its title), but an agent works on it" in await run.look()
+    assert not await run.look() and (await run.board.read()).tasks["paint"].state == "CLAIMED"
+    await run.agent.give_back("paint", "no")
+    if is_claimed_at_once:
+        await run.agent.claim("paint", agent="a", seconds=60)
+    await run.look()
+    paint = (await run.board.read()).tasks["paint"]
+    assert (paint.state, paint.title) == ("OPEN", "Paint it blue")
+
+
+async def test_a_dry_run_shows_the_plan_and_makes_nothing(tmp_path):
+    repository = Repository(tmp_path / "atlas")
+    repository.commit({"PLAN.md": "- [ ] Describe it {#docs after=parser}\n- [ ] Write it {#parser}\n"})
+    before = set(tmp_path.rglob("*"))
+    assert await dry_run(repository.path, [repository.path / "PLAN.md"], None, ManualClock()) == [
+        "PLAN.md was read as a checklist: 2 tasks, 1 of which can begin first.",
+        "  docs: Describe it",
+        "      after: parser",
+        "  parser: Write it",
+        "It would add 2 tasks.",
+    ]
+    assert set(tmp_path.rglob("*")) == before
+
+
+async def test_a_plan_without_open_items_is_refused_only_at_the_first_start(run):
+    run.file.write_text(PLAN.replace("[ ]", "[x]"))
+    with pytest.raises(ValueError, match="has no open item"):
+        await run.start()
+    run.plans.checkout.home.file.touch()
+    await run.start()
+    assert not await run.unfinished()
