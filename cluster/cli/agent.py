@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from cluster.cli.shared import fail, run, say
+from swoosh import limits
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
 
@@ -18,6 +19,25 @@ def _named(_: click.Context, __: click.Parameter, name: str) -> str:
     if name and not _NAME.fullmatch(name):
         raise click.BadParameter(f"{name[:80]!r}: use letters, digits, - and _")
     return name
+
+
+def _labels(_: click.Context, __: click.Parameter, given: tuple[str, ...]) -> tuple[str, ...]:
+    labels = tuple(dict.fromkeys(given))
+    if len(labels) > limits.LABELS_MAX:
+        raise click.BadParameter(f"give at most {limits.LABELS_MAX} labels; start further agents for the others")
+    if not all(label.strip() and len(label) <= limits.NAME_CHARS_MAX for label in labels):
+        raise click.BadParameter(f"a label has 1 to {limits.NAME_CHARS_MAX} characters, such as frontend")
+    return labels
+
+
+label_option = click.option(
+    "--label",
+    "labels",
+    multiple=True,
+    metavar="LABEL",
+    callback=_labels,
+    help="Also take tasks that need this label. May be repeated. Default: only tasks without labels.",
+)
 
 
 @click.command(
@@ -34,6 +54,7 @@ def _named(_: click.Context, __: click.Parameter, name: str) -> str:
 )
 @click.option("--count", type=click.IntRange(1, 100), default=1, show_default=True, help="How many agents to run.")
 @click.option("--name", default="", callback=_named, help="Default: that of the program, with a number.")
+@label_option
 @click.option("--review", is_flag=True, help="Judge the work of others instead: exit code 0 approves.")
 @click.option(
     "--sandbox",
@@ -58,6 +79,7 @@ def agent(
     known: str | None,
     count: int,
     name: str,
+    labels: tuple[str, ...],
     review: bool,
     sandbox: str | None,
     timeout: float,
@@ -88,6 +110,8 @@ def agent(
         raise click.UsageError(
             f"give --agent or a command, not both. Flags go into quotes: --agent '{known} --model M'"
         )
+    if review and labels:
+        raise click.UsageError("reviewers judge every task, whatever its labels: leave out --label")
 
     async def go() -> bool:
         adapter = Plain(command) if known is None else adapter_for(known)
@@ -103,7 +127,8 @@ def agent(
             show=(lambda who, line: say(f"{who} | {line}")) if verbose else None,
         )
         team = Team(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
-        working = asyncio.ensure_future(run_agents(home, [team], Options(lease, once, until_done), mode, say))
+        options = Options(lease, once, until_done, labels=labels)
+        working = asyncio.ensure_future(run_agents(home, [team], options, mode, say))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working
 

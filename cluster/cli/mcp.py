@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cluster.cli.agent import label_option
 from cluster.cli.shared import fail, run, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import until_stopped
@@ -24,6 +25,7 @@ HERE = ("127.0.0.1", "localhost")
 
 @click.group(invoke_without_command=True, epilog="Example: swoosh mcp install")
 @click.option("--name", default="agent", show_default=True, help="What the board calls the agent: a-z, 0-9, hyphens.")
+@label_option
 @click.option("--listen", metavar="HOST:PORT", help="Serve HTTP instead, for several agents: /mcp/ada is ada.")
 @click.option(
     "--allow-other-users",
@@ -32,7 +34,7 @@ HERE = ("127.0.0.1", "localhost")
     help="With --listen: admit all users of this machine. They can then add tasks, which agents do with your rights.",
 )
 @click.pass_context
-def mcp(ctx: click.Context, name: str, listen: str | None, other_users: bool) -> None:
+def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | None, other_users: bool) -> None:
     """Offer the tasks of this repository's project to a coding agent, as tools.
 
     The agent's program starts this command itself and speaks the Model Context Protocol with it over standard input and
@@ -44,22 +46,22 @@ def mcp(ctx: click.Context, name: str, listen: str | None, other_users: bool) ->
         raise click.UsageError("--allow-other-users needs --listen, such as --listen 127.0.0.1:8200")
     try:
         check_ids("--name", name)
-        run(until_stopped(_over_http(listen, other_users=other_users) if listen else _over_stdio(name)))
+        run(until_stopped(_over_http(listen, labels, other_users=other_users) if listen else _over_stdio(name, labels)))
     except ModuleNotFoundError as error:
         fail(f"the package {error.name} is missing from this installation; install SWOOSH again with pip, pipx or uv")
     except (OSError, ValueError) as error:
         fail(str(error))
 
 
-async def _over_stdio(name: str) -> None:
+async def _over_stdio(name: str, labels: tuple[str, ...]) -> None:
     from cluster.agents.mcp.server import over_stdio
 
     if sys.stdin.isatty():
         say("this waits for a coding agent on standard input; `swoosh mcp install` tells yours to start it")
-    await over_stdio(Path.cwd(), name, SystemClock())
+    await over_stdio(Path.cwd(), name, SystemClock(), labels)
 
 
-async def _over_http(listen: str, *, other_users: bool) -> None:
+async def _over_http(listen: str, labels: tuple[str, ...], *, other_users: bool) -> None:
     from cluster.agents.mcp.http import over_http
 
     host, _, port = listen.rpartition(":")
@@ -67,7 +69,7 @@ async def _over_http(listen: str, *, other_users: bool) -> None:
         raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because callers show no token")
     with socket.create_server((host, int(port))) as listener:
         say(f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own")
-        await over_http(Path.cwd(), listener, SystemClock(), other_users=other_users)
+        await over_http(Path.cwd(), listener, SystemClock(), labels, other_users=other_users)
 
 
 @mcp.command(epilog="Example: swoosh mcp install claude codex")

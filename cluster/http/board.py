@@ -6,7 +6,6 @@ Tasks, rules and queue have the same form as in `GET /state`, and a long answer 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from heapq import nsmallest
 from itertools import islice
 
 import msgspec
@@ -19,7 +18,7 @@ from cluster.http.state import sliced
 from cluster.node.boards import BoardVersions, IndexedBoards, ProjectsWithBoards, version_of
 from cluster.node.node import Node
 from swoosh import state
-from swoosh.client.task_index import LISTED_STATES, Group, index_of, listing_rank
+from swoosh.client.task_index import LISTED_STATES, Group, first_in_state, index_of
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.errors import Malformed
 from swoosh.machine import Applied
@@ -99,14 +98,7 @@ def counts_of(board: Seen) -> dict[str, int]:
 
 def first_of_each_state(board: Seen, each: int) -> list[str]:
     """At most ``each`` tasks of every state, those first that need somebody."""
-    first: list[str] = []
-    tasks = board.tasks
-    for name in LISTED_STATES:
-        names = index_of(tasks).names(name)
-        if name in (state.TaskState.MERGED, state.TaskState.DROPPED):
-            names = nsmallest(each, reversed(names), key=lambda name: (listing_rank(tasks[name]), name))
-        first += names[:each]
-    return first
+    return [name for listed in LISTED_STATES for name in first_in_state(board.tasks, listed, each)]
 
 
 def changes(versions: BoardVersions, project: state.Project, since: str, as_of: dict[str, object]) -> Iterator[bytes]:

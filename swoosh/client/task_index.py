@@ -11,19 +11,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import wraps
-from itertools import chain
+from heapq import nsmallest
+from itertools import chain, filterfalse
 from typing import Any
 
+from swoosh.client import task_order
 from swoosh.state import BoardTask
 
 CHANGES_KEPT = 64
 LISTED_STATES = ("STUCK", "DONE", "CLAIMED", "ACCEPTED", "OPEN", "MERGED", "DROPPED")
 """The order in which states are shown to a person: those first that need somebody."""
-
-
-def listing_rank(task: BoardTask) -> int:
-    """Sorts the tasks of one state for a person: merged and dropped ones newest first, others as they were added."""
-    return -task.since_ms if task.state in ("MERGED", "DROPPED") else task.number
 
 
 class Group(Enum):
@@ -38,6 +35,12 @@ class Group(Enum):
     """Ready, and with a ``wait`` from its last attempt."""
     CONFLICTED = auto()
     """Unfinished, and with ``conflicts``."""
+    FAILED = auto()
+    """Ready, and with ``failures``."""
+
+
+_Key = str | Group | tuple[str, ...]
+"""Names a list: a state, a group, or the sorted labels of tasks that are ready."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,14 +55,16 @@ class Totals:
 class TaskIndex:
     """The tasks of each state and group, in the order in which they were added. Callers must not change the lists."""
 
-    _lists: Mapping[str | Group, list[str]] = field(default_factory=dict)
+    _lists: Mapping[_Key, list[str]] = field(default_factory=dict)
     _positions: Mapping[str, int] = field(default_factory=dict)
     _dependents: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """For each task, those that have or had it in ``after``."""
     _changes: tuple[list[str], ...] = ()
     """The changed tasks of each of the latest calls of ``with_changes`` that have led to this index."""
+    _ranks: dict[str, int] = field(default_factory=dict, compare=False)
+    """Is filled by the first call of ``ranks``, and passed on to the next index if the order stays the same."""
 
-    def names(self, key: str | Group) -> Sequence[str]:
+    def names(self, key: _Key) -> Sequence[str]:
         """The tasks of one state or group."""
         return self._lists.get(key, ())
 
@@ -67,6 +72,18 @@ class TaskIndex:
         """A new list of the tasks in these states."""
         lists = [self._lists[state] for state in dict.fromkeys(states) if self._lists.get(state)]
         return list(lists[0]) if len(lists) == 1 else sorted(chain(*lists), key=self._positions.__getitem__)
+
+    @property
+    def ready_by_labels(self) -> dict[tuple[str, ...], Sequence[str]]:
+        """The ready tasks that have labels, by their sorted labels."""
+        return {key: names for key, names in self._lists.items() if isinstance(key, tuple) and names}
+
+    def ranks(self, tasks: Mapping[str, BoardTask]) -> Mapping[str, int]:
+        """A number for each unfinished one of the indexed ``tasks``. The lowest should begin first: task_order.py."""
+        if not self._ranks:
+            order = task_order.in_order(tasks, self.names(Group.UNFINISHED))
+            self._ranks.update({name: rank for rank, name in enumerate(order)})
+        return self._ranks
 
     @property
     def totals(self) -> Totals:
@@ -94,9 +111,9 @@ class TaskIndex:
             if name in before and before[name].is_finished != after[name].is_finished:
                 affected.update(dict.fromkeys(dependents.get(name, ())))
 
-        copies: dict[str | Group, list[str]] = {}
+        copies: dict[_Key, list[str]] = {}
 
-        def copy_of(key: str | Group) -> list[str]:
+        def copy_of(key: _Key) -> list[str]:
             return copies[key] if key in copies else copies.setdefault(key, list(self.names(key)))
 
         for name in affected:
@@ -106,8 +123,10 @@ class TaskIndex:
                 del names[bisect_left(names, positions[name], key=positions.__getitem__)]
             for names in map(copy_of, new - old):
                 insort(names, name, key=positions.__getitem__)
+        changes = (*self._changes[1 - CHANGES_KEPT :], list(changed))
+        is_same_order = self._ranks and all(task_order.keeps_order(before.get(n), after[n], after) for n in changed)
         return TaskIndex(
-            {**self._lists, **copies}, positions, dependents, (*self._changes[1 - CHANGES_KEPT :], list(changed))
+            {**self._lists, **copies}, positions, dependents, changes, self._ranks if is_same_order else {}
         )
 
     def _with_dependencies(
@@ -124,7 +143,7 @@ class TaskIndex:
         )
 
 
-def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str | Group]:
+def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_Key]:
     """The lists that have this task. In an excerpt of a board, a task that it needs may be missing."""
     yield task.state
     if task.is_finished:
@@ -138,6 +157,10 @@ def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str | Gro
         yield Group.READY
         if task.wait:
             yield Group.WAITING
+        if task.failures:
+            yield Group.FAILED
+        if task.labels:
+            yield tuple(sorted(set(task.labels)))
 
 
 def _drops_index(method: Callable[..., Any]) -> Any:
@@ -185,6 +208,26 @@ def index_of(tasks: Mapping[str, BoardTask]) -> TaskIndex:
     if isinstance(tasks, IndexedTasks) and tasks.index is not None:
         return tasks.index
     return TaskIndex().with_changes({}, tasks, list(tasks))
+
+
+def best_first(tasks: Mapping[str, BoardTask], names: Iterable[str]) -> list[str]:
+    """Some unfinished ones of these tasks, in the order in which they should begin."""
+    return sorted(names, key=index_of(tasks).ranks(tasks).__getitem__)
+
+
+def open_in_order(tasks: Mapping[str, BoardTask]) -> list[str]:
+    """The open tasks for a person: those that can begin, the best first, and then those that wait for others."""
+    index = index_of(tasks)
+    ready = index.names(Group.READY)
+    return [*best_first(tasks, ready), *best_first(tasks, filterfalse(set(ready).__contains__, index.names("OPEN")))]
+
+
+def first_in_state(tasks: Mapping[str, BoardTask], state: str, count: int) -> Sequence[str]:
+    """The first tasks of a state for a person. Merged and dropped ones come newest first."""
+    names = index_of(tasks).names(state)
+    if state in ("MERGED", "DROPPED"):
+        return nsmallest(count, reversed(names), key=lambda name: (-tasks[name].since_ms, name))
+    return (open_in_order(tasks) if state == "OPEN" and count else names)[:count]
 
 
 def changed_tasks(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> dict[str, BoardTask]:

@@ -20,7 +20,7 @@ from swoosh import statements
 from swoosh.client.answers import Outcome, Refused, Rejected, Stamped, State
 from swoosh.client.board_view import BoardView, in_order_of_addition
 from swoosh.client.client import AT_ONCE, Client
-from swoosh.client.task_index import LISTED_STATES, Group, IndexedTasks, Totals, index_of, listing_rank, totals_of
+from swoosh.client.task_index import LISTED_STATES, Group, IndexedTasks, Totals, first_in_state, index_of, totals_of
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
@@ -37,7 +37,7 @@ from swoosh.state import (
     Usage,
 )
 
-QUIET = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED")
+QUIET = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
 """Changes of the board that give nobody anything to do."""
 HOLDS = ("Lifecycle", "Policy", "Control")
 """The regions that ``held`` needs."""
@@ -242,8 +242,9 @@ class Board:
     async def excerpt(self, *names: str, each: int = 0) -> Excerpt:
         """Those of the named tasks that exist, and the first ``each`` of every state, at most 1,000.
 
-        States that need somebody come first. Merged and dropped tasks are listed newest first, others as they were
-        added. This fetches little, however large the board is. It raises what ``read`` raises.
+        States that need somebody come first. Open tasks are listed as agents take them, merged and dropped ones newest
+        first, and others as they were added. This fetches little, however large the board is. It raises what ``read``
+        raises.
         """
         query = {
             "project": self.project,
@@ -256,7 +257,7 @@ class Board:
             board, queue, usage, pools = await self.snapshot()
             shown = [name for name in names if name in board.tasks]
             for state in LISTED_STATES:
-                shown += sorted(board.in_state(state), key=lambda name: (listing_rank(board.tasks[name]), name))[:each]
+                shown += first_in_state(board.tasks, state, each)
             return Excerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
         tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
         tasks.totals = Totals(answer.counts, answer.finished)

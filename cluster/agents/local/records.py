@@ -72,7 +72,8 @@ def load(home: Home) -> RunRecord | None:
 def updated(record: RunRecord, snapshot: Snapshot, now_ms: int) -> RunRecord:
     """The record with the board as it is now."""
     rules, tasks = snapshot.board
-    return replace(record, as_of_ms=now_ms, rules=rules, tasks=tasks, queue=snapshot.queue, usage=snapshot.usage)
+    queue, usage, pools = snapshot.queue, snapshot.usage, dict(snapshot.pools)
+    return replace(record, as_of_ms=now_ms, rules=rules, tasks=tasks, queue=queue, usage=usage, pools=pools)
 
 
 async def current_report(home: Home, clock: Clock) -> Report:

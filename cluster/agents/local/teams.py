@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from cluster.agents.adapters.registry import adapter_for
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
+from cluster.agents.policy.routing import label_options
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, reviewers_for
 from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
 from cluster.agents.runner.start import Team
@@ -27,6 +28,7 @@ class Agents:
     count: int = WORKERS
     seconds: float = ATTEMPT_SECONDS
     until_done: bool = False
+    labels: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         adapter_for(self.worker)
@@ -51,5 +53,6 @@ class Agents:
         words = ["--agent", self.worker]
         words += ["--reviewer", self.reviewer] if self.reviewer != self.worker else []
         words += ["--count", str(self.count)] if self.count != WORKERS else []
+        words += label_options(self.labels)
         words += ["--timeout", f"{self.seconds:g}"] if self.seconds != ATTEMPT_SECONDS else []
         return (*words, "--sandbox", sandbox.value) if sandbox else tuple(words)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -42,9 +42,9 @@ OTHER_USER = (
 class Endpoint:
     """The address of one agent, with its session."""
 
-    def __init__(self, where: Path, name: str, clock: Clock) -> None:
+    def __init__(self, where: Path, name: str, clock: Clock, labels: Sequence[str]) -> None:
         self._session, self._clock = LazySession(lambda: joined(where, name, clock, exactly=True)), clock
-        self._server = server(Tools(self._session.get))
+        self._server = server(Tools(self._session.get, labels))
         self._app = self._server.streamable_http_app(streamable_http_path=PATH + name, session_idle_timeout=None)
         self._requests, self._heard = 0, clock.monotonic()
         self._ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -74,8 +74,11 @@ class Endpoint:
 class Application:
     """Passes each request to the endpoint of its agent, which is made at the first one."""
 
-    def __init__(self, where: Path, clock: Clock, group: asyncio.TaskGroup, *, other_users: bool) -> None:
+    def __init__(
+        self, where: Path, clock: Clock, labels: Sequence[str], group: asyncio.TaskGroup, *, other_users: bool
+    ) -> None:
         self._where, self._clock, self._group, self._other_users = where, clock, group, other_users
+        self._labels = labels
         self._present: dict[str, Endpoint] = {}
         self._guard = TransportSecurityMiddleware(
             TransportSecuritySettings(
@@ -100,7 +103,7 @@ class Application:
 
     def _endpoint(self, name: str) -> Endpoint:
         if name not in self._present:
-            endpoint = self._present[name] = Endpoint(self._where, name, self._clock)
+            endpoint = self._present[name] = Endpoint(self._where, name, self._clock, self._labels)
             self._group.create_task(endpoint.stay()).add_done_callback(lambda _: self._present.pop(name))
         return self._present[name]
 
@@ -113,10 +116,12 @@ class _Web(uvicorn.Server):
         yield
 
 
-async def over_http(where: Path, listener: socket.socket, clock: Clock, *, other_users: bool = False) -> None:
+async def over_http(
+    where: Path, listener: socket.socket, clock: Clock, labels: Sequence[str] = (), *, other_users: bool = False
+) -> None:
     """Serve agents until this is cancelled; then all of them leave. ``other_users`` admits all users of the machine."""
     async with asyncio.TaskGroup() as group:
-        app = Application(where, clock, group, other_users=other_users)
+        app = Application(where, clock, labels, group, other_users=other_users)
         settings = uvicorn.Config(
             app,
             log_level="warning",

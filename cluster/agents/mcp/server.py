@@ -7,7 +7,7 @@ http.py serves several.
 from __future__ import annotations
 
 import functools
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from inspect import getdoc
 from pathlib import Path
 
@@ -61,7 +61,7 @@ def _answering(tool: Tool) -> Callable[..., Awaitable[str | CallToolResult]]:
     return answer
 
 
-async def over_stdio(where: Path, word: str, clock: Clock) -> None:
+async def over_stdio(where: Path, word: str, clock: Clock, labels: Sequence[str] = ()) -> None:
     """Serve the program that started this one, until it closes standard input."""
     async with LazySession(lambda: joined(where, word, clock)) as session:
-        await server(Tools(session.get)).run_stdio_async()
+        await server(Tools(session.get, labels)).run_stdio_async()

@@ -201,7 +201,7 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
             return
         name = names.exactly(folder, word) if exactly else names.numbered(folder, word, 1)[0]
         stack.callback(os.close, name.lock)
-        agent, client = await stack.enter_async_context(present(home, name, client, POLICY))
+        agent, client = await stack.enter_async_context(present(home, name, word, client, POLICY))
         session = Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, home=home)
         await session.resume()
         stack.push_async_callback(session.leave)

@@ -22,6 +22,7 @@ from cluster.agents.policy import outcomes, scheduling, status, supervision, tex
 from cluster.agents.policy.queue_status import check_lines, running_check
 from cluster.agents.policy.replies import GivingUp
 from cluster.agents.policy.revert import revert_note
+from cluster.agents.policy.routing import Workers, labels_text, missing_labels, worker_pool
 from cluster.agents.policy.text import SHORT
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
@@ -61,10 +62,13 @@ def _with_news(
 
 
 class Tools:
-    """The tools of one agent. ``session`` is asked each time, because the agent joins with its first call."""
+    """The tools of one agent. ``session`` is asked each time, because the agent joins with its first call.
 
-    def __init__(self, session: Callable[[], Awaitable[Session]]) -> None:
-        self._session = session
+    It takes tasks that need no other ``labels`` than these. It is not announced as a pool, since it takes none unasked.
+    """
+
+    def __init__(self, session: Callable[[], Awaitable[Session]], labels: Sequence[str] = ()) -> None:
+        self._session, self._labels = session, labels
 
     @_with_news
     async def tasks(self, task: str = "") -> str:
@@ -72,7 +76,7 @@ class Tools:
         that one, such as why you cannot claim it."""
         session = await self._session()
         if not task:
-            return "\n".join(_overview(session, await session.look()))
+            return "\n".join(_overview(session, await session.look(), self._labels))
         board, queue = await session.connection.board.read_with_queue()
         found = _found(task, board)
         since = (await session.repository.change(found.commit, found.branch, board.rules)).since if found.commit else ""
@@ -89,12 +93,12 @@ class Tools:
         if attempt is None:
             if hold := supervision.hold(snapshot, session.connection.now_ms):
                 raise NotDone(f"{_NOTHING_BEGINS}{hold.reason}")
+            _check_no_goal(task, snapshot.board)
             _check_not_stuck(task, snapshot.board)
-            attempt = await _claim_one(session, [task] if task else scheduling.claimable(snapshot.board))
+            _check_labels(task, snapshot.board, self._labels)
+            attempt = await _claim_one(session, [task] if task else _claimable(session, snapshot, self._labels))
         workspace = await session.workspace(attempt)
-        prompt = prompts.session(
-            attempt.task, attempt.board.rules.check, workspace.resumed, workspace.folder, attempt.board.tasks
-        )
+        prompt = prompts.session(attempt.name, attempt.board, workspace.resumed, workspace.folder)
         attempt.messages = max(attempt.messages, attempt.task.messages_sent)
         return f"{attempt.name} is yours.\n\n{prompt}"
 
@@ -152,7 +156,9 @@ class Tools:
         session = await self._session()
         _check_free_to_choose(session, "Review")
         connection = session.connection
-        found = _found(task, await connection.read())
+        board = await connection.read()
+        _check_no_goal(task, board)
+        found = _found(task, board)
         work = found.commit or found.evidence
         named = work if names_result(commit, work) else commit
         why = text.head(reason, 4 * text.CHARS)
@@ -169,6 +175,31 @@ class Tools:
 
 
 # --- attempts ---------------------------------------------------------------------------------------------------------
+
+
+def _claimable(session: Session, snapshot: Snapshot, labels: Sequence[str]) -> list[str]:
+    """The tasks that this agent should claim, the best first."""
+    own = worker_pool(labels, session.agent.kind)
+    offers = scheduling.Offers(snapshot.board, Workers.of(snapshot.pools, session.connection.now_ms, own))
+    return [name for name in offers.for_pool(own) if not snapshot.board.tasks[name].goal]
+
+
+def _check_no_goal(name: str, board: Seen) -> None:
+    """A session has no way to hand in a proposal, and only a person decides on one."""
+    if name in board.tasks and board.tasks[name].goal and not board.tasks[name].commit:
+        raise NotDone(
+            f"{name} is a goal, so choose another task. An agent that SWOOSH starts plans it, and your user decides on "
+            f"the plan with `swoosh plan {name}`"
+        )
+
+
+def _check_labels(name: str, board: Seen, labels: Sequence[str]) -> None:
+    needed = board.tasks[name].labels if name in board.tasks else None
+    if missing := missing_labels(worker_pool(labels), needed or ()):
+        raise NotDone(
+            f"{name} is for agents with {labels_text(missing)}, so choose another task. "
+            "Your user can give you labels with `swoosh mcp --label`"
+        )
 
 
 async def _claim_one(session: Session, names: Sequence[str]) -> Attempt:
@@ -273,11 +304,11 @@ async def _news(session: Session) -> list[str]:
     return news
 
 
-def _overview(session: Session, snapshot: Snapshot) -> Iterator[str]:
+def _overview(session: Session, snapshot: Snapshot, labels: Sequence[str]) -> Iterator[str]:
     """What an agent can do, most urgent first."""
     yield f"You are {session.agent.public_name} in the project {session.connection.board.project}."
     board = snapshot.board
-    claimable = scheduling.claimable(board)
+    claimable = _claimable(session, snapshot, labels)
     yield from _list("Yours, to finish", list(session.held), board)
     if hold := supervision.hold(snapshot, session.connection.now_ms):
         yield f"{_NOTHING_BEGINS}{hold.reason}"

@@ -22,13 +22,16 @@ FETCHED = 2 * ROWS_MAX
 
 
 def in_order(board: Seen, names: Iterable[str]) -> list[str]:
-    """These tasks, the most urgent first. Finished ones come last."""
+    """These tasks, the most urgent first. Finished ones come last.
+
+    Open tasks stay in the given order, because an excerpt lacks the tasks that decide which of them begins first.
+    """
 
     def rank(name: str) -> tuple[bool, bool, int, bool, int]:
         task = board.tasks[name]
         waits = task.state == TaskState.OPEN and bool(task.waits_for(board.tasks))
-        state = LISTED_STATES.index(task.state)
-        return task.is_finished, not waits_for_person(task, board.rules), state, waits, task.number
+        state, number = LISTED_STATES.index(task.state), 0 if task.state == TaskState.OPEN else task.number
+        return task.is_finished, not waits_for_person(task, board.rules), state, waits, number
 
     return sorted(names, key=rank)
 

@@ -5,15 +5,20 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator, Mapping
 from enum import StrEnum
+from itertools import pairwise
 
 import msgspec
 
+from cluster.agents.policy.goals import planned_goals
+from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.revert import is_reverted
+from cluster.agents.policy.routing import Workers, start_command, worker_pool
 from cluster.agents.policy.status import (
     cause,
     diff_command,
     news,
     next_step,
+    no_worker_text,
     question,
     standstill,
     today_text,
@@ -25,11 +30,11 @@ from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.client.task_index import IndexedTasks, changed_tasks, totals_of
 from swoosh.client.tasks import Seen
 from swoosh.hlc import duration_text
-from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules, TaskState
+from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules, TaskState
 
 LISTED_MAX = 20
 """How many merged tasks, and how many waiting ones, the report lists for a person."""
-FOREIGN_LISTED_MAX = 5
+FOREIGN_LISTED_MAX = NAMED_MAX = 5
 _STATE_WORDS = {
     TaskState.OPEN: "open",
     TaskState.CLAIMED: "in progress",
@@ -70,6 +75,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     tasks: dict[str, BoardTask]
     queue: MergeQueue = MergeQueue()
     usage: ProjectUsage = ProjectUsage()
+    pools: dict[str, AgentPool] = {}
     state: RunState = RunState.RUNNING
     error: str | None = None
     options: tuple[str, ...] = ()
@@ -80,6 +86,12 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     def board(self) -> Seen:
         """The rules and tasks."""
         return Seen(self.rules, self.tasks)
+
+    @property
+    def workers(self) -> Workers:
+        """The workers that were present. The run's own count even if they have left, since it starts them again."""
+        labels = [word for option, word in pairwise(self.options) if option == "--label"]
+        return Workers.of(self.pools, self.as_of_ms, *([worker_pool(labels)] if self.options else []))
 
 
 class Need(msgspec.Struct, frozen=True):
@@ -105,6 +117,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         age_ms: how old the facts about the board are. 0 if they were just read from the cluster.
         counts: how many tasks are in each state.
+        planned: the tasks that each accepted plan has added, by its goal. Such a goal counts as ACCEPTED.
         merged: oldest first. Tasks whose work a revert has taken back are in ``reverted`` instead.
         waiting: why open tasks have not been done, by their ids. Those that only await their turn are left out.
         flaky_checks: how often the check has failed and then passed on the same tree.
@@ -122,6 +135,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     age_ms: int
     finished: bool
     counts: dict[str, int]
+    planned: dict[str, tuple[str, ...]]
     merged: tuple[MergedTask, ...]
     reverted: tuple[MergedTask, ...]
     needs_you: tuple[Need, ...]
@@ -144,7 +158,7 @@ def report_of(
     record = msgspec.structs.replace(record, tasks=IndexedTasks.of(record.tasks))  # a stored one has no index
     merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
     reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
-    is_running = record.state is RunState.RUNNING
+    is_running, board, workers = record.state is RunState.RUNNING, record.board, record.workers
     needs = needs_of(record, now_ms, unattended=not (is_running and record.options))
     return Report(
         project=record.project,
@@ -153,10 +167,11 @@ def report_of(
         age_ms=max(0, now_ms - record.as_of_ms),
         finished=not record.board.unfinished,
         counts=counts_of(record.tasks),
+        planned=planned_goals(record.board),
         merged=tuple(_merged(name, record.board) for name in merged if name not in reverted),
         reverted=tuple(_merged(name, record.board) for name in reverted),
         needs_you=(*needs, *_halted(record.halted)),
-        waiting={name: why for name in record.board.in_state(TaskState.OPEN) if (why := cause(name, record.board))},
+        waiting={name: why for name in board.in_state(TaskState.OPEN) if (why := cause(name, board, workers=workers))},
         warnings=record.warnings,
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,
@@ -196,9 +211,11 @@ def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
     return {state.value: counts[state] for state in TaskState if counts.get(state)}
 
 
-def counts_text(counts: Mapping[str, int]) -> str:
-    """Those numbers in words."""
-    return ", ".join(f"{count} {_STATE_WORDS[TaskState(state)]}" for state, count in counts.items()) or "none"
+def counts_text(counts: Mapping[str, int], planned: int) -> str:
+    """Those numbers in words. ``planned`` of the accepted tasks are goals, which wait for no merge."""
+    work = {state: count - planned * (state == TaskState.ACCEPTED) for state, count in counts.items()}
+    told = ", ".join(f"{count} {_STATE_WORDS[TaskState(state)]}" for state, count in work.items() if count) or "none"
+    return f"{told}; {counted(planned, 'goal')} planned" if planned else told
 
 
 def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Iterator[Need]:
@@ -221,6 +238,8 @@ def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Ite
         elif waits_for_person(task, record.rules):
             why = f"has no tries left: {why}" if task.state == TaskState.STUCK and not task.wait else why or "needs you"
             yield Need(name, why, tuple(filter(None, (f"swoosh task show {name}", step))))
+    for labels, names in record.workers.cannot_take(record.board).items():
+        yield Need(listed(names, NAMED_MAX), no_worker_text(labels), (start_command(labels),))
 
 
 def _halted(halted: Mapping[str, str]) -> Iterator[Need]:
@@ -233,7 +252,7 @@ def report_lines(report: Report) -> Iterator[str]:
     """The report for a person to read."""
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     yield f"{report.project}: {_state_text(report)}{age}"
-    yield f"Tasks: {counts_text(report.counts)}."
+    yield f"Tasks: {counts_text(report.counts, len(report.planned))}."
     if report.merged:
         earlier = len(report.merged) - LISTED_MAX
         yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"

@@ -3,9 +3,13 @@
 Workers take open tasks in this order:
 
 1. tasks whose submission had a conflict, since their work is nearly done;
-2. other tasks, in the order in which they were added;
+2. other tasks: by priority, then by the longest chain of tasks that wait for them, then as in the plan (task_order.py);
 3. blocked tasks whose wait is not over, but only if nothing else is under way, and no other task can begin. One
    whose agent was unavailable does not count, because its command may never start.
+
+A worker passes over tasks that are not for its pool (routing.py). A task that no worker present can take waits for a
+person, and keeps no other task waiting. One that is expected to touch the same files as unmerged work comes after all
+others (file_hints.py), but a worker rather takes it than stay idle.
 
 A blocked task waits for one merge the first time, and for twice as many each further time, because every run costs
 tokens. The statechart does not enforce these waits: a person or a program may claim a blocked task at any time.
@@ -13,22 +17,24 @@ tokens. The statechart does not enforce these waits: a person or a program may c
 Tasks that have conflicted in the same files are redone one after the other; side by side, all but one would conflict
 again. A task waits only for one that agents and mergers can move on without a person, so it cannot wait for ever.
 
-These functions run at each change of the board. They use its index, and examine no task that just awaits its turn.
+These functions run at each change of the board. They use its index, which also keeps the order of the tasks.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import chain, filterfalse, takewhile
 
+from cluster.agents.policy.file_hints import ExpectedFiles
+from cluster.agents.policy.routing import Workers
 from swoosh import budgets
-from swoosh.client.task_index import Group, index_of
+from swoosh.client.task_index import Group, best_first, index_of
 from swoosh.client.tasks import Seen
 from swoosh.limits import DEPENDENCIES_MAX
 from swoosh.regions.attempts import depends_on
 from swoosh.regions.tasks import AFTER_MAX
-from swoosh.state import Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
+from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskRules, TaskState, WaitCause
 
 INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
 """Outcomes that say nothing about the task."""
@@ -39,20 +45,54 @@ _WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, WaitCause.STOPPED, WaitCause.BUDGE
 class Offers:
     """What one board offers to agents. Each answer is computed once, however many agents ask."""
 
-    def __init__(self, board: Seen) -> None:
-        self.board = board
+    def __init__(self, board: Seen, workers: Workers | None = None) -> None:
+        self.board, self._workers = board, workers
+        self._expected: dict[frozenset[str], ExpectedFiles] = {}
 
     @cached_property
     def claimable(self) -> list[str]:
         """As the function ``claimable``."""
-        return claimable(self.board)
+        return claimable(self.board, self._workers)
+
+    def for_pool(self, pool: AgentPool, chosen: Collection[str] = ()) -> Iterator[str]:
+        """The tasks that a worker of this pool should claim now, the best first. Others are about to claim ``chosen``.
+
+        Only as many tasks are examined as it takes to find those that the caller asks for.
+        """
+        tasks, workers, overlapping = self.board.tasks, self._workers or Workers([pool], 0), []
+        for name in self.claimable:
+            if not workers.may_take(pool, tasks[name]):
+                continue
+            if self._in_use(frozenset(chosen)).overlap(tasks[name]):
+                overlapping.append(name)
+            else:
+                yield name
+        yield from overlapping
+
+    def without_overlap(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
+        """Those of the tasks that are not expected to touch the same files as unmerged work or a ``chosen`` task."""
+        files = self._in_use(frozenset(chosen))
+        return [name for name in names if not files.overlap(self.board.tasks[name])]
+
+    @property
+    def depends_on_pools(self) -> bool:
+        """Whether it can change the offers if a pool comes, goes or pauses."""
+        index = index_of(self.board.tasks)
+        return bool(index.ready_by_labels or index.names(Group.FAILED))
+
+    def _in_use(self, chosen: frozenset[str]) -> ExpectedFiles:
+        if chosen not in self._expected:
+            tasks = self.board.tasks
+            unmerged = (tasks[name] for name in chain(self.board.active, chosen))
+            self._expected[chosen] = ExpectedFiles(task for task in unmerged if task.state != TaskState.STUCK)
+        return self._expected[chosen]
 
     def claimed_by(self, principal: str) -> list[str]:
         """The tasks that this agent has claimed."""
         return self._claims.get(principal, [])
 
     def reviewable(self, principal: str) -> list[str]:
-        """The submissions that await a verdict which this agent may give."""
+        """The submissions that await a verdict which this agent may give, the most urgent first."""
         tasks = self._submissions.items()
         return [name for name, task in tasks if not task.is_written_by(principal) and principal not in task.verdicts]
 
@@ -65,7 +105,8 @@ class Offers:
 
     @cached_property
     def _submissions(self) -> dict[str, BoardTask]:
-        tasks = {name: self.board.tasks[name] for name in self.board.in_state(TaskState.DONE)}
+        names = best_first(self.board.tasks, self.board.in_state(TaskState.DONE))
+        tasks = {name: self.board.tasks[name] for name in names}
         return {name: task for name, task in tasks.items() if not _is_closed_to_agents(task, self.board.rules)}
 
 
@@ -74,11 +115,12 @@ def merges(board: Seen) -> int:
     return board.totals.finished
 
 
-def claimable(board: Seen) -> list[str]:
-    """The tasks that a worker should claim now, the best first."""
-    now, tasks, later = merges(board), board.tasks, _redone_later(board)
-    ready = _without(board.ready, set(later))
-    waiting = [name for name in index_of(tasks).names(Group.WAITING) if name not in later]
+def claimable(board: Seen, workers: Workers | None = None) -> list[str]:
+    """The tasks that some worker should claim now, the best first. Without ``workers``, labels play no part."""
+    now, tasks = merges(board), board.tasks
+    left_out = set(_redone_later(board, workers)).union(*workers.cannot_take(board).values() if workers else ())
+    ready = best_first(tasks, _without(board.ready, left_out))
+    waiting = best_first(tasks, filterfalse(left_out.__contains__, index_of(tasks).names(Group.WAITING)))
     asleep = {name for name in waiting if _wakes_at(tasks[name]) > now}
     awake = _without(ready, asleep)
     if any(not _waits_as(tasks[name], AttemptOutcome.UNAVAILABLE) for name in awake) or _is_busy(board):
@@ -115,9 +157,9 @@ def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
     return bool(task.holds or budgets.task_spent(rules, task))
 
 
-def only_a_person_can_help(board: Seen) -> bool:
+def only_a_person_can_help(board: Seen, workers: Workers | None = None) -> bool:
     """Whether agents and mergers can do nothing more now. That is also so if all tasks are finished."""
-    return not _is_busy(board) and not claimable(board)
+    return not _is_busy(board) and not claimable(board, workers)
 
 
 def is_finishing(board: Seen) -> bool:
@@ -139,17 +181,17 @@ def _is_busy(board: Seen) -> bool:
 # --- conflicts --------------------------------------------------------------------------------------------------------
 
 
-def redone_after(board: Seen, name: str) -> str | None:
+def redone_after(board: Seen, name: str, workers: Workers | None = None) -> str | None:
     """The task for which this open one waits, because both have conflicted in the same file. None if there is none."""
     task = board.tasks[name]
-    return _redone_later(board).get(name) if task.conflicts and task.state == TaskState.OPEN else None
+    return _redone_later(board, workers).get(name) if task.conflicts and task.state == TaskState.OPEN else None
 
 
-def _redone_later(board: Seen) -> dict[str, str]:
+def _redone_later(board: Seen, workers: Workers | None) -> dict[str, str]:
     """For each task that could begin but must let another one be redone first, that other task.
 
-    A task that is being redone reserves its files, and so does one that is next to be claimed. One that is blocked, or
-    whose agent was unavailable, reserves none, since it may not begin for a long time.
+    A task that is being redone reserves its files, and so does one that is next to be claimed. One that is blocked,
+    whose agent was unavailable, or that no worker can take, reserves none, since it may not begin for a long time.
     """
     tasks = {name: board.tasks[name] for name in index_of(board.tasks).names(Group.CONFLICTED)}
     reserved: dict[str, str] = {}
@@ -160,6 +202,8 @@ def _redone_later(board: Seen) -> dict[str, str]:
     later = {}
     for name in sorted(ready, key=lambda name: _rank_in_redoing(tasks[name])):
         task, files = tasks[name], tasks[name].conflicts or ()
+        if workers and not workers.have(task.labels or ()):
+            continue
         if first := next((reserved[file] for file in files if file in reserved), None):
             later[name] = first
         elif not task.wait or _waits_as(task, AttemptOutcome.CONFLICT):

@@ -7,12 +7,14 @@ cannot pass for a line of ours. The terminal and the page's views share this wor
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from cluster.agents.policy import scheduling
+from cluster.agents.policy.goals import awaited_proposal, is_planned, plan_command, standing
 from cluster.agents.policy.queue_status import counted, why_not_merged
 from cluster.agents.policy.revert import is_reverted, revert_note
+from cluster.agents.policy.routing import Workers, labels_text, start_command
 from cluster.agents.policy.text import SHORT, one_line, short_line
 from cluster.agents.policy.usage import budget_text, task_budget_use, used, used_by
 from swoosh import budgets, limits
@@ -56,19 +58,21 @@ _CAUSES: Mapping[str, str] = {
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
 
-def cause(name: str, board: Seen, running: RunningCheck | None = None) -> str | None:
+def cause(name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None) -> str | None:
     """Why a task waits, in one line. None if it gets on, is finished, or simply has not had its turn yet.
 
-    ``running`` is the check that runs now, if the caller knows it.
+    ``running`` is the check that runs now, and ``workers`` are those present, if the caller knows them.
     """
     task = board.tasks[name]
     match task.state:
         case TaskState.OPEN:
-            return _why_open(name, board)
+            return _why_open(name, board, workers)
         case TaskState.CLAIMED if request := task.open_request:
             return f"{_asks(request)}: {short_line(request.text)}"
         case TaskState.STUCK:
             return _why_returned(task)
+        case TaskState.DONE if proposal := awaited_proposal(task):
+            return f"a plan of {counted(len(proposal), 'task')} waits for you to accept it"
         case TaskState.DONE:
             spent = budgets.task_spent(board.rules, task)
             unreviewed = spent and f"no agent reviews it, because {spent}"
@@ -127,11 +131,20 @@ def _asks(request: AgentRequest) -> str:
     return "the agent asks for permission" if request.kind == RequestKind.PERMISSION else "the agent asks"
 
 
-def _why_open(name: str, board: Seen) -> str | None:
+def no_worker_text(labels: Sequence[str]) -> str:
+    """Why tasks with these labels do not begin."""
+    return f"no agent that is present has {labels_text(labels)}"
+
+
+def _why_open(name: str, board: Seen, workers: Workers | None) -> str | None:
     task = board.tasks[name]
     needed = ", ".join(task.waits_for(board.tasks))
-    if not needed and (first := scheduling.redone_after(board, name)):
+    if not needed and workers and task.labels and not workers.have(task.labels):
+        return f"{no_worker_text(task.labels)}; start one: {start_command(task.labels)}"
+    if not needed and (first := scheduling.redone_after(board, name, workers)):
         return f"redone after {first}, which conflicts in the same files"
+    if not needed and workers and (kinds := workers.left_to(task)):
+        return f"left to {one_line(' or '.join(kinds))} after a failure: {_why_returned(task)}"
     if not task.wait or task.wait.outcome != AttemptOutcome.BLOCKED:
         return f"after {needed}" if needed else _why_returned(task)
     reason = short_line(task.wait.reason)
@@ -169,7 +182,7 @@ def _why_returned(task: BoardTask) -> str | None:
 def _why_unapproved(task: BoardTask) -> str | None:
     """What keeps a submission from being accepted, other than that no reviewer has come to it yet."""
     causes = [f"only a person can approve it: {short_line('; '.join(task.holds))}"] if task.holds else []
-    causes += [_review_trouble(review) for review in reviews_without_verdict(task)[-1:]]
+    causes += [review_trouble(review) for review in reviews_without_verdict(task)[-1:]]
     return "; ".join(causes) or None
 
 
@@ -183,7 +196,8 @@ def reviews_without_verdict(task: BoardTask) -> list[Attempt]:
     return [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
 
 
-def _review_trouble(review: Attempt) -> str:
+def review_trouble(review: Attempt) -> str:
+    """Why a review has ended without a verdict."""
     match review.outcome:
         case AttemptOutcome.QUESTION:
             what = "asks"
@@ -233,6 +247,8 @@ def next_step(name: str, task: BoardTask) -> str | None:
             return f"swoosh task retry {name} gives it a new budget, or raise all with swoosh budget --task AMOUNT"
         case TaskState.STUCK:
             return f"swoosh task retry {name}, or swoosh task drop {name}"
+        case TaskState.DONE if awaited_proposal(task):
+            return plan_command(name)
         case TaskState.DONE:
             which = f"{name} --commit {task.commit[:SHORT]}" if task.commit else name
             return f"swoosh task approve {which}, or swoosh task reject {which} 'what is wrong'"
@@ -259,14 +275,16 @@ def _git_command(task: BoardTask, target: str) -> str:
 # --- tables and details -----------------------------------------------------------------------------------------------
 
 
-def summary(name: str, board: Seen, running: RunningCheck | None = None) -> str:
+def summary(name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None) -> str:
     """The title of a task and what to know about its state, for a row of a table."""
     task = board.tasks[name]
-    notes = [cause(name, board, running)]
-    if question(task) is not None or task.open_request:
+    notes = [cause(name, board, running, workers)]
+    if question(task) is not None or task.open_request or awaited_proposal(task):
         notes.append(next_step(name, task))
     elif task.state in (TaskState.CLAIMED, TaskState.DROPPED):
         notes.append(short_line(task.note))
+    elif task.goal and is_planned(task):
+        notes.append(f"planned as {counted(len(task.goal.added), 'task')}")
     elif task.state == TaskState.DONE and task.commit:
         notes.append(f"look: {diff_command(name)}")
     elif task.state == TaskState.MERGED and is_reverted(name, board.tasks):
@@ -277,7 +295,9 @@ def summary(name: str, board: Seen, running: RunningCheck | None = None) -> str:
     return one_line(task.title) + (f" ({told})" if told else "")
 
 
-def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iterator[str]:
+def details(
+    name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None
+) -> Iterator[str]:
     """All that the board knows about the present state of a task, and what a person can do, line by line."""
     task = board.tasks[name]
     if task.delay or task.note:
@@ -288,7 +308,7 @@ def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iter
         yield f"{capitalized(_asks(request))}: {one_line(request.text)}"
         yield from (f"    {one_line(line)}" for line in request.detail.splitlines())
         yield from (f"  {one_line(choice.id)}: {one_line(choice.label)}" for choice in request.choices)
-    elif task.state in (TaskState.OPEN, TaskState.STUCK) and (why := cause(name, board)):
+    elif task.state in (TaskState.OPEN, TaskState.STUCK) and (why := cause(name, board, workers=workers)):
         yield f"Cause: {why}"
     elif running and name in running.tasks and task.state == TaskState.ACCEPTED:
         yield f"Cause: {cause(name, board, running)}"
@@ -296,7 +316,7 @@ def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iter
         yield reverted
     if task.state == TaskState.DONE:
         yield from (f"Only a person can approve it: {one_line(hold)}" for hold in task.holds or ())
-        yield from (f"Cause: {_review_trouble(review)}" for review in reviews_without_verdict(task))
+        yield from (f"Cause: {review_trouble(review)}" for review in reviews_without_verdict(task))
         if spent := budgets.task_spent(board.rules, task):
             yield f"No agent reviews it, because {spent}"
     if task.state in (TaskState.DONE, TaskState.ACCEPTED):
@@ -311,7 +331,12 @@ def details(name: str, board: Seen, running: RunningCheck | None = None) -> Iter
         yield f"Used: {used_by(task).text}" + (f"; of its budget: {budget.text}" if budget else "")
     if task.commit:
         yield f"Look at the work: {diff_command(name)}, or {_git_command(task, board.rules.target)}"
-    if step := next_step(name, task):
+    if awaited_proposal(task):
+        which = f"{name} --commit {shlex.quote(one_line(task.evidence))}"
+        yield f"Accept it as it is: swoosh task approve {which}"
+        yield f"Ask for another plan: swoosh task reject {which} 'what must change'"
+        yield f"Edit it first: {plan_command(name)}"
+    elif step := next_step(name, task):
         yield f"You can: {step}"
 
 
@@ -400,7 +425,11 @@ def sentence(name: str, task: BoardTask) -> str:
         case TaskState.CLAIMED if request := task.open_request:
             return f"{name} needs you, {_asks(request)}: {short_line(request.text)} (`{next_step(name, task)}`)"
         case TaskState.CLAIMED:
-            return f"{agent} works on {name}"
+            return f"{agent} {'plans' if task.goal else 'works on'} {name}"
+        case TaskState.DONE if proposal := awaited_proposal(task):
+            return f"{name} needs you, {agent} proposes {counted(len(proposal), 'task')} (`{next_step(name, task)}`)"
+        case TaskState.ACCEPTED if is_planned(task):
+            return standing(name, task)
         case TaskState.DONE if trouble := _why_unapproved(task):
             return f"{agent} has done {name}; {trouble} (`swoosh task show {name}`)"
         case TaskState.DONE:

@@ -70,3 +70,9 @@ def listed(names: Sequence[str], most: int = 30) -> str:
 def named_files(paths: Sequence[str], most: int = 10) -> str:
     """The first of these paths, each on one line and shortened, for a message."""
     return listed([short_line(path) for path in paths], most)
+
+
+def quoted(text: str, chars: int | None = None) -> str:
+    """The text, or its first characters, with a mark before each line, whatever ends the lines."""
+    cut = text if chars is None or len(text) <= chars else f"{text[:chars]}…"
+    return "\n".join(f"> {legible(line)}".rstrip() for line in cut.splitlines() or [""])

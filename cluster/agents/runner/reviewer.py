@@ -134,7 +134,7 @@ class Reviewer(Agent):
     async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
-        prompt = prompts.review(task, change, rules.check, launcher.shell(self.role, rules.check))
+        prompt = prompts.review(task, change, rules, launcher.shell(self.role, rules.check))
         log = name_of(name, task.claims, self.identity.public_name) + suffix
         job = Job(self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments)
         opening = self.connection.call(lambda: self.pool.repository.open_review(self.identity, name, commit, rules))

@@ -16,6 +16,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import Identity, Launcher, SandboxMode
 from cluster.agents.names import Name
 from cluster.agents.runner.pool import Agent, Options, Pool, Shared
+from cluster.agents.runner.presence import announced
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.runner.worker import Worker
@@ -83,11 +84,14 @@ async def run_agents(
             reserved = _names(home, team)
             for name in reserved:
                 stack.callback(os.close, name.lock)
-            joined = [await stack.enter_async_context(present(home, name, person)) for name in reserved]
+            joining = (present(home, name, team.launcher.name, person) for name in reserved)
+            joined = [await stack.enter_async_context(each) for each in joining]
             agents.append([kind(identity, client, member.project, pools[team.launcher]) for identity, client in joined])
-        for sentence in await repository.recover([agent.identity for team in agents for agent in team]):
+        everybody = [agent for team in agents for agent in team]
+        for sentence in await repository.recover([agent.identity for agent in everybody]):
             say(sentence)
-        return await _until_they_end(agents, options)
+        async with announced(everybody):
+            return await _until_they_end(agents, options)
 
 
 def _names(home: Home, team: Team) -> list[Name]:
@@ -100,7 +104,7 @@ def _names(home: Home, team: Team) -> list[Name]:
 
 @asynccontextmanager
 async def present(
-    home: Home, name: Name, person: Client, policy: Policy | None = None
+    home: Home, name: Name, kind: str, person: Client, policy: Policy | None = None
 ) -> AsyncIterator[tuple[Identity, Client]]:
     """Register an agent if it is new, and show it as present while the block lasts. Yields it and its client."""
     member = home.membership()
@@ -108,7 +112,7 @@ async def present(
     async with member.client(key, policy) as client:
         announcing = asyncio.ensure_future(_announce(client, public_name))
         try:
-            yield Identity(name.text, public_name, home.key_file(name.text), name.lock), client
+            yield Identity(name.text, public_name, home.key_file(name.text), name.lock, kind), client
         finally:
             await end_all([announcing])
 

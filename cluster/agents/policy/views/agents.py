@@ -1,19 +1,26 @@
 """The agents of a project, and what each does now.
 
-The board shows every agent that has claimed a task, on any machine. Idle, paused and reviewing agents leave no trace
-there, so only the process that runs them can list them.
+The board shows every agent that has claimed a task, on any machine. Idle, paused and reviewing agents are known one by
+one only to the process that runs them. Those of other processes get one row for each pool.
 """
 
 from __future__ import annotations
 
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
 import msgspec
 
 from cluster.agents.policy import status
+from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.routing import labels_text
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import Used, used
 from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
-from swoosh.state import BoardTask, TaskState, UsageTotal
+from cluster.agents.policy.views.wording import capitalized
+from swoosh.state import AttemptRole, BoardTask, TaskState, UsageTotal
 
 _STATUSES = {
     Activity.WORKING: Badge("Working", Tone.ACTIVE),
@@ -30,6 +37,7 @@ class Agent(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         status: its ``activity`` in words. It also says when a claim has outlasted its lease.
+        since_ms: None for the agents of another process that have no task.
         detail: what it does, or why it does nothing.
         used: what its running attempt has reported so far.
         local: whether it runs in the process that serves this view.
@@ -38,7 +46,7 @@ class Agent(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     activity: Activity
     status: Badge
-    since_ms: int
+    since_ms: int | None
     task: TaskLink | None
     detail: str | None
     used: Used | None
@@ -51,6 +59,7 @@ def agents_of(source: Source) -> list[Agent]:
     rows = [_claimant(name, task, local.get(task.agent), source) for name, task in claims.items()]
     claimants = {task.agent for task in claims.values()}
     rows += [_without_claim(agent, source) for agent in source.agents if agent.name not in claimants]
+    rows += _other_pools(claimants - local.keys(), source)
     return sorted(rows, key=lambda row: (row.name.rstrip("0123456789"), len(row.name), row.name))
 
 
@@ -72,6 +81,35 @@ def _claimant(name: str, task: BoardTask, local: LocalAgent | None, source: Sour
     )
 
 
+def _other_pools(claimants: Iterable[str], source: Source) -> Iterator[Agent]:
+    """A row for those agents of each pool that have no claim. The names in one pool differ only in their number."""
+    busy = Counter(map(_without_number, claimants))
+    for role, word in ((AttemptRole.WORK, "worker"), (AttemptRole.REVIEW, "reviewer")):
+        for first, pool in source.other_pools(role).items():
+            name = source.name_of(first)
+            stem = _without_number(name)
+            at_work = min(busy[stem], pool.size) if role is AttemptRole.WORK else 0
+            busy[stem] -= at_work
+            if at_work == pool.size:
+                continue
+            activity = Activity.IDLE if pool.available else Activity.PAUSED
+            labels = f", with {labels_text(pool.labels)}" if pool.labels else ""
+            yield Agent(
+                name=short_line(name if pool.size == 1 else stem),
+                activity=activity,
+                status=Badge("Present") if pool.available and role is AttemptRole.REVIEW else _STATUSES[activity],
+                since_ms=None,
+                task=None,
+                detail=short_line(f"{counted(pool.size - at_work, word)} of the kind {pool.kind}{labels}"),
+                used=None,
+                local=False,
+            )
+
+
+def _without_number(name: str) -> str:
+    return re.sub(r"-\d+(?=-|$)", "", name)
+
+
 def _without_claim(agent: LocalAgent, source: Source) -> Agent:
     activity, detail = agent.activity, agent.detail
     if activity is Activity.IDLE and (why := status.standstill(source.board, source.snapshot.usage, source.now_ms)):
@@ -82,7 +120,7 @@ def _without_claim(agent: LocalAgent, source: Source) -> Agent:
         status=_STATUSES[activity],
         since_ms=agent.since_ms,
         task=link(agent.task, source) if agent.task and agent.task in source.board.tasks else None,
-        detail=short_line(detail) or None,
+        detail=capitalized(short_line(detail)) or None,
         used=None,
         local=True,
     )

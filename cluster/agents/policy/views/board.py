@@ -9,6 +9,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import islice
 
 import msgspec
 
@@ -20,7 +21,8 @@ from cluster.agents.policy.views.needs import Need, all_done, needs_of
 from cluster.agents.policy.views.queue import QueueView, queue_view
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Source
-from cluster.agents.policy.views.usage import today
+from cluster.agents.policy.views.usage import DaySummary, day_summary, today
+from swoosh.client.task_index import open_in_order
 from swoosh.state import AgentPause, BoardTask, TaskState
 
 SHOWN, SHOWN_MAX = 20, 500
@@ -32,7 +34,7 @@ _CHARS_PER_TASK = 500
 _TITLES = {
     TaskState.OPEN: "Open",
     TaskState.CLAIMED: "In progress",
-    TaskState.STUCK: "Stuck",
+    TaskState.STUCK: "Needs help",
     TaskState.DONE: "In review",
     TaskState.ACCEPTED: "Accepted",
     TaskState.MERGED: "Merged",
@@ -109,6 +111,7 @@ class BoardView(msgspec.Struct, frozen=True, kw_only=True):
     queue: QueueView
     today: Used
     day_budget: BudgetUse | None
+    day_summary: DaySummary
     pause: Pause | None
     actions: list[Action]
 
@@ -140,6 +143,7 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
         queue=queue_view(source),
         today=used_today,
         day_budget=day_budget,
+        day_summary=day_summary(source),
         pause=_pause(paused) if paused else None,
         actions=[Action.ADD, Action.RESUME if paused else Action.PAUSE, Action.BUDGETS],
     )
@@ -168,10 +172,10 @@ def _matching(names: list[str], tasks: Mapping[str, BoardTask], selection: Selec
 
 
 def _first(names: list[str], state: TaskState, count: int, source: Source) -> list[str]:
-    """Finished tasks newest first. Open ones that can begin come before those that wait for others."""
+    """Finished tasks newest first. Open ones come as agents take them, and then those that wait for others."""
     tasks = source.board.tasks
     if state in (TaskState.MERGED, TaskState.DROPPED):
         return heapq.nlargest(count, reversed(names), key=lambda name: tasks[name].since_ms)
     if state is TaskState.OPEN:
-        return sorted(names, key=set(source.board.ready).__contains__, reverse=True)[:count]
+        return list(islice(filter(set(names).__contains__, open_in_order(tasks)), count))
     return names[:count]

@@ -8,15 +8,18 @@ from enum import StrEnum
 import msgspec
 
 from cluster.agents.policy import status
+from cluster.agents.policy.goals import PRIORITIES, awaited_proposal, is_planned
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.scheduling import merges
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import Used, used_by
 from cluster.agents.policy.views.source import Activity, Source
+from cluster.agents.policy.views.wording import why_waiting
 from swoosh.client.check_status import CheckStatus, check_status
-from swoosh.state import AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
+from swoosh.state import PRIORITY_NORMAL, AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
 
 TITLE_CHARS = 200
+_BADGE_CHARS = 36
 
 
 class Action(StrEnum):
@@ -120,6 +123,12 @@ def _status(name: str, source: Source) -> Badge:
     task = source.board.tasks[name]
     if request := task.open_request:
         return Badge("Needs permission" if request.kind == RequestKind.PERMISSION else "Question", Tone.WARNING)
+    if awaited_proposal(task):
+        return Badge("Plan to review", Tone.WARNING)
+    if is_planned(task):
+        return Badge("Planned", Tone.SUCCESS)
+    if task.goal and task.state == TaskState.CLAIMED:
+        return Badge("Planning", Tone.ACTIVE)
     if task.state == TaskState.STUCK and task.wait and task.wait.outcome in _STUCK_STATUSES:
         return _STUCK_STATUSES[task.wait.outcome]
     if task.state == TaskState.OPEN and task.waits_for(source.board.tasks):
@@ -131,7 +140,7 @@ def _status(name: str, source: Source) -> Badge:
 
 def _line(name: str, source: Source) -> str | None:
     task = source.board.tasks[name]
-    if why := status.cause(name, source.board, source.running_check):
+    if why := why_waiting(name, source):
         return why
     for agent in source.agents:
         if agent.task == name and (agent.activity, task.state) == (Activity.REVIEWING, TaskState.DONE):
@@ -146,8 +155,14 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
     task, rules = board.tasks[name], board.rules
     if task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
         yield Badge(checked.capitalize(), Tone.WARNING if rules.check else Tone.NEUTRAL)
-    if task.is_finished:
+    if task.goal:
+        yield Badge("Goal", Tone.ACTIVE)
+    if task.added_by:
+        yield Badge(short_line(f"Added by {source.name_of(task.added_by)}", _BADGE_CHARS))
+    if task.is_finished or awaited_proposal(task):
         return
+    if priority := priority_badge(task.effective_priority):
+        yield priority
     if task.state == TaskState.DONE and task.holds:
         yield Badge("Held", Tone.WARNING)
     if task.state == TaskState.DONE and rules.approvals > 1:
@@ -161,8 +176,17 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
         yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", Tone.WARNING)
     if unread := status.unread_messages(task):
         yield Badge(unread)
+    yield from (Badge(short_line(label)) for label in task.labels or ())
     if task.outside:
         yield Badge("Outside text")
+
+
+def priority_badge(priority: int) -> Badge | None:
+    """None for the normal priority."""
+    if priority == PRIORITY_NORMAL or not 0 <= priority < len(PRIORITIES):
+        return None
+    tone = Tone.WARNING if priority < PRIORITY_NORMAL else Tone.NEUTRAL
+    return Badge(f"{PRIORITIES[priority].capitalize()} priority", tone)
 
 
 def actions_for(task: BoardTask) -> list[Action]:

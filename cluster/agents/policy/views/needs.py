@@ -13,10 +13,13 @@ from itertools import chain, islice
 import msgspec
 
 from cluster.agents.policy import status
+from cluster.agents.policy.goals import awaited_proposal, plan_command, planned_goals
 from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.routing import start_command
 from cluster.agents.policy.scheduling import needs_a_person
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import listed, one_line, short_line
+from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import TITLE_CHARS, Action
 from cluster.agents.policy.views.highlight import visible
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, at_once
@@ -25,8 +28,10 @@ from swoosh import budgets
 from swoosh.client.task_index import Group, index_of
 from swoosh.hashing import digest_hex
 from swoosh.state import (
+    AgentPool,
     AttemptCause,
     AttemptOutcome,
+    AttemptRole,
     BoardTask,
     CheckPurpose,
     RequestKind,
@@ -49,6 +54,8 @@ class Kind(StrEnum):
     """A running agent waits for an answer."""
     QUESTION = "question"
     """An attempt has ended with a question."""
+    PLAN = "plan"
+    """An agent has proposed a plan for a goal."""
     REVIEW = "review"
     STUCK = "stuck"
     STOPPED = "stopped"
@@ -60,6 +67,8 @@ class Kind(StrEnum):
     PLAN_FILE = "plan_file"
     """The board does not follow a plan file."""
     MERGE = "merge"
+    LABELS = "labels"
+    """No worker that is present has the labels of some tasks."""
     LOGIN = "login"
     AGENT = "agent"
     """An agent of this process has stopped by itself."""
@@ -71,6 +80,7 @@ _LABELS = {
     Kind.PERMISSION: "Needs permission",
     Kind.REQUEST: "Question",
     Kind.QUESTION: "Question",
+    Kind.PLAN: "A plan to review",
     Kind.REVIEW: "To review",
     Kind.STUCK: "Stuck",
     Kind.STOPPED: "Stopped",
@@ -80,6 +90,7 @@ _LABELS = {
     Kind.COMMITS: "Your commits",
     Kind.PLAN_FILE: "Plan file",
     Kind.MERGE: "Merge waits",
+    Kind.LABELS: "No agent",
     Kind.LOGIN: "Not logged in",
     Kind.AGENT: "Agent stopped",
     Kind.ALL_DONE: "All done",
@@ -139,7 +150,7 @@ class Needs:
 
     def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
-        finders = (_day_budget, _target, _commits, _plan_files, _merges, _logins, _halted)
+        finders = (_day_budget, _target, _commits, _plan_files, _merges, _labels, _logins, _halted)
         self._others = [need for find in finders for need in find(source)]
 
     def __len__(self) -> int:
@@ -178,6 +189,7 @@ def all_done(source: Source) -> Need | None:
         return None
     last_ms = max(task.since_ms for task in board.tasks.values())
     counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
+    counts[TaskState.ACCEPTED] -= len(planned_goals(board))
     told = ", ".join(f"{count:,} {state.lower()}" for state, count in counts.items() if count)
     return _need(Kind.ALL_DONE, last_ms, "All tasks are finished", f"{told}.", since_ms=last_ms)
 
@@ -214,6 +226,7 @@ _ACTIONS = {
     Kind.PERMISSION: (Action.ANSWER_REQUEST, Action.STOP),
     Kind.REQUEST: (Action.ANSWER_REQUEST, Action.STOP),
     Kind.QUESTION: (Action.ANSWER, Action.DROP),
+    Kind.PLAN: (Action.APPROVE, Action.REJECT),
     Kind.REVIEW: (Action.APPROVE, Action.REJECT),
     Kind.STUCK: (Action.RETRY, Action.EDIT, Action.DROP),
     Kind.STOPPED: (Action.RETRY, Action.EDIT, Action.DROP),
@@ -224,23 +237,26 @@ _ACTIONS = {
 def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
     """The tasks with a need of each kind, the longest wait first."""
     tasks, reviewers = source.board.tasks, [agent for agent in source.agents if _can_review(agent)]
+    pools = source.other_pools(AttemptRole.REVIEW)
     found: dict[Kind, list[str]] = {kind: [] for kind in Kind}
     for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
-        if kind := _kind(name, source, reviewers):
+        if kind := _kind(name, source, reviewers, pools):
             found[kind].append(name)
         if number % TASKS_PER_SLICE == 0:
             yield
     return {kind: sorted(names, key=lambda name: tasks[name].since_ms) for kind, names in found.items()}
 
 
-def _kind(name: str, source: Source, reviewers: list[LocalAgent]) -> Kind | None:
+def _kind(name: str, source: Source, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]) -> Kind | None:
     task = source.board.tasks[name]
     match task.state:
         case TaskState.STUCK:
             return _STUCK_KINDS.get(task.wait.outcome, Kind.STUCK) if task.wait else Kind.STUCK
         case TaskState.CLAIMED if request := task.open_request:
             return Kind.PERMISSION if request.kind == RequestKind.PERMISSION else Kind.REQUEST
-        case TaskState.DONE if not _is_left_to_agents(name, source, reviewers):
+        case TaskState.DONE if awaited_proposal(task):
+            return Kind.PLAN
+        case TaskState.DONE if not _is_left_to_agents(name, source, reviewers, pools):
             return Kind.REVIEW
         case _:
             return None
@@ -251,11 +267,17 @@ def _can_review(agent: LocalAgent) -> bool:
     return agent.reviews and agent.activity is not Activity.STOPPED and agent.cause is not AttemptCause.LOGIN
 
 
-def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent]) -> bool:
-    """Whether a reviewing agent is at this submission, or one that may judge it will come to it."""
+def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]) -> bool:
+    """Whether a reviewing agent is at this submission, or one that may judge it will come to it.
+
+    ``pools`` are the reviewers of other processes. Of each, only the first agent and their number are known.
+    """
     task, rules = source.board.tasks[name], source.board.rules
-    if not reviewers or needs_a_person(task, rules):
+    if not (reviewers or pools) or needs_a_person(task, rules):
         return False
+    for first, pool in pools.items():
+        if not (task.is_written_by(first) or first in task.verdicts) or pool.size > max(1, len(task.verdicts)):
+            return True
     authors_and_judges = {each.agent for each in task.attempts or () if each.owner in task.verdicts} | {task.agent}
     authors_and_judges |= {each.agent for each in task.attempts or () if task.is_written_by(each.owner)}
     return any(agent.task == name or agent.name not in authors_and_judges for agent in reviewers)
@@ -279,6 +301,8 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
 
 
 def _command(kind: Kind, name: str, task: BoardTask) -> str:
+    if kind is Kind.PLAN:
+        return plan_command(name)
     if kind is Kind.REVIEW:
         return "swoosh review"
     if task.open_request and task.open_request.choices:
@@ -292,17 +316,21 @@ def _sentence(kind: Kind, name: str, source: Source) -> str:
     task = source.board.tasks[name]
     if request := task.open_request:
         return f"{task.agent} {'asks for permission' if kind is Kind.PERMISSION else 'asks'}: {request.text}"
-    reason = task.wait.reason if task.wait else ""
+    why = wording.why_waiting(name, source) or ""
     match kind:
         case Kind.QUESTION:
-            return f"The agent asks: {reason}"
+            return f"The agent asks: {status.question(task)}"
+        case Kind.PLAN:
+            proposed = counted(len(awaited_proposal(task)), "task")
+            return f"{task.agent} proposes {proposed}. Nothing begins before you accept the plan."
         case Kind.REVIEW:
-            why = status.cause(name, source.board)
-            return f"{task.agent} has submitted it" + (f"; {why}" if why else ", and it waits for a review.")
+            return f"The work of {task.agent} waits for {'your approval' if task.holds else 'a review'}. {why}"
         case Kind.TASK_BUDGET:
-            return f"{status.capitalized(reason)}. A retry gives it a new budget."
+            return f"{why} A retry gives it a new budget."
+        case Kind.STOPPED:
+            return f"It was stopped. {why}"
         case _:
-            return f"It {status.why_stuck(task)}"
+            return f"It failed {status.times(task.failures)}. {why}"
 
 
 # --- the project ------------------------------------------------------------------------------------------------------
@@ -343,7 +371,7 @@ def _commits(source: Source) -> Iterator[Need]:
     if source.left_out:
         why, _, rest = source.left_out.partition("\n")
         title, detail = "Your newest commits are left out", visible(rest) or None
-        yield _need(Kind.COMMITS, _short_hash(why), title, status.capitalized(why), detail=detail)
+        yield _need(Kind.COMMITS, _short_hash(why), title, wording.sentence(why), detail=detail)
 
 
 def _plan_files(source: Source) -> Iterator[Need]:
@@ -368,10 +396,26 @@ def _merges(source: Source) -> Iterator[Need]:
             Kind.MERGE,
             f"{name}:{task.since_ms}",
             task.title if len(names) == 1 else f"{counted(len(names), 'task')} cannot be merged",
-            why,
+            wording.sentence(why),
             task=name,
             since_ms=task.since_ms,
             command="swoosh queue",
+        )
+
+
+def _labels(source: Source) -> Iterator[Need]:
+    """One need for all tasks with the same labels. While no worker at all is present, such as at the start, none."""
+    workers = source.workers
+    for labels, names in workers.cannot_take(source.board).items() if workers.pools else ():
+        task = source.board.tasks[names[0]]
+        yield _need(
+            Kind.LABELS,
+            f"{names[0]}:{task.since_ms}",
+            task.title if len(names) == 1 else f"{counted(len(names), 'task')} cannot begin",
+            f"{status.capitalized(status.no_worker_text(labels))}. Start one with this command.",
+            task=names[0],
+            since_ms=task.since_ms,
+            command=start_command(labels),
         )
 
 
@@ -386,7 +430,7 @@ def _logins(source: Source) -> Iterator[Need]:
             reasons[last.agent] = last.reason
     if reasons:
         who = f"{listed(sorted(reasons), _NAMED_MAX)} {'is' if len(reasons) == 1 else 'are'} not logged in"
-        sentence = f"Log in with the agent's own program; it then goes on by itself. It said: {reasons[min(reasons)]}"
+        sentence = f"Log in with the agent's own program, and the work goes on. It said: “{reasons[min(reasons)]}”"
         yield _need(Kind.LOGIN, budgets.day_of(source.now_ms), who, sentence)
 
 
@@ -400,4 +444,4 @@ def _halted(source: Source) -> Iterator[Need]:
         who = f"{listed([each.name for each in agents], _NAMED_MAX)} {'has' if len(agents) == 1 else 'have'} stopped"
         since_ms = min(each.since_ms for each in agents)
         event = f"{budgets.day_of(since_ms)}:{_short_hash(why)}"
-        yield _need(Kind.AGENT, event, who, status.capitalized(why), since_ms=since_ms)
+        yield _need(Kind.AGENT, event, who, wording.sentence(why), since_ms=since_ms)

@@ -7,10 +7,11 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from cluster.agents.policy.queue_status import running_check
+from cluster.agents.policy.routing import Workers, present
 from cluster.agents.policy.sync import Notice
 from cluster.agents.policy.text import one_line
 from swoosh.client.tasks import Seen, Snapshot
-from swoosh.state import AttemptCause, BoardTask, RunningCheck
+from swoosh.state import AgentPool, AttemptCause, AttemptRole, BoardTask, RunningCheck
 
 _PRINCIPAL_CHARS = 20
 
@@ -77,6 +78,16 @@ class Source:
     def running_check(self) -> RunningCheck | None:
         """The check that runs now."""
         return running_check(self.snapshot.queue, self.now_ms)
+
+    @property
+    def workers(self) -> Workers:
+        """The workers that are present, on any machine."""
+        return Workers.of(self.snapshot.pools, self.now_ms)
+
+    def other_pools(self, role: AttemptRole) -> dict[str, AgentPool]:
+        """The pools in this role that other processes run, by the principal of their first agent."""
+        pools, local = present(self.snapshot.pools, role, self.now_ms), {agent.name for agent in self.agents}
+        return {principal: pool for principal, pool in pools.items() if self.names.get(principal) not in local}
 
     def in_state(self, *states: str) -> dict[str, BoardTask]:
         """The tasks in these states, in the order in which they were added."""
