@@ -23,9 +23,10 @@ from cluster.agents.policy.views.source import Activity
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SeededEntropy
+from cluster.runtime.together import end_all
 from swoosh.client import Accepted, Board, Key
 from swoosh.client.transport import Lost
-from swoosh.state import Budget, Choice
+from swoosh.state import Budget, Choice, ProposedTask
 from tests.helpers.secrets import A20
 from tests.helpers.users import as_ordinary_user, needs_root
 from tests.helpers.worker_world import PROJECT, World, sdk
@@ -78,6 +79,43 @@ async def site(tmp_path):
     made = Site(tmp_path)
     async with made.client() as made.http:
         yield made
+
+
+# --- goals ------------------------------------------------------------------------------------------------------------
+
+
+async def test_an_edited_plan_is_validated_and_its_acceptance_names_the_proposal(site):
+    goal = (await site.does("add-goal", text="Build a shop\nIt sells tea."))["task"]
+    assert (await site.act("add-goal", text=SECRET))[0] == 400
+    await site.agent.claim(goal, agent="ada", seconds=600)
+    await site.agent.done(goal, evidence="plan:1", proposal=[ProposedTask("cart", "Cart")])
+    circle = [{"id": "cart", "title": "Cart", "after": ["cart-2"]}, {"id": "", "title": "Cart", "after": ["cart"]}]
+    shown = await (await site.http.post("/local/proposal", json={"tasks": circle})).json()
+    assert (shown["graph"], shown["faults"]) == (None, ["tasks wait for each other: cart, cart-2"])
+    basket = [{"id": "cart", "title": "Basket", "priority": 1}]
+    for commit, tasks, why in (
+        ("plan:1", [], "has no task"),
+        ("plan:1", [{"id": "cart", "title": "Cart", "text": SECRET}], "secret"),
+        ("plan:0", basket, "the work is plan:1"),
+    ):
+        status, answer = await site.act("accept-plan", task=goal, commit=commit, tasks=tasks)
+        assert status == 409 and why in answer["error"] and "cart" not in site.tasks
+    for _ in range(2):  # the first answer may have been lost
+        await site.does("accept-plan", task=goal, commit="plan:1", tasks=basket, idem_key="once")
+    assert (site.tasks["cart"].title, site.tasks["cart"].priority, site.tasks["cart"].part_of) == ("Basket", 1, goal)
+
+
+async def test_a_task_gets_a_priority_and_labels_and_shows_which_agent_added_it(site):
+    await site.does("add", title="Parser", priority=0, labels=["rust"])
+    await site.does("edit", task="parser", priority=3, text="Fast")
+    assert (site.tasks["parser"].priority, site.tasks["parser"].labels, site.tasks["parser"].text) == (
+        3,
+        ("rust",),
+        "Fast",
+    )
+    await site.agent.add([{"id": "more", "title": "More"}])
+    view = await (await site.http.get("/view/task?task=more")).json()
+    assert view["added_by"] == "alice" and {"text": "Added by alice", "tone": "neutral"} in view["card"]["badges"]
 
 
 # --- access -----------------------------------------------------------------------------------------------------------
@@ -280,6 +318,12 @@ async def test_the_output_of_a_check_is_scrubbed_and_limited(site):
 # --- reads of a node --------------------------------------------------------------------------------------------------
 
 
+def node(handler):
+    app = web.Application()
+    app.router.add_get("/{path}", handler)
+    return TestServer(app)
+
+
 async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp_path):
     site, rest, asked = Site(tmp_path), asyncio.Event(), []
 
@@ -296,11 +340,6 @@ async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp
         await rest.wait()
         await stream.write(b"2\n\n")
         return stream
-
-    def node(handler):
-        app = web.Application()
-        app.router.add_get("/{path}", handler)
-        return TestServer(app)
 
     (tmp_path / "read-token").write_text("of-the-cluster\n")
     async with node(away) as first, node(serve) as second:
@@ -322,3 +361,39 @@ async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp
             assert [each["name"] for each in (await (await http.get("/view/board")).json())["agents"]] == ["ada"]
             await second.close()
             assert (await http.get("/state")).status == 503
+
+
+async def test_a_silent_node_is_asked_last_once_the_browser_has_given_up_on_it(tmp_path):
+    site, reached, left = Site(tmp_path), asyncio.Event(), asyncio.Event()
+
+    async def silent(request):
+        if reached.is_set():
+            return web.json_response("silent")
+        reached.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            left.set()
+
+    async def serve(request):
+        return web.json_response("healthy")
+
+    async with node(silent) as first, node(serve) as second:
+        endpoints = tuple(f"http://127.0.0.1:{each.port}" for each in (first, second))
+        site.home.join(Membership(endpoints, PROJECT), Key.generate())
+        async with site.client() as http:
+            asking = asyncio.ensure_future(http.get("/members"))
+            await reached.wait()
+            await end_all([asking])
+            await left.wait()
+            assert await (await http.get("/members")).json() == "healthy"
+
+
+async def test_tabs_hear_of_an_agent_only_when_it_does_something_else(tmp_path):
+    page, status = Site(tmp_path).page, AgentStatus("ada", Activity.WORKING, 0.0, "parser", "Bash: make")
+    page.observe(status)
+    changed = page.agents_changed
+    page.observe(status)
+    assert not changed.is_set()
+    page.observe(AgentStatus("ada", Activity.WORKING, 0.0, "parser", "Bash: ls"))
+    assert changed.is_set()

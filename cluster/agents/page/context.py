@@ -43,6 +43,7 @@ class Page:
     agents_changed: asyncio.Event = field(default_factory=asyncio.Event)
     why_left_out: Callable[[], str | None] = lambda: None
     plan_notices: Callable[[], Sequence[Notice]] = tuple
+    _statuses: dict[str, AgentStatus] = field(default_factory=dict)
     _names: Mapping[str, str] = field(default_factory=dict)
     _names_until: float = -math.inf
 
@@ -80,7 +81,10 @@ class Page:
         return Source(board.project, snapshot, self.now_ms, agents, names, self.why_left_out(), self.plan_notices())
 
     def observe(self, status: AgentStatus) -> None:
-        """Note what an agent is doing, and tell the open tabs."""
+        """Note what an agent is doing, and tell the open tabs if that is new. Each tab then reads its view again."""
+        if self._statuses.get(status.agent) == status:
+            return
+        self._statuses[status.agent] = status
         since_ms = self.now_ms - round((self.clock.monotonic() - status.since) * 1000)
         self.agents[status.agent] = LocalAgent(
             status.agent, status.activity, since_ms, status.task, status.detail, status.reviews, status.cause

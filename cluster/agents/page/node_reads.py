@@ -5,6 +5,7 @@ Only the listed routes are passed on, and only with GET. The node gets the clust
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from http import HTTPStatus
@@ -30,7 +31,7 @@ _NODE_IS_AWAY = (HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPSta
 
 
 class Nodes:
-    """The nodes of the repository's cluster. The one that answered last is asked first."""
+    """The nodes of the repository's cluster. The one that answered last is asked first, and a silent one last."""
 
     def __init__(self, membership: Membership) -> None:
         self._endpoints, self._token, self._upstream = list(membership.endpoints), membership.token(), Upstream()
@@ -64,7 +65,11 @@ class Nodes:
         headers = [(name, request.headers[name]) for name in _PASSED_HEADERS if name in request.headers]
         if self._token:
             headers.append(("Authorization", f"Bearer {self._token}"))
-        return await self._upstream.open("GET", f"{endpoint}{request.rel_url}", headers, b"", idle=SILENCE_SECONDS)
+        try:
+            return await self._upstream.open("GET", f"{endpoint}{request.rel_url}", headers, b"", idle=SILENCE_SECONDS)
+        except asyncio.CancelledError:  # the browser gives up long before SILENCE_SECONDS
+            self._endpoints.sort(key=lambda each: each == endpoint)
+            raise
 
 
 NODES = web.AppKey("nodes", Nodes)
