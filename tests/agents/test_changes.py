@@ -294,6 +294,19 @@ def test_a_secret_in_a_quote_does_not_reach_the_board():
     assert key[:12] not in comment.text + comment.quote and "Remove" in comment.text
 
 
+@pytest.mark.parametrize(
+    ("line", "quote"),
+    [
+        ("DB_PASSWORD=correct-horse", "DB_PASSWORD=[REDACTED]"),
+        ('\turl = "amqp://ada:horse@db/"', '\turl = "amqp://ada:[REDACTED]@db/"'),
+        ("aB3dE6gH" * 8, "[REDACTED]"),  # a line of a private key
+        ("\tkey = keys[0]", "\tkey = keys[0]"),
+    ],
+)
+def test_a_quote_is_scrubbed_as_a_transcript_is(line, quote):
+    assert for_board([LineComment(".env", 1, "Do not commit this", line)])[0].quote == quote
+
+
 async def test_a_reply_is_read_although_quoted_lines_were_deleted(project):
     commit = project.work(
         {"a.txt": changed(at5="five", at20=""), "c.txt": "same\n", "d.txt": "same\n", "e.lock": "e\n"}

@@ -18,6 +18,7 @@ from cluster.agents.changes.visible import visible
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
 from cluster.agents.policy.text import named_files, scanner
+from cluster.agents.transcripts.scrubbing import Scrubber
 from swoosh.regions.attempts import QUOTE_CHARS_MAX
 from swoosh.state import BoardTask, LineComment, PastVerdict, TaskRules
 
@@ -44,11 +45,12 @@ class Placed(NamedTuple):
 def for_board(comments: Iterable[LineComment]) -> tuple[LineComment, ...]:
     """The comments without secrets, and with quotes of a length that the board accepts.
 
-    A reviewer who comments on a leaked key would otherwise quote it into the log, which quarantines the project.
+    A reviewer who comments on a leaked key would otherwise quote it into the log, which keeps it for good and can
+    be read without the page's token.
     """
-    redact = scanner().redact_text
+    redact, scrub = scanner().redact_text, Scrubber().scrub
     return tuple(
-        msgspec.structs.replace(each, text=redact(each.text), quote=redact(_composed(each.quote))[:QUOTE_CHARS_MAX])
+        msgspec.structs.replace(each, text=redact(each.text), quote=scrub(_composed(each.quote))[:QUOTE_CHARS_MAX])
         for each in comments
     )
 
