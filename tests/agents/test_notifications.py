@@ -12,7 +12,16 @@ from cluster.agents.home import Home, Membership
 from cluster.agents.notifications import sending, sent
 from cluster.agents.notifications.notifier import END_SECONDS, LOOK_SECONDS, Notifier
 from cluster.agents.page.address import token_of
-from cluster.agents.policy.notifications import Event, Tone, inert, message_of, with_end, with_failure
+from cluster.agents.policy.notifications import (
+    EVENTS_PER_SLICE,
+    Event,
+    Tone,
+    events_of,
+    inert,
+    message_of,
+    with_end,
+    with_failure,
+)
 from cluster.agents.policy.views.source import Source
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import end_all
@@ -100,6 +109,12 @@ async def test_many_events_become_one_message(scene):
     (message,) = scene.got[PHONE]
     assert message.title == "atlas: 1,050 things need you"
     assert message.body.endswith(f"… and 1,042 more.\n{PAGE}#/atlas") and len(message.body) < 2_000
+
+
+def test_wording_many_events_pauses_for_the_event_loop():
+    tasks = {f"task-{number}": question() for number in range(2 * EVENTS_PER_SLICE)}
+    source = Source("atlas", Snapshot(Seen(TaskRules(), tasks), MergeQueue(), ProjectUsage()), 0)
+    assert len(list(events_of(source))) == 2
 
 
 async def test_a_failed_message_is_made_anew_and_holds_up_no_other_destination(scene):

@@ -17,6 +17,7 @@ from cluster.agents.home import Home
 from cluster.agents.notifications import sending
 from cluster.agents.notifications.sent import SentEvents
 from cluster.agents.policy.notifications import Event, Message, events_of, message_of
+from cluster.agents.policy.views.slices import in_slices
 from cluster.agents.policy.views.source import Source
 from cluster.agents.transcripts.scrubbing import scrubber_for
 from cluster.runtime.backoff import Backoff
@@ -106,7 +107,7 @@ class Notifier:
 
     async def _events(self) -> list[Event]:
         try:
-            return events_of(await self._read())
+            return await in_slices(events_of(await self._read()), self._clock.sleep)
         except ClientError:  # the next look makes up for it
             return []
 

@@ -9,15 +9,18 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from enum import StrEnum
+from itertools import chain
 from typing import NamedTuple
 from urllib.parse import quote
 
 from cluster.agents.policy.text import one_line, short_line
-from cluster.agents.policy.views.needs import Kind, Needs, all_done
+from cluster.agents.policy.views.needs import Kind, all_done, needs_of
+from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Source
 from swoosh.hashing import digest_hex
 
 EVENTS_LISTED = 8
+EVENTS_PER_SLICE = 100
 ONE_EVENT_CHARS, LISTED_EVENT_CHARS = 600, 180
 """With these, a message stays below the 2,000 characters that chat services allow."""
 _LOOK_ALIKES = str.maketrans("@<>[]`*~|", "＠‹›［］ˋ∗∼¦")
@@ -51,19 +54,15 @@ class Message(NamedTuple):
     tone: Tone
 
 
-def events_of(source: Source) -> list[Event]:
+def events_of(source: Source) -> Sliced[list[Event]]:
     """All that needs a person, most urgent first, and the news that all is done."""
-    return [
-        Event(
-            need.key,
-            need.label,
-            f"{need.title.rstrip('.')}. {need.sentence}",
-            Tone.SUCCESS if need.kind is Kind.ALL_DONE else Tone.WARNING,
-            need.task,
-        )
-        for need in (*Needs(source), all_done(source))
-        if need
-    ]
+    events: list[Event] = []
+    for need in filter(None, chain((yield from needs_of(source)), [all_done(source)])):
+        tone = Tone.SUCCESS if need.kind is Kind.ALL_DONE else Tone.WARNING
+        events.append(Event(need.key, need.label, f"{need.title.rstrip('.')}. {need.sentence}", tone, need.task))
+        if len(events) % EVENTS_PER_SLICE == 0:
+            yield
+    return events
 
 
 def with_end(events: Sequence[Event], now_ms: int) -> Sequence[Event]:
