@@ -536,7 +536,7 @@ def _past_verdicts(c: Context) -> tuple[PastVerdict, ...]:
 @effect
 def reopen_task_v2(c: Context) -> Mapping[str, Any]:
     """Open the task again. A conflict leaves its failures as they are. Tasks that fail together name each other.
-    An operator who opens a stuck task that has spent its budget gives it a new one.
+    An operator who opens a stuck or finished task that has spent its budget gives it a new one.
 
     The other task is not among what a caller must have seen, because a name is added to it whatever its state is.
     """
@@ -547,7 +547,7 @@ def reopen_task_v2(c: Context) -> Mapping[str, Any]:
         opened = tasks._reopened(c, failed=False)
         return amended(c, opened, attempts=attempts, authors=authors, wait=wait, conflicts=sent.files or UNSET)
     attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
-    is_retried = task.state == "STUCK" and signed_by_operator(c) and not sent.failed
+    is_retried = (task.state == "STUCK" or task.is_finished) and signed_by_operator(c) and not sent.failed
     renews = is_retried and budgets.task_spent(c.regions.tasks.rules, task)
     start = task.used.usage if task.used and renews else task.budget_start
     opened = amended(c, tasks.reopen_task(c), attempts=attempts, authors=authors, wait=UNSET, budget_start=start)
