@@ -9,7 +9,8 @@ from typing import Any
 
 from acp import schema
 
-from cluster.agents.adapters.acp.requests import CHOICES_MAX, Requests
+from cluster.agents.adapters.acp.requests import Requests
+from swoosh.regions.steering import CHOICES_MAX
 from swoosh.state import RequestKind
 
 Value = str | int | float | bool | list[str]

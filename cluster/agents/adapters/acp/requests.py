@@ -6,10 +6,8 @@ import asyncio
 from collections.abc import Sequence
 from itertools import count
 
+from swoosh.regions.steering import CHOICES_MAX
 from swoosh.state import AgentRequest, Choice, RequestKind
-
-CHOICES_MAX = 16
-"""The board accepts no more."""
 
 
 class Requests:
