@@ -7,6 +7,7 @@ import msgspec
 from cluster.agents.policy import queue_status
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import one_line
+from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
 from cluster.agents.policy.views.highlight import visible
 from cluster.agents.policy.views.source import Source
@@ -99,7 +100,9 @@ def queue_view(source: Source) -> QueueView:
 
 def _waiting(name: str, source: Source) -> Waiting:
     task = source.board.tasks[name]
-    why = queue_status.why_waiting(name, task, source.snapshot.queue, source.now_ms)
+    why = wording.why_waiting(name, source) or wording.capitalized(
+        queue_status.why_waiting(name, task, source.snapshot.queue, source.now_ms)
+    )
     return Waiting(link(name, source), task.since_ms, why)
 
 

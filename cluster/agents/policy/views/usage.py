@@ -89,6 +89,29 @@ def today(source: Source) -> tuple[Used, BudgetUse | None]:
     return used(total, running), budget_use(source.board.rules.day_budget, total, running)
 
 
+class DaySummary(msgspec.Struct, frozen=True):
+    """Today's usage for the top bar, such as "Today so far" and "$2.63 of $10.00". ``hint`` says what is left out."""
+
+    label: str
+    text: str
+    hint: str
+
+
+def day_summary(source: Source) -> DaySummary:
+    """Running attempts report late, so they make the figure "so far". Only ended ones make it "at least"."""
+    total, running = budgets.used_on(source.snapshot.usage, source.now_ms), source.in_state(TaskState.CLAIMED).values()
+    counted = running if total.usage == Usage() else ()  # without any figure, it is unknown rather than none
+    usage, budget = used(total, counted), budget_use(source.board.rules.day_budget, total, counted)
+    hints = [f"Today (UTC): {usage.text}."]
+    if running:
+        hints.append("Running attempts may not have reported all that they have used.")
+    if total.without_tokens or total.without_cost:
+        hints.append("Some attempts have ended without reporting their tokens or cost.")
+    text = (budget or usage).text
+    label = "Today so far" if running and not counted and "at least" not in text else "Today"
+    return DaySummary(label, text, " ".join(hints))
+
+
 def task_budget(rules: TaskRules) -> TaskBudget | None:
     """The budget of each task, if there is one."""
     budget = rules.task_budget

@@ -9,6 +9,7 @@ import re
 
 from cluster.agents.policy import status
 from cluster.agents.policy.outcomes import LAST_OUTPUT
+from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.views.source import Source
 from swoosh import budgets
@@ -41,6 +42,8 @@ def why_waiting(name: str, source: Source) -> str | None:
         return _reason(task.wait.reason) or None
     if task.state == TaskState.DONE and not task.goal:
         return " ".join(map(_reason, _why_unapproved(task, source))) or None
+    if task.state == TaskState.ACCEPTED and task.delay and source.snapshot.queue.target_failure:
+        return f"Waits until {short_line(source.board.rules.target or TARGET)} passes the check again."
     why = status.cause(name, source.board, source.running_check, source.workers)
     return why and (sentence(why) if task.state == TaskState.STUCK or LAST_OUTPUT in why else capitalized(why))
 
