@@ -2,7 +2,7 @@
 
     comparison   which two versions are compared
     files        the changed files, and which of them are folded
-    edits, rows  the changed lines of a file; ``rendering`` makes the rows in a process of its own
+    edits, rows  the changed lines of a file; ``rendering`` makes the rows without holding up the event loop
     patch        the same change as text, for the terminal
     comments     where a comment belongs, and the code that it quotes
 

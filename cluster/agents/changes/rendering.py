@@ -1,6 +1,6 @@
-"""Makes the rows of files for the page, in a process of its own.
+"""Makes the rows of files for the page. Colours and large files get a process of their own.
 
-That takes seconds for a large file, and a lexer may never finish with an unlucky one. The event loop of `swoosh up`
+They take seconds, and a lexer may never finish with an unlucky file. The event loop of `swoosh up`
 also sends the agents' heartbeats, so it only waits for the result. The process reads a ``Job`` and prints JSON.
 """
 
@@ -20,6 +20,8 @@ from cluster.agents.changes.rows import Section, Side, mark_changed_words, secti
 
 FILE_SECONDS, JOB_SECONDS = 3.0, 8.0
 """The processor time for the colours of one file, and of all files of a job. What is left stays without colours."""
+_QUICK_BYTES, _QUICK_LINES = 400_000, 10_000
+"""So much is laid out without colours sooner than a process starts."""
 
 
 class Job(msgspec.Struct):
@@ -28,6 +30,13 @@ class Job(msgspec.Struct):
     files: list[Source]
     colours: bool
 
+    @property
+    def is_quick(self) -> bool:
+        """Whether the event loop can do it itself."""
+        contents = [content for file in self.files for content in (file.old, file.new)]
+        is_small = sum(map(len, contents)) <= _QUICK_BYTES
+        return not self.colours and is_small and sum(each.count(b"\n") for each in contents) <= _QUICK_LINES
+
 
 async def render(job: Job) -> bytes:
     """The sections of each file, as a JSON array. The process ends if the caller is cancelled.
@@ -35,6 +44,8 @@ async def render(job: Job) -> bytes:
     Raises:
         OSError: the process failed.
     """
+    if job.is_quick:
+        return _encoded(job)
     pipe = asyncio.subprocess.PIPE
     # -P: the working folder is the user's project, whose modules must not take the place of ours.
     process = await asyncio.create_subprocess_exec(
@@ -51,6 +62,10 @@ async def render(job: Job) -> bytes:
         why = said.decode(errors="replace").strip().rpartition("\n")[2] or f"exit code {process.returncode}"
         raise OSError(f"the lines could not be laid out ({why}); `swoosh task diff` shows them")
     return printed
+
+
+def _encoded(job: Job) -> bytes:
+    return msgspec.json.encode(list(laid_out(job)))
 
 
 def laid_out(job: Job) -> Iterator[list[Section]]:
@@ -98,4 +113,4 @@ def _processor_time(seconds: float) -> Iterator[None]:
 
 if __name__ == "__main__":
     given = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Job)
-    sys.stdout.buffer.write(msgspec.json.encode(list(laid_out(given))))
+    sys.stdout.buffer.write(_encoded(given))
