@@ -2,6 +2,7 @@
 
 import pytest
 
+from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 from cluster.agents.home import home_of
 from cluster.agents.local.dry_run import dry_run
@@ -11,6 +12,7 @@ from cluster.agents.policy.views.source import Source
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Accepted, Board
 from swoosh.client.transport import SystemEntropy
+from tests.helpers.charts import released_chart
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
@@ -22,10 +24,11 @@ ALL = ["paint", "walrus", "heron"]
 class Run:
     """A repository with a committed plan, and what `swoosh up` does about it."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, chart=None):
         self.repository, self.clock, self.said = Repository(folder / "atlas"), ManualClock(), []
         self.repository.commit({"PLAN.md": PLAN})
         self.file, self.git, world = self.repository.path / "PLAN.md", self.repository.git, World()
+        world.solo = Solo(chart) if chart else world.solo
         drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         world.busy = False
         self.board, self.agent = (Board(sdk(world, who, SystemEntropy()), PROJECT) for who in ("op", "alice"))
@@ -170,6 +173,15 @@ async def test_no_further_attempt_goes_on_with_the_old_text(run, is_claimed_at_o
     await run.look()
     paint = (await run.board.read()).tasks["paint"]
     assert (paint.state, paint.title) == ("OPEN", "Paint it blue")
+
+
+async def test_a_cluster_with_statechart_4_gets_the_new_items_and_says_that_it_follows_nothing(tmp_path):
+    run = Run(tmp_path, released_chart(4))
+    await run.start()
+    run.file.write_text(f"{SHORTER}- [ ] Otter {{#otter after=paint priority=0}}\n")
+    await run.start()
+    assert await run.unfinished() == [*ALL, "otter"]
+    assert "were left out" in run.said[-2] and "does not follow its changes" in run.said[-1]
 
 
 async def test_a_dry_run_shows_the_plan_and_makes_nothing(tmp_path):
