@@ -110,8 +110,33 @@ def script_for(name: str, role: str) -> tuple[list[dict[str, str]], float]:
     return [note, {"say": "As a script, I cannot follow new instructions, so I have left a note."}], 6.0
 
 
+def planning_script(goal: str, title: str, file: str) -> tuple[list[dict[str, str]], float]:
+    """The steps for a goal. Whatever that is, the plan has the same four tasks."""
+
+    def task(name: str, what: str, criterion: str, *after: str) -> dict[str, object]:
+        return {
+            "id": f"{name}-{goal[-4:]}",
+            "title": f"{what}: {title}",
+            "acceptance": [criterion],
+            "after": [f"{each}-{goal[-4:]}" for each in after],
+            "files": [f"notes/{name}-{goal[-4:]}.md"],
+        }
+
+    tasks = [
+        task("design", "Design", "A note names the functions that change"),
+        task("build", "Build", "The tests pass, and cover the new behaviour", "design"),
+        task("describe", "Describe", "README.md has an example", "design"),
+        task("try", "Try out", "The example in README.md works as it is written", "build", "describe"),
+    ]
+    steps = [{"read": "README.md"}, {"write": file, "content": json.dumps({"tasks": tasks}, indent=2)}]
+    return [*steps, {"say": "As a script, I plan every goal alike: design, then build and describe, then try."}], 5.0
+
+
 if __name__ == "__main__":
     if "SWOOSH_TASK_ID" not in os.environ:
         sys.exit("this program is started by `make demo`")
     run = Run(Path(os.environ["SWOOSH_TASK_FILE"]).read_text())
-    run.play(*script_for(os.environ["SWOOSH_TASK_ID"], os.environ["SWOOSH_ROLE"]))
+    if plan_file := os.environ.get("SWOOSH_PLAN_FILE"):
+        run.play(*planning_script(os.environ["SWOOSH_TASK_ID"], os.environ["SWOOSH_TASK_TITLE"], plan_file))
+    else:
+        run.play(*script_for(os.environ["SWOOSH_TASK_ID"], os.environ["SWOOSH_ROLE"]))

@@ -54,12 +54,14 @@ class Identity:
         key_file: the key with which `swoosh` signs inside its workspaces. Without one, `swoosh` cannot sign there.
         lock: the open file that reserves ``name``. Its programs inherit it, so that nobody recovers a workspace in
             which one of them still runs.
+        kind: the name of its program, such as ``claude``, for the record of its attempts.
     """
 
     name: str
     public_name: str
     key_file: Path | None = None
     lock: int | None = None
+    kind: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -278,7 +280,7 @@ class Job:
 
     ``log_name`` names its transcript. ``attachments`` are files that the prompt refers to, by name and content. They
     are put into the workspace's folder first. A follow-up in the same workspace has the same ``log_name``, and
-    continues the transcript.
+    continues the transcript. For a goal, the agent writes its proposal into ``plan_file``.
     """
 
     role: AttemptRole
@@ -290,6 +292,7 @@ class Job:
     log_name: str
     attachments: Mapping[str, str] = field(default_factory=dict)
     is_follow_up: bool = False
+    plan_file: Path | None = None
 
 
 class Execution(Protocol):

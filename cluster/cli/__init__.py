@@ -22,6 +22,7 @@ from cluster.cli import guests, listing
 _GROUPS = {
     "Let agents work on a repository": {
         "up": "up",
+        "plan": "plan",
         "open": "open",
         "report": "report",
         "stop": "report",

@@ -31,15 +31,15 @@ def show_paged(text: str) -> None:
         sys.stdout.flush()
 
 
-def edited(text: str) -> str:
-    """The text after the user has changed it in git's editor.
+def edited(text: str, name: str = "review.txt") -> str:
+    """The text after the user has changed it in git's editor, in a file of this name.
 
     Raises:
         OSError: there is no editor, or it failed.
     """
     editor = _ask_git("var", "GIT_EDITOR")
     with TemporaryDirectory() as folder:
-        file = Path(folder, "review.txt")
+        file = Path(folder, name)
         file.write_text(text, encoding="utf-8")
         if not editor or _run(f'{editor} "$@"', None, str(file)):
             raise OSError(f"the editor {editor or 'of git'} failed; choose one with `git config --global core.editor`")

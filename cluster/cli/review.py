@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from dataclasses import dataclass
-from enum import Enum
 from typing import Any
 
 import click
@@ -19,10 +18,13 @@ from cluster.agents.changes.reply import Reply
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy import status
+from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import SHORT, one_line, scanner
 from cluster.cli.board import ask, users_home, your_key
+from cluster.cli.choices import Choice, choose
 from cluster.cli.pager import edited, show_paged, wants_colour
+from cluster.cli.plan_review import PlanReview
 from cluster.cli.shared import Connection, connected, fail, project_option, run, say
 from cluster.cli.task_diff import Change, read_change
 from swoosh.client import Accepted, Board, Key, Outcome
@@ -36,25 +38,6 @@ _NO_TERMINAL = (
 )
 
 
-class _Choice(Enum):
-    """What the user can do, as the prompt shows it. The letter in brackets chooses it."""
-
-    APPROVE = "[a]pprove"
-    REJECT = "[r]equest changes"
-    ANSWER = "[a]nswer"
-    SEND = "[y]es, send"
-    EDIT = "[e]dit"
-    BACK = "[b]ack"
-    DIFF = "[d]iff"
-    NEW = "[n]ew since the last review"
-    SKIP = "[s]kip"
-    QUIT = "[q]uit"
-
-    @property
-    def letter(self) -> str:
-        return self.value[1]
-
-
 @click.command(epilog="Example: swoosh review")
 @project_option
 @your_key
@@ -64,15 +47,15 @@ def review(connection: Connection, project: str, key: Key) -> None:
 
     Each submission is shown in git's pager, with the task and what the submission gate has pointed out. You then
     approve it, skip it, or request changes in git's editor, where you can write comments below lines of the diff. A
-    verdict counts only for the commit that was shown.
+    verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh plan`.
     """
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         fail(_NO_TERMINAL)
-    _Session(connection, project, key, users_home("review")).go_through()
+    Session(connection, project, key, users_home("review")).go_through()
 
 
 @dataclass(frozen=True, slots=True)
-class _Session:
+class Session:
     """One run of the command. The board is read again for each task, since the agents go on meanwhile."""
 
     connection: Connection
@@ -80,10 +63,14 @@ class _Session:
     key: Key
     home: Home
 
+    def read(self) -> Seen:
+        """The board."""
+        return ask(self.connection, lambda client: Board(client, self.project).read())
+
     def go_through(self) -> None:
         offered: set[tuple[str, int, int]] = set()
         while True:
-            board = ask(self.connection, lambda client: Board(client, self.project).read())
+            board = self.read()
             waiting = _waiting(board, self.key.principal)
             new = [name for name in waiting if _occasion(name, board.tasks[name]) not in offered]
             if not new:
@@ -92,10 +79,16 @@ class _Session:
             name, task = new[0], board.tasks[new[0]]
             offered.add(_occasion(name, task))
             click.secho(f"\n{name}: {one_line(task.title)} ({len(new) - 1} more waiting)", bold=True)
-            if task.state == TaskState.DONE:
+            if awaited_proposal(task):
+                self.review_plan(name, task, Choice.SKIP, Choice.QUIT)
+            elif task.state == TaskState.DONE:
                 self._judge(TaskWork(self.home, board.rules, name, task))
             else:
-                self._answer(name, task)
+                self.answer(name, task)
+
+    def review_plan(self, name: str, task: BoardTask, *ways_out: Choice) -> bool:
+        """Let the user decide on the proposal for a goal. Returns whether they have."""
+        return PlanReview(self.home, name, task, self.read, self._step).decide(*ways_out)
 
     def _judge(self, work: TaskWork) -> None:
         task = work.task
@@ -104,23 +97,23 @@ class _Session:
             click.echo(_introduction(task))
         reviews = earlier_reviews(task, task.commit, self.key.principal) if change else []
         choices = [
-            *[_Choice.APPROVE] * bool(change or not task.commit),
-            _Choice.REJECT,
-            *[_Choice.DIFF] * bool(task.commit),
-            *[_Choice.NEW] * bool(reviews),
+            *[Choice.APPROVE] * bool(change or not task.commit),
+            Choice.REJECT,
+            *[Choice.DIFF] * bool(task.commit),
+            *[Choice.NEW] * bool(reviews),
         ]
         draft = None
-        while (choice := _choose(work.name, *choices, _Choice.SKIP, _Choice.QUIT)) != _Choice.SKIP:
-            if choice == _Choice.APPROVE:
+        while (choice := choose(work.name, *choices, Choice.SKIP, Choice.QUIT)) != Choice.SKIP:
+            if choice == Choice.APPROVE:
                 if self._give_verdict(work, "approve", ""):
                     say(f"Approved {_submission(work)}.")
                 return
-            if choice == _Choice.REJECT:
+            if choice == Choice.REJECT:
                 draft = self._request_changes(work, change, draft)
                 if draft is None:
                     return
             else:
-                _show(work, reviews[0].commit if choice == _Choice.NEW else None)
+                _show(work, reviews[0].commit if choice == Choice.NEW else None)
 
     def _request_changes(self, work: TaskWork, change: Change | None, draft: str | None) -> str | None:
         """Let the user write a rejection, and send it. Returns what they have written if it was not sent."""
@@ -138,20 +131,21 @@ class _Session:
                 say("You have written nothing, so no verdict was given.")
                 return draft
             click.echo(legible("\n".join(filter(None, [reason, *map(_comment_line, comments)]))))
-            choice = _choose("Request these changes?", _Choice.SEND, _Choice.EDIT, _Choice.BACK)
-            if choice == _Choice.SEND and self._give_verdict(work, "reject", reason or COMMENTS_REASON, comments):
+            choice = choose("Request these changes?", Choice.SEND, Choice.EDIT, Choice.BACK)
+            if choice == Choice.SEND and self._give_verdict(work, "reject", reason or COMMENTS_REASON, comments):
                 say(f"Requested changes to {_submission(work)}.")
                 return None
-            if choice != _Choice.EDIT:
+            if choice != Choice.EDIT:
                 return draft
 
     def _give_verdict(self, work: TaskWork, verdict: str, reason: str, comments: Sequence[LineComment] = ()) -> bool:
         shown = work.task.commit or work.task.evidence
         return self._step(lambda board: board.judge(work.name, shown, verdict, reason, comments=comments))
 
-    def _answer(self, name: str, task: BoardTask) -> None:
+    def answer(self, name: str, task: BoardTask) -> None:
+        """Let the user answer what the agent of a task asks."""
         click.echo(legible("\n".join(_question(task))))
-        while _choose(name, _Choice.ANSWER, _Choice.SKIP, _Choice.QUIT) == _Choice.ANSWER:
+        while choose(name, Choice.ANSWER, Choice.SKIP, Choice.QUIT) == Choice.ANSWER:
             typed = click.prompt("Your answer", default="", show_default=False).strip()
             if typed and self._send_answer(name, task, scanner().redact_text(typed)):
                 say(f"Answered {name}.")
@@ -188,16 +182,6 @@ def _waiting(board: Seen, user: str) -> list[str]:
 def _occasion(name: str, task: BoardTask) -> tuple[str, int, int]:
     """Tells a task's questions and submissions apart, so that each is offered once."""
     return name, task.claims, task.open_request.number if task.open_request else 0
-
-
-def _choose(subject: str, *choices: _Choice) -> _Choice:
-    """Ask until the user has typed the letter of a choice. Quitting ends the command."""
-    by_letter = {each.letter: each for each in choices}
-    while (typed := click.prompt(f"{subject} - {', '.join(each.value for each in choices)}").lower()) not in by_letter:
-        say(f"Type one of {', '.join(by_letter)}, and then Enter.")
-    if by_letter[typed] == _Choice.QUIT:
-        raise click.exceptions.Exit
-    return by_letter[typed]
 
 
 def _show(work: TaskWork, since: str | None = None) -> Change | None:

@@ -13,6 +13,7 @@ from rich.live import Live
 from rich.rule import Rule
 from rich.text import Text
 
+from cluster.agents.policy.goals import planned_goals
 from cluster.agents.policy.report import RunRecord, counts_of, counts_text, needs_of
 from cluster.agents.policy.status import today_text
 from cluster.agents.policy.text import one_line
@@ -90,7 +91,7 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
     if others := Counter(each.activity for each in busy_first if each.agent not in shown):
         doing = ", ".join(f"{count} {activity}" for activity, count in others.items())
         lines.append(Text(f"and {others.total()} more agents: {doing}", "dim"))
-    lines.append(Text(f"Tasks: {counts_text(counts_of(record.tasks))}", "bold"))
+    lines.append(Text(f"Tasks: {counts_text(counts_of(record.tasks), len(planned_goals(record.board)))}", "bold"))
     if today := today_text(record.board, record.usage, now_ms):
         lines.append(Text(f"Today: {today}"))
     if not record.rules.check:

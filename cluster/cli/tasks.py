@@ -10,11 +10,12 @@ import click
 import msgspec
 
 from cluster.agents.home import Home
-from cluster.agents.policy import listing, status
+from cluster.agents.policy import goals, listing, status
 from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
 from cluster.agents.policy.revert import first_revert_id
+from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.text import one_line
-from cluster.cli import steering, task_diff, task_logs, verdicts
+from cluster.cli import answers, steering, task_diff, task_logs, verdicts
 from cluster.cli.board import accepted, ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
@@ -29,6 +30,7 @@ from cluster.cli.shared import (
     say,
 )
 from swoosh.client import Board, Client, Key
+from swoosh.client.task_index import open_in_order
 from swoosh.client.tasks import Excerpt, Snapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
 from swoosh.task_ids import task_id
@@ -44,24 +46,24 @@ if TYPE_CHECKING:
 def tasks(connection: Connection, project: str, everything: bool) -> None:
     """List the tasks: where each stands, who has it, what it waits for.
 
-    What needs you comes first, then what is under way, then what is open. Of a large board, only the first tasks of
-    each state are listed. The JSON output has all of them.
+    What needs you comes first, then what is under way, then what is open, in the order in which agents take it. Of a
+    large board, only the first tasks of each state are listed. The JSON output has all of them.
     """
 
     async def read(client: Client) -> Excerpt:
         if not everything and not connection.as_json:
             return await Board(client, project).excerpt(each=listing.FETCHED)
-        seen, queue, usage, _ = await Board(client, project).snapshot()
-        return Excerpt(seen, list(seen.tasks), queue, usage)
+        seen, queue, usage, pools = await Board(client, project).snapshot()
+        return Excerpt(seen, list(dict.fromkeys([*open_in_order(seen.tasks), *seen.tasks])), queue, usage, pools)
 
-    seen, names, queue, usage, _ = ask(connection, read)
+    seen, names, queue, usage, pools = ask(connection, read)
     if connection.as_json:
         print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(dict(seen.tasks))})
         return
     now, rows = now_ms(), []
     shown = listing.in_order(seen, names) if everything else listing.most_urgent(seen, names)
     for name in shown:
-        task, what = seen.tasks[name], status.summary(name, seen, running_check(queue, now))
+        task, what = seen.tasks[name], status.summary(name, seen, running_check(queue, now), Workers.of(pools, now))
         rows.append((name, task.state, one_line(task.agent), elapsed(now - task.since_ms), what))
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
     if not everything and (rest := listing.left_out(seen, shown)):
@@ -82,6 +84,7 @@ def task() -> None:
 def show(connection: Connection, project: str, task: str) -> None:
     """Show a task, its attempts and checks, why it waits, and what you can do."""
     from cluster.agents.merging.check_lookup import where_output_is
+    from cluster.agents.policy.proposal_text import proposal_text
     from cluster.agents.runner import prompts
 
     async def read(client: Client) -> Snapshot:
@@ -91,7 +94,7 @@ def show(connection: Connection, project: str, task: str) -> None:
             return await board.snapshot()
         return Snapshot(seen, queue, usage, pools)
 
-    seen, queue, usage, _ = ask(connection, read)
+    seen, queue, usage, pools = ask(connection, read)
     found = seen.tasks.get(task)
     if found is None:
         fail(f"there is no task {task}; `swoosh tasks --all` lists them")
@@ -102,10 +105,14 @@ def show(connection: Connection, project: str, task: str) -> None:
     past = [*_attempts(task, found, home), *check_lines(found, lambda check: where_output_is(home, check))]
     by, now = f" by {one_line(found.agent)}" if found.agent else "", now_ms()
     state = f"{found.state}{by} for {elapsed(now - found.since_ms)}"
-    details = list(status.details(task, seen, running_check(queue, now)))
+    details = list(status.details(task, seen, running_check(queue, now), Workers.of(pools, now)))
     if found.state == TaskState.OPEN and (standstill := status.standstill(seen, usage, now)):
         details.insert(0, f"Cause: {standstill}")
-    click.echo(plain("\n".join([prompts.about(found), *past, *[""] * bool(past), state, *details])))
+    names = ask(connection, lambda client: Board(client, project).names()) if found.added_by else {}
+    about = [prompts.about(found), *goals.origin_lines(found, names)]
+    if proposal := goals.awaited_proposal(found):
+        about.append(proposal_text(proposal))
+    click.echo(plain("\n".join([*about, *[""] * (len(about) > 1), *past, *[""] * bool(past), state, *details])))
 
 
 def _attempts(name: str, task: BoardTask, home: Home | None) -> list[str]:
@@ -243,6 +250,7 @@ task.add_command(task_logs.logs)
 task.add_command(verdicts.approve)
 task.add_command(verdicts.reject)
 task.add_command(steering.answer)
+task.add_command(answers.answers)
 task.add_command(steering.message)
 task.add_command(steering.edit)
 task.add_command(steering.stop)

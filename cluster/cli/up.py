@@ -13,6 +13,7 @@ from msgspec import UNSET, UnsetType
 
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
+from cluster.cli.agent import label_option
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, PLAN, address, fail, key_option, plain, run
 from cluster.cli.usage import BudgetType
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from cluster.agents.local.up import Request
     from swoosh.state import Budget
 
-_NEED_AGENT = ("reviewer", "count", "timeout", "until_done")
+_NEED_AGENT = ("reviewer", "count", "labels", "timeout", "until_done")
 
 
 def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | None) -> int | UnsetType | None:
@@ -45,6 +46,9 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
     help="A plan that the board follows: a Markdown checklist, `- [ ] Do this`, or another file or folder of "
     "docs/plans.md. May be repeated.",
 )
+@click.option("--goal", metavar="TEXT", help="What you want. An agent plans tasks for it, which you then accept.")
+@click.option("--yes", is_flag=True, help="Accept the plan for --goal unseen.")
+@click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
 @click.option("--dry-run", is_flag=True, help="Only show how the plans are read, and what would change on the board.")
 @click.option(
     "--follow-ups",
@@ -62,6 +66,7 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
 @click.option(
     "--count", type=click.IntRange(1, 100), default=WORKERS, show_default=True, help="How many workers to start."
 )
+@label_option
 @click.option(
     "--timeout",
     type=click.FloatRange(min=1),
@@ -134,11 +139,15 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
 def up(
     repository: Path,
     lists: tuple[Path, ...],
+    goal: str | None,
+    yes: bool,
+    plan_only: str | None,
     dry_run: bool,
     follow_ups: int | UnsetType | None,
     agent: str | None,
     reviewer: str | None,
     count: int,
+    labels: tuple[str, ...],
     timeout: float,
     until_done: bool,
     detach: bool,
@@ -170,12 +179,16 @@ def up(
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
+    from cluster.agents.policy.goals import NewGoal
     from cluster.config.values import is_host_name
 
     context = click.get_current_context()
     for name in _NEED_AGENT if agent is None else ():
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
-            raise click.UsageError(f"--{name.replace('_', '-')} needs --agent, such as --agent claude")
+            option = next(each.opts[0] for each in context.command.params if each.name == name)
+            raise click.UsageError(f"{option} needs --agent, such as --agent claude")
+    if yes and goal is None:
+        raise click.UsageError('--yes accepts the plan for a goal; name one with --goal "Say what you want"')
     if len(protect) > limits.PROTECTED_PATHS_MAX:
         raise click.UsageError(f"--protect takes at most {limits.PROTECTED_PATHS_MAX} paths; name folders or patterns")
     if len(cache) > limits.CACHES_MAX:
@@ -194,7 +207,8 @@ def up(
     try:
         if join and key:
             cluster = Join(tuple(map(address, join.replace(",", " ").split())), key, token_file, project)
-        agents = None if agent is None else Agents(agent, reviewer or agent, count, timeout, until_done)
+        agents = None if agent is None else Agents(agent, reviewer or agent, count, timeout, until_done, labels)
+        new_goal = None if goal is None else NewGoal.of(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:
         fail(str(error))
     if dry_run:
@@ -205,7 +219,7 @@ def up(
     request = Request(
         repository, lists, rules, cluster, agents, mode, detach, page_port,
         on_terminal=sys.stderr.isatty(), task_budget=task_budget, day_budget=day_budget, notify=notify,
-        follow_ups=follow_ups,
+        follow_ups=follow_ups, goal=new_goal, plan_only=plan_only,
     )  # fmt: skip
     _run(request)
 

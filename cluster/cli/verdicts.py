@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 import click
 
+from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.text import one_line
 from cluster.cli.board import accepted, ask, ask_with_git, home_here, task_argument, your_key
 from cluster.cli.shared import Connection, connected, fail, project_option, say
@@ -36,7 +37,7 @@ def _parse_comments(_: click.Context, __: click.Parameter, texts: tuple[str, ...
 @your_key
 @connected
 def approve(connection: Connection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
-    """Accept the work, so that it is merged."""
+    """Accept the work, so that it is merged; or the plan for a goal, so that its tasks are added."""
     _judge(connection, project, key, task, "approve", reason, commit)
 
 
@@ -92,6 +93,8 @@ def _judge(
             sent = await quoted(home, seen.rules, task, found, comments)
         outcome = await board.judge(task, judged, verdict, reason, comments=sent)
         accepted(outcome, until_upgraded="put your comments into the reason")
+        if found and (proposal := awaited_proposal(found)) and verdict == "approve":
+            return f"{work}, with the tasks {', '.join(each.id for each in proposal)}"
         return work
 
     say(f"{verdict}: {task}, {one_line((ask_with_git if comments else ask)(connection, judge, key))}")

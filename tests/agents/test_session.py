@@ -398,3 +398,15 @@ async def test_an_agent_sees_the_checks_of_a_task(team: Team) -> None:
     await board.start_check("batch", ["parser"], seconds=60)
     team.sessions["alice"].connection.clock = team.world
     assert "Why it waits: being checked alone\nCheck 1, alone: failed after 2 s\n" in await alice.tasks("parser")
+
+
+async def test_a_session_neither_takes_a_goal_nor_judges_its_plan(team: Team) -> None:
+    alice = await team.tools("alice")
+    await team.board.add([{"id": "shop", "title": "Build a shop", "goal": True}])
+    assert "shop" not in await alice.tasks()
+    with pytest.raises(NotDone, match="no task is open"):
+        await alice.claim()
+    with pytest.raises(NotDone, match="shop is a goal"):
+        await alice.claim("shop")
+    with pytest.raises(NotDone, match="`swoosh plan shop`"):
+        await alice.review("shop", "plan:1", approve=False, reason="No")

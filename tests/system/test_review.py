@@ -1,9 +1,7 @@
 """`swoosh review` and `swoosh task diff`, on a pseudo-terminal and in a pipe, against a real `swoosh up`."""
 
-import asyncio
 import json
 import os
-import pty
 import subprocess
 
 import pytest
@@ -11,7 +9,8 @@ import pytest
 from chaos.live.programs import SWOOSH
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Choice, LineComment
-from tests.helpers.page import SECONDS, Up, accepted
+from tests.helpers.page import Up, accepted
+from tests.helpers.pseudo_terminal import Terminal
 
 HOSTILE = "\x1b]0;pwned\x07\x1b[8m"
 EDITOR = """#!/bin/sh
@@ -30,41 +29,6 @@ def up(tmp_path_factory):
         yield made.start()
     finally:
         made.stop()
-
-
-class Terminal:
-    """A `swoosh` command on a pseudo-terminal. ``screen`` is all that it has printed."""
-
-    def __init__(self, up, *words):
-        self._own, theirs = pty.openpty()
-        streams = {"stdin": theirs, "stdout": theirs, "stderr": theirs}
-        variables = {**os.environ, **up.variables, "COLUMNS": "200"}
-        self._program = subprocess.Popen([*SWOOSH, *words], cwd=up.top, env=variables, **streams)
-        os.close(theirs)
-        self.screen, self._read = "", 0
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self._program.kill()
-        self._program.wait()
-        os.close(self._own)
-
-    async def shows(self, text):
-        """Wait for a text, and return what was printed since the last call."""
-        while (found := self.screen.find(text, self._read)) < 0:
-            try:
-                self.screen += (await asyncio.wait_for(asyncio.to_thread(os.read, self._own, 4096), SECONDS)).decode()
-            except OSError:  # it has ended, or the time is up
-                pytest.fail(f"{text!r} is not in:\n{self.screen}")
-        start, self._read = self._read, found + len(text)
-        return self.screen[start : self._read]
-
-    async def answers(self, prompt, typed):
-        before = await self.shows(prompt)
-        os.write(self._own, f"{typed}\n".encode())
-        return before
 
 
 async def test_review_goes_through_questions_and_submissions(up):

@@ -45,7 +45,7 @@ async def try_rules(
         SetupFailed: the setup command fails, so no agent could work.
         RepositoryError: no workspace can be made.
     """
-    home, commit = workspaces.home, await _first_commit(workspaces, rules)
+    home, commit = workspaces.home, await first_commit(workspaces, rules)
     needs_check = not rules.check and options.check is None and not no_check_file(home).exists()
     found = await find_check(home, commit) if needs_check else None
     tried = _with_found(rules, found, options, say) if found else rules
@@ -77,7 +77,7 @@ async def missing_commit(home: Home, rules: TaskRules) -> str | None:
     return None
 
 
-async def _first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
+async def first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
     """The commit on which agents will begin, once the merger has brought the user's newest commits into the target.
 
     Those commits count, because they may be the user's fix for what the last trial run has found.

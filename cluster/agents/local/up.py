@@ -10,7 +10,7 @@ import asyncio
 import os
 import traceback
 from collections.abc import Awaitable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -30,7 +30,7 @@ from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import report_on
 from cluster.agents.local.server import Server
 from cluster.agents.local.teams import Agents
-from cluster.agents.local.trial import TriedRules, missing_commit, try_rules
+from cluster.agents.local.trial import TriedRules, first_commit, missing_commit, try_rules
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.notifications.notifier import Notifier
@@ -38,12 +38,14 @@ from cluster.agents.notifications.sending import check_urls
 from cluster.agents.page.address import page_url, token_of
 from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
+from cluster.agents.plans.goals import add_goal
+from cluster.agents.policy.goals import NewGoal, standing
 from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.usage import cost_warning
-from cluster.agents.runner.pool import Options
+from cluster.agents.runner.pool import OnlyGoal, Options
 from cluster.agents.runner.start import run_agents
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.workspace.factory import Workspaces
@@ -66,7 +68,8 @@ class Request:
 
     ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
     ``notify`` are the URLs for notifications, which hold secrets. ``follow_ups`` is how many tasks agents may add:
-    None for any number, and unset to keep the stored limit.
+    None for any number, and unset to keep the stored limit. With ``plan_only``, the id of a goal, one agent plans for
+    that goal, and no other work is done or merged.
     """
 
     repository: Path
@@ -82,6 +85,8 @@ class Request:
     day_budget: Budget | None = None
     notify: Sequence[str] = field(default=(), repr=False)
     follow_ups: int | UnsetType | None = UNSET
+    goal: NewGoal | None = None
+    plan_only: str | None = None
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -169,7 +174,7 @@ class _Run:
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
         if tried.rules.base != stored.base:
             await project.check_new_base(home, stored, tried.rules.base)
-        if agents:
+        if agents and not self.request.plan_only:
             tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, options, say)
         await project.store_rules(board, stored, tried.rules)
         await project.store_budgets(board, stored, self.request.task_budget, self.request.day_budget)
@@ -181,10 +186,13 @@ class _Run:
             no_check_file(home).touch()
         await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
         await self.plans.start(board, say)
+        if goal := self.request.goal:
+            say(standing(goal.id, await add_goal(board, goal)))
         seen = await board.read()
         url = page_url(self.page_port)
         with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
-        for line in await greeting(home, seen, agents, self.sandbox, url, detached=self.request.detached):
+        lines = await greeting(home, seen, agents, self.sandbox, url, detached=self.request.detached)
+        for line in () if self.request.plan_only else lines:
             say(line, shown=line.replace(url, with_token))
         return RunRecord(
             project=board.project,
@@ -204,14 +212,13 @@ class _Run:
         merger = Merger(board, GitMergeRepository(home, self.clock, self.sandbox), self.clock, self._say_for_merger)
         self.page.why_left_out = merger.why_left_out
         self.page.plan_notices = lambda: self.plans.notices
-        parts: list[Awaitable[object]] = [
-            self.plans.run(board, self.log.say, self._explain),
-            merger.run(),
-            self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
-            monitor.follow_board(),
-            monitor.refresh(self.display),
-            self._stay_up(monitor),
-        ]
+        parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
+        if not self.request.plan_only:
+            parts[:0] = [
+                self.plans.run(board, self.log.say, self._explain),
+                merger.run(),
+                self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
+            ]
         if agents:
             parts.insert(0, self._run_agents(agents, record.rules, monitor))
             stopped.add_done_callback(self._say_stopping)
@@ -246,11 +253,15 @@ class _Run:
 
     async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor) -> None:
         """Run the agents, once the target has the user's newest commits or the merger has said why it does not."""
-        if await missing_commit(self.home, rules):
+        teams = agents.teams(self.home, rules.approvals, self.clock)
+        options = Options(until_done=agents.until_done, labels=agents.labels)
+        if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
+            commit = await first_commit(Workspaces(self.home, self.clock, self.sandbox), rules)
+            teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))
+        elif await missing_commit(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
             while not self.merger_has_spoken and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)
-        teams, options = agents.teams(self.home, rules.approvals, self.clock), Options(until_done=agents.until_done)
 
         def observe(status: AgentStatus) -> None:
             monitor.observe(status)

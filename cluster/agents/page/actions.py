@@ -16,13 +16,15 @@ from cluster.agents import steering
 from cluster.agents.changes.comments import COMMENTS_REASON, for_board
 from cluster.agents.page.context import PAGE
 from cluster.agents.page.responses import PageError, as_sentence, json_response
+from cluster.agents.policy import proposals
+from cluster.agents.policy.goals import NewGoal, has_secret
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.text import scanner
 from cluster.agents.policy.usage import cost_warning, parse_budget
+from cluster.agents.policy.views.goal import Draft
 from swoosh.client import Board, Invalid, Outcome, Refused, Unknown
 from swoosh.errors import UNREADABLE
 from swoosh.outcome import Code
-from swoosh.state import Budget, LineComment
+from swoosh.state import PRIORITY_NORMAL, Budget, LineComment, TaskState
 from swoosh.task_ids import task_id
 
 routes = web.RouteTableDef()
@@ -58,10 +60,13 @@ class Add(Action, frozen=True):
     text: str = ""
     after: tuple[str, ...] = ()
     id: str = ""
+    priority: int = PRIORITY_NORMAL
+    labels: tuple[str, ...] = ()
 
     async def take(self, board: Board) -> Outcome:
         task = {"id": self._name(), "title": _required(self.title, "title"), "text": self.text}
-        return await board.add([task | {"after": [*map(task_id, self.after)]}], idem_key=self.idem_key)
+        hints = _given(priority=None if self.priority == PRIORITY_NORMAL else self.priority, labels=self.labels or None)
+        return await board.add([{**task, "after": [*map(task_id, self.after)], **hints}], idem_key=self.idem_key)
 
     def done(self) -> Done:
         return Done(f"Added {self._name()}.", self._name())
@@ -70,15 +75,39 @@ class Add(Action, frozen=True):
         return task_id(self.id.strip() or self.title.strip())
 
 
+class AddGoal(Action, frozen=True):
+    """A new goal. With ``auto_accept``, its plan needs no approval."""
+
+    text: str
+    auto_accept: bool = False
+
+    async def take(self, board: Board) -> Outcome:
+        return await board.add([self._goal().inputs()], idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done("The goal is added. An agent plans it.", self._goal().id)
+
+    def _goal(self) -> NewGoal:
+        try:
+            return NewGoal.of(self.text, auto_accept=self.auto_accept)
+        except ValueError as error:
+            raise PageError(HTTPStatus.BAD_REQUEST, as_sentence(str(error))) from None
+
+
 class Edit(Action, frozen=True):
-    """Another title or text. One that is not given stays."""
+    """Another title, text, priority or labels. What is not given stays."""
 
     task: str
     title: str | None = None
     text: str | None = None
+    priority: int | None = None
+    labels: tuple[str, ...] | None = None
 
     async def take(self, board: Board) -> Outcome:
         title = None if self.title is None else _required(self.title, "title")
+        if hints := _given(priority=self.priority, labels=self.labels):
+            revision = _given(id=self.task, title=title, text=self.text) | hints
+            return await board.revise([revision], idem_key=self.idem_key)
         return await steering.edit(board, self.task, title, self.text, idem_key=self.idem_key)
 
     def done(self) -> Done:
@@ -119,6 +148,26 @@ class Approve(Verdict, frozen=True):
         return Done(f"{self.task} is approved.", self.task)
 
 
+class AcceptPlan(Action, frozen=True):
+    """Accepts the proposal that ``commit`` names. With ``tasks``, the user's edit of it is added instead."""
+
+    task: str
+    commit: NotEmpty
+    tasks: tuple[Draft, ...] | None = None
+
+    async def take(self, board: Board) -> Outcome:
+        tasks = [each.proposed for each in self.tasks or ()]
+        seen = await board.read()
+        goal = seen.tasks.get(self.task)
+        is_awaited = goal is not None and goal.state == TaskState.DONE  # if not, this may be a repeated request
+        if self.tasks is not None and is_awaited and (faults := proposals.faults(tasks, seen)):
+            raise PageError(HTTPStatus.CONFLICT, as_sentence("; ".join(faults)))
+        return await board.judge(self.task, self.commit, "approve", tasks=tasks, idem_key=self.idem_key)
+
+    def done(self) -> Done:
+        return Done("The plan is accepted, and its tasks are on the board.", self.task)
+
+
 class Reject(Verdict, frozen=True):
     """Sends a submission back. It needs a reason or comments."""
 
@@ -132,16 +181,19 @@ class Reject(Verdict, frozen=True):
 
 
 class Answer(Action, frozen=True):
-    """The answer to the question with which an attempt has ended."""
+    """The answer to the question with which an attempt has ended. With ``for_all``, every task's agents get it."""
 
     task: str
     text: str
+    for_all: bool = False
 
     async def take(self, board: Board) -> Outcome:
-        return await board.answer(self.task, _required(self.text, "answer"), idem_key=self.idem_key)
+        answer = _required(self.text, "answer")
+        return await board.answer(self.task, answer, for_all=self.for_all, idem_key=self.idem_key)
 
     def done(self) -> Done:
-        return Done(f"{self.task} is open again; the next attempt gets your answer.", self.task)
+        who = "the agents of all tasks get" if self.for_all else "the next attempt gets"
+        return Done(f"{self.task} is open again; {who} your answer.", self.task)
 
 
 class AnswerRequest(Action, frozen=True):
@@ -251,8 +303,10 @@ class Budgets(Action, frozen=True):
 
 ACTIONS: dict[str, type[Action]] = {
     "add": Add,
+    "add-goal": AddGoal,
     "edit": Edit,
     "approve": Approve,
+    "accept-plan": AcceptPlan,
     "reject": Reject,
     "answer": Answer,
     "answer-request": AnswerRequest,
@@ -292,6 +346,11 @@ def _required(text: str, what: str) -> str:
     return text.strip()
 
 
+def _given(**members: object) -> dict[str, object]:
+    """The members that are not None. An older statechart refuses those that it does not know."""
+    return {name: value for name, value in members.items() if value is not None}
+
+
 def _budget(text: str | None) -> Budget | None:
     try:
         return None if text is None else parse_budget(text.strip() or "none")
@@ -301,8 +360,8 @@ def _budget(text: str | None) -> Budget | None:
 
 def _refuse_secrets(action: Action) -> None:
     """A step with a secret would quarantine the project. Comments are redacted instead, since they quote code."""
-    for name in ("title", "text", "reason", "answer"):
-        if (text := getattr(action, name, None)) and scanner().redact_text(text) != text:
+    for name in ("title", "text", "reason", "answer", "labels"):
+        if (text := getattr(action, name, None)) and has_secret(text if isinstance(text, str) else "\n".join(text)):
             raise PageError(
                 HTTPStatus.BAD_REQUEST,
                 f"The {name} seems to contain a secret, and the log would keep it for good. Leave it out, and say "

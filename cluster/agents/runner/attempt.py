@@ -19,10 +19,11 @@ from functools import partial, reduce
 
 from cluster.agents.interfaces import Execution, Identity, Refusal, Repository, Saved, Submission, Workspace
 from cluster.agents.policy import outcomes, scheduling, supervision
+from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
-from cluster.agents.steps import FORBIDDEN, is_from_older_chart, refused_by
+from cluster.agents.steps import FORBIDDEN, refused_by
 from swoosh import budgets
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
@@ -140,10 +141,10 @@ class Attempt:
             return renew(note=text, usage=usage, messages=messages, withdraws=withdraws, idem_key=key)
 
         outcome = await connection.step_with_text(send, note)
-        if is_from_older_chart(outcome):
+        if is_chart_too_old(outcome):
             self._is_older_chart = True
             outcome = await connection.step_with_text(send, note)
-        _check(outcome)
+        check_accepted(outcome)
         self._reported_usage, self._reported_messages = usage, messages
         if withdraws:
             self.requests.forget()
@@ -226,14 +227,14 @@ class Attempt:
             return task_done(note=text, holds=holds, remarks=work.remarks, report=self._report(), idem_key=key)
 
         outcome = await self._connection.step_with_text(done, note)
-        if is_from_older_chart(outcome) and holds:
+        if is_chart_too_old(outcome) and holds:
             await self.end(outcomes.failure(f"{holds[0]}; {_OLD_CHART}"))
             raise NotAccepted(Refused(Code.INPUTS_INVALID, (_OLD_CHART,)))
-        if is_from_older_chart(outcome):
+        if is_chart_too_old(outcome):
             outcome = await self._connection.step_with_text(lambda text, key: task_done(note=text, idem_key=key), note)
         if isinstance(outcome, Refused) and refused_by(outcome, "messages_read"):
             raise MessageUnread(outcome)
-        _check(outcome)
+        check_accepted(outcome)
 
     async def end(self, ending: Ending) -> None:
         """Give the task back, and say how the attempt ended."""
@@ -242,12 +243,12 @@ class Attempt:
             lambda text, key: board.end_attempt(self.name, ending._replace(reason=text), self._report(), idem_key=key),
             ending.reason,
         )
-        if is_from_older_chart(outcome):  # it has no waits, so only a failure keeps the task from being tried for ever
+        if is_chart_too_old(outcome):  # it has no waits, so only a failure keeps the task from being tried for ever
             failed = ending.outcome not in scheduling.INCONCLUSIVE
             outcome = await take(
                 lambda text, key: board.give_back(self.name, text, failed=failed, idem_key=key), ending.reason
             )
-        _check(outcome)
+        check_accepted(outcome)
 
     async def report_late(self, *, slept: bool) -> None:
         """Complete the record of an attempt that has lost its claim. If the machine slept, that costs no try."""
@@ -259,7 +260,8 @@ class Attempt:
 
     def _report(self) -> Report:
         base = self.workspace.base if self.workspace else ""
-        return report_of(self.executions, Report(self.number, base, self.merges, self.wrote, messages=self.messages))
+        report = Report(self.number, base, self.merges, self.wrote, messages=self.messages, kind=self._agent.kind)
+        return report_of(self.executions, report)
 
 
 def usage_of(executions: Sequence[Execution]) -> Usage:
@@ -277,6 +279,7 @@ async def record(
     connection: Connection, agent: Identity, task: str, role: AttemptRole, began_ms: int, ending: Ending, report: Report
 ) -> None:
     """Record an attempt that does not move its task. A refusal is ignored: nothing depends on the record."""
+    report = report._replace(kind=agent.kind)
     await connection.step_with_text(
         lambda text, key: connection.board.record_attempt(
             task, ending._replace(reason=text), report, role=role, agent=agent.public_name, started_ms=began_ms,
@@ -289,13 +292,15 @@ async def record(
 async def _claim(agent: Identity, connection: Connection, name: str) -> Seen:
     """Claim a task, and return the board as it is afterwards."""
     claim, lease = connection.board.claim, connection.lease
-    _check(await connection.step(lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key)))
+    outcome = await connection.step(lambda key: claim(name, agent=agent.public_name, seconds=lease, idem_key=key))
+    check_accepted(outcome)
     board = await connection.read()
     if (board.tasks[name].state, board.tasks[name].owner) != (TaskState.CLAIMED, connection.principal):
         raise ClaimLost.because(f"task {name} is {board.tasks[name].state} by now")
     return board
 
 
-def _check(outcome: Outcome) -> None:
+def check_accepted(outcome: Outcome) -> None:
+    """Raise ``ClaimLost`` or ``NotAccepted`` unless the board has taken a step."""
     if not isinstance(outcome, Accepted):
         raise (ClaimLost if refused_by(outcome, *_CLAIM_GUARDS) else NotAccepted)(outcome)

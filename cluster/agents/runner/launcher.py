@@ -266,6 +266,7 @@ def _as_question(request: AgentRequest) -> str:
 def _variables(job: Job, prompt: str, file: Path) -> dict[str, str]:
     return {
         "SWOOSH_AGENT": job.agent.public_name,
+        "SWOOSH_PLAN_FILE": str(job.plan_file or ""),
         "SWOOSH_ROLE": job.role.value,
         "SWOOSH_TASK": prompt,
         "SWOOSH_TASK_FILE": str(file),

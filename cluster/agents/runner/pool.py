@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -24,6 +24,7 @@ from itertools import islice
 from cluster.agents.interfaces import Identity, Launcher, Repository
 from cluster.agents.policy import outcomes, scheduling, supervision
 from cluster.agents.policy.availability import ONLY_FAILS, UNEXPLAINED, Availability
+from cluster.agents.policy.routing import Workers, present, worker_pool
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
@@ -31,18 +32,18 @@ from cluster.agents.runner.connection import Connection, SharedView
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.agents.runner.supervisor import LOOK_SECONDS, in_background
-from cluster.runtime.clock import Clock, done_by
+from cluster.runtime.clock import Bell, Clock, done_by
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import end_all, until_one_ends
 from swoosh.client import Client, ClientError, Rejected
 from swoosh.client.tasks import QUIET, Ending, Seen
 from swoosh.hlc import duration_text
-from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole
+from swoosh.state import AgentPool, AttemptCause, AttemptOutcome, AttemptRole, TaskState
 
 RETRY_SECONDS = 0.05
 """The first pause of an agent that another one has beaten to a task."""
-RETRY_CHOICES = 32
-"""Such an agent then picks one of so many tasks at random."""
+RETRY_CHOICES = (1, 1, 8, 32)
+"""Among how many of the best tasks an agent picks one at random, by how often in a row it was beaten."""
 DELAYED_MERGE_SECONDS = 30.0
 """How long agents that work until all is done wait for a merge that is delayed."""
 SHORTAGE_SECONDS = 15.0
@@ -63,6 +64,14 @@ _USAGE = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
 
 
 @dataclass(frozen=True, slots=True)
+class OnlyGoal:
+    """The one goal that workers may take, and the commit on which they plan for it."""
+
+    name: str
+    commit: str
+
+
+@dataclass(frozen=True, slots=True)
 class Options:
     """How the user wants the agents to work.
 
@@ -70,11 +79,14 @@ class Options:
         lease: for how many seconds a task stays with an agent that sends no heartbeat.
         once: each agent ends after one attempt.
         until_done: the agents end when only a person can help, or the day's budget is spent.
+        labels: workers take tasks that need no other labels than these.
     """
 
     lease: float = 60.0
     once: bool = False
     until_done: bool = False
+    only_goal: OnlyGoal | None = None
+    labels: tuple[str, ...] = ()
 
 
 class Result(Enum):
@@ -120,7 +132,8 @@ class Shared:
 
     def hear(self, transition: str) -> None:
         """Note that the board has taken a step."""
-        if transition not in QUIET:
+        awaits_pools = transition == "AGENTS_PRESENT" and self._offers is not None and self._offers.depends_on_pools
+        if transition not in QUIET or awaits_pools:
             told, self.news = self.news, asyncio.get_running_loop().create_future()
             told.set_result(None)
             for pool in self.pools:
@@ -147,8 +160,26 @@ class Shared:
     def offers(self, board: Seen) -> scheduling.Offers:
         """What this board offers to agents."""
         if self._offers is None or self._offers.board is not board:
-            self._offers = scheduling.Offers(board)
+            workers = self.workers()
+            reviewers = present(self._announced, AttemptRole.REVIEW, workers.now_ms)
+            self._offers = scheduling.Offers(board, workers, has_reviewers=bool(reviewers))
         return self._offers
+
+    def workers(self) -> Workers:
+        """The workers that are present: those that have announced themselves, and those of this process."""
+        own = (worker_pool(pool.options.labels) for pool in self.pools if pool.size[AttemptRole.WORK])
+        return Workers.of(self._announced, self.pools[0].clock.wall_us() // 1000, *own)
+
+    @property
+    def _announced(self) -> Mapping[str, AgentPool]:
+        return self.view.latest.pools if self.view.latest else {}
+
+    def unclaimed(self, board: Seen) -> list[str]:
+        """The tasks that workers of this process have chosen, and that are still open on this board."""
+        chosen = (
+            (name, claims, board.tasks.get(name)) for role, name, claims in self._chosen if role is AttemptRole.WORK
+        )
+        return [name for name, claims, task in chosen if task and (task.state, task.claims) == (TaskState.OPEN, claims)]
 
     def agents_at(self, role: AttemptRole, task: str, board: Seen) -> int:
         """How many agents in this role have chosen the task as it is now."""
@@ -159,10 +190,12 @@ class Shared:
         """Count the agent as being at the task while the block lasts."""
         chosen = Counter([(agent.role, task, board.tasks[task].claims)])
         self._chosen += chosen
+        agent.pool.busy[agent.role] += 1
         try:
             yield
         finally:
             self._chosen -= chosen
+            agent.pool.busy[agent.role] -= 1
             for pool in self.pools:
                 if pool is not agent.pool:  # its agents may have passed over the task; this agent looks for its own
                     pool.idle[agent.role].wake_first()
@@ -193,7 +226,11 @@ class Pool:
         self.clock, self.entropy, self.say, self.observe, self.reserve = clock, entropy, say, observe, reserve
         self.availability = {role: Availability() for role in AttemptRole}
         self.size: Counter[AttemptRole] = Counter()
+        self.busy: Counter[AttemptRole] = Counter()
+        """How many of its agents in each role are at a task."""
         self.idle = {role: IdleAgents[Agent](clock) for role in AttemptRole}
+        self.changed = {role: Bell() for role in AttemptRole}
+        """Rings when agents in this role may have started, paused, gone on or ended."""
         self.shared = shared or Shared()
         self.shared.pools.append(self)
         self.undecided: dict[tuple[str, int], tuple[int, float]] = {}
@@ -218,12 +255,16 @@ class Agent(ABC):
         self._status = AgentStatus(identity.public_name, Activity.IDLE, pool.clock.monotonic())
 
     @abstractmethod
-    def wanted(self, board: Seen) -> list[str]:
+    def wanted(self, board: Seen) -> Iterable[str]:
         """The tasks that this agent could take now, the best first."""
 
     def places(self, task: str, board: Seen) -> int:
         """How many agents in this role the task needs at the same time."""
         return 1
+
+    def idle_seconds(self, board: Seen) -> float:
+        """After what time an idle agent may want a task although the board has not changed."""
+        return IDLE_SECONDS
 
     @abstractmethod
     async def take(self, task: str, board: Seen) -> Result:
@@ -242,6 +283,7 @@ class Agent(ABC):
             return isinstance(error, _Ends)
         finally:
             self.pool.shared.running.remove(self)
+            self.pool.changed[self.role].ring()
             self._idle.wake_all()  # they may have to end for the same reason
             self.show(Activity.STOPPED, detail=why, cause=cause)
 
@@ -249,6 +291,8 @@ class Agent(ABC):
         pool, options = self.pool, self.pool.options
         missed = 0
         while not self.availability.only_fails(pool.size[self.role]):
+            for bell in pool.changed.values():  # a pause of the workers may hold for the reviewers too
+                bell.ring()
             self._idle.begin_read()
             news, snapshot = pool.shared.news, await self.connection.snapshot()
             board, hold = snapshot.board, supervision.hold(snapshot, self.connection.now_ms)
@@ -256,20 +300,20 @@ class Agent(ABC):
                 self._idle.wake_all()
                 patience = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
                 if not patience or not await done_by(pool.clock, pool.clock.monotonic() + patience, news):
-                    if hold and not scheduling.only_a_person_can_help(board):
+                    if hold and not scheduling.only_a_person_can_help(board, pool.shared.workers()):
                         raise _Ends(hold.reason, hold.cause)
                     return True
                 continue
             if hold:
                 await self._wait_out(hold)
                 continue
-            tasks = list(islice(self._free_tasks(board), RETRY_CHOICES if missed else 1))
+            tasks = list(islice(self._free_tasks(board), RETRY_CHOICES[min(missed, len(RETRY_CHOICES) - 1)]))
             pause = self._pause_seconds() if tasks else 0.0
             if pause or not tasks:
                 missed = 0
                 await self._rest(board, pause)
                 continue
-            task = tasks[int(pool.entropy.random() * len(tasks))] if missed else tasks[0]
+            task = self._pick(tasks, board)
             with pool.shared.choosing(self, task, board):
                 self._wake_next(board)
                 result = await self.take(task, board)
@@ -282,6 +326,14 @@ class Agent(ABC):
             else:
                 missed = 0
         raise _Stops(ONLY_FAILS, AttemptCause.UNKNOWN)
+
+    def _pick(self, tasks: list[str], board: Seen) -> str:
+        """One of these tasks at random; if possible, one that shares no files with unmerged work."""
+        if len(tasks) == 1:
+            return tasks[0]
+        shared = self.pool.shared
+        among = shared.offers(board).without_overlap(tasks, shared.unclaimed(board)) or tasks
+        return among[int(self.pool.entropy.random() * len(among))]
 
     def _free_tasks(self, board: Seen) -> Iterator[str]:
         """The tasks that this agent wants, and that not enough others in its process have chosen, the best first."""
@@ -308,7 +360,7 @@ class Agent(ABC):
             for other in self._idle.agents:
                 if any(other._free_tasks(board)):
                     other.show(Activity.PAUSED, detail=self._status.detail, cause=self._status.cause)
-        await self._idle.rest(self, pause or IDLE_SECONDS)
+        await self._idle.rest(self, pause or self.idle_seconds(board))
 
     async def _wait_out(self, hold: supervision.Hold) -> None:
         """Wait while the board lets nothing begin, and show why for all idle agents."""
@@ -327,8 +379,9 @@ class Agent(ABC):
         """
         if hold and hold.cause is AttemptCause.BUDGET:
             return not scheduling.is_finishing(board)
-        running = self.pool.shared.running
-        return scheduling.only_a_person_can_help(board) and not any(each.wanted(board) for each in running)
+        shared = self.pool.shared
+        is_wanted = (any(each.wanted(board)) for each in shared.running)
+        return scheduling.only_a_person_can_help(board, shared.workers()) and not any(is_wanted)
 
     def _pause_seconds(self) -> float:
         """For how long the agent must not start an attempt. Tells the user why."""

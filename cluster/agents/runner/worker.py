@@ -3,13 +3,13 @@
 It sends heartbeats while it works, and follows the board: it passes on messages and answers, and stops the command for
 a pause or a spent budget. A message that the running command does not take gets a follow-up run in the same workspace.
 If the agent has lost the task, because a person stopped it or because it was frozen or cut off, it stops the command
-and puts the work on a branch of its own.
+and puts the work on a branch of its own. For a goal, it plans instead: see planning.py.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
 from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
@@ -18,10 +18,12 @@ from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Subm
 from cluster.agents.policy import outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
 from cluster.agents.policy.replies import subject_in
+from cluster.agents.policy.routing import worker_pool
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.policy.supervision import Answer, Lost, Stop, Tell
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, MessageUnread, NotAccepted
+from cluster.agents.runner.planning import Faulty, Planning, ProposalRefused
 from cluster.agents.runner.pool import Agent, Result
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
@@ -59,10 +61,22 @@ class Worker(Agent):
 
     role = AttemptRole.WORK
 
-    def wanted(self, board: Seen) -> list[str]:
-        """Claims that this agent still has from before a crash; else the tasks that should be claimed."""
+    def wanted(self, board: Seen) -> Iterable[str]:
+        """Claims that this agent still has from before a crash; else the tasks that its pool should claim."""
         offers = self.pool.shared.offers(board)
-        return offers.claimed_by(self.connection.principal) or offers.claimable
+        if only := self.pool.options.only_goal:
+            return [name for name in (*offers.claimed_by(self.connection.principal), *board.ready) if name == only.name]
+        if claimed := offers.claimed_by(self.connection.principal):
+            return claimed
+        pool, size = self.pool, self.pool.size[self.role]
+        own = worker_pool(pool.options.labels, self.identity.kind, size)
+        names = offers.for_pool(own, pool.shared.unclaimed(board))
+        return names if pool.options.once else offers.without_waiting(names, own, max(1, size - pool.busy[self.role]))
+
+    def idle_seconds(self, board: Seen) -> float:
+        """It waits for an upcoming task only as long as that is worth it."""
+        until_ms = self.pool.shared.offers(board).waits_until_ms
+        return super().idle_seconds(board) if until_ms is None else (until_ms - self.connection.now_ms + 1) / 1000
 
     async def take(self, task: str, board: Seen) -> Result:
         """Claim a task and do it."""
@@ -71,7 +85,7 @@ class Worker(Agent):
             if board.tasks[task].state == TaskState.CLAIMED:
                 await Attempt(*parts, board).end(outcomes.interruption(AttemptCause.LEASE, "the agent was restarted"))
                 return Result.NOT_STARTED
-            attempt = await Attempt.claim(*parts)
+            attempt = await (Planning if board.tasks[task].goal else Attempt).claim(*parts)
         except ClaimLost:
             return Result.NOT_STARTED
         except NotAccepted as error:
@@ -101,7 +115,7 @@ class Worker(Agent):
             self.availability.ran(task, attempt.started_ms, succeeded=True)
             try:
                 await attempt.submit(*result)
-            except MessageUnread:
+            except (MessageUnread, ProposalRefused):
                 await self.connection.read()  # the follow-up needs the message
                 continue
             held = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
@@ -116,6 +130,8 @@ class Worker(Agent):
     async def _work(self, attempt: Attempt, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
         """Run the command, and publish whatever comes of it."""
         try:
+            if isinstance(attempt, Planning):
+                return await self._plan(attempt, detector)
             return await self._run_and_inspect(attempt, detector)
         except Stopped as stopped:
             self.show(Activity.WORKING, attempt.name, "saves its work")
@@ -150,6 +166,25 @@ class Worker(Agent):
             return outcomes.failure("\n".join(inspected.reasons))
         return _Submitted(inspected, await attempt.publish(saved, inspected), text.tail(run.reply))
 
+    async def _plan(self, attempt: Planning, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
+        """Run the command for a goal, until its proposal is valid or the attempt has another outcome."""
+        if attempt.workspace is None:
+            only = self.pool.options.only_goal
+            attempt.commit = only.commit if only else None
+            await supervise(self.pool.clock, attempt.open(), partial(self._why_stop, attempt))
+        before: Ending | None = None
+        while not (failure := attempt.failure):
+            run = await self._run_command(attempt, before)
+            result = await attempt.examine(run, slept=detector.slept)
+            if isinstance(result, Submission):
+                return _Submitted(result, None, text.tail(run.reply))
+            if isinstance(result, Faulty):
+                self.say(f"has a plan for {attempt.name} that is not valid: {result.summary}")
+            elif not self._needs_follow_up(attempt, result):
+                return result
+            before = result if isinstance(result, Ending) else None
+        return failure
+
     async def _run_command(self, attempt: Attempt, before: Ending | None) -> Run:
         """Run the command once. ``before`` is what came of the run before this one, unless that finished the task."""
         if stop := self._why_stop(attempt):
@@ -158,9 +193,15 @@ class Worker(Agent):
         assert workspace is not None, "the workspace is open"
         board, check = self.connection.latest.board, attempt.board.rules.check
         follow_up = prompts.FollowUp(attempt.messages, before) if attempt.executions else None
-        prompt = prompts.work(name, board, workspace.resumed, launcher.shell(self.role, check), follow_up).text
+        shell = launcher.shell(self.role, check)
+        if isinstance(attempt, Planning):
+            prompt, plan_file = attempt.prompt(shell, follow_up), attempt.file
+        else:
+            prompt, plan_file = prompts.work(name, board, workspace.resumed, shell, follow_up).text, None
         log, title = name_of(name, attempt.number), attempt.task.title
-        job = Job(self.role, self.identity, name, title, prompt, check, log, is_follow_up=follow_up is not None)
+        job = Job(
+            self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up), plan_file=plan_file
+        )
         execution = launcher.prepare(job, workspace)
         attempt.executions.append(execution)
         attempt.messages = board.tasks[name].messages_sent

@@ -3,11 +3,14 @@
 import { Failed, get } from "./api.js";
 import { element, render } from "./dom.js";
 import { Draft, formDialog, send } from "./forms.js";
+import { taskHref } from "./routes.js";
 import { button, dialog, field, stateIcon, toast } from "./ui.js";
 
 const SUGGESTIONS = 6;
+const NORMAL = 2;
+export const PRIORITIES = ["Urgent", "High", "Normal", "Low", "Lowest"];
 
-const ACTIONS = { add, edit, message, stop, retry, drop, pause, resume, budgets };
+const ACTIONS = { add, goal, edit, message, stop, retry, drop, pause, resume, budgets };
 let isStarting = false;
 
 /** Begins one of the `ACTIONS`. `task` is the id of the task that it is about, if any. */
@@ -27,14 +30,47 @@ export async function run(name, { project, task = null }) {
 // --- tasks -----------------------------------------------------------------------------------------------------------
 
 function add(project) {
-  formDialog({
+  const toGoal = () => {
+    shown.close();
+    goal(project);
+  };
+  const offer = element(
+    "p",
+    { class: "row muted small" },
+    "Is it too large for one task?",
+    button("Plan a goal instead", { icon: "graph", kind: "small", onclick: toGoal }),
+  );
+  const shown = formDialog({
     title: "Add a task",
     draft: new Draft(project, null, "add"),
-    body: [...titleAndText("", ""), dependencies(project)],
+    body: [...titleAndText("", ""), dependencies(project), hintFields({ priority: NORMAL, labels: [] }), offer],
     submit: "Add task",
     isWide: true,
-    onSubmit: ({ title, text, after }) => send("add", { title, text, after: [...new Set(idsIn(after))] }),
+    onSubmit: ({ title, text, after, ...hints }) =>
+      send("add", { title, text, after: [...new Set(idsIn(after))], ...hintsIn(hints) }),
   });
+}
+
+function goal(project) {
+  const body = [
+    field(
+      "What do you want?",
+      element("textarea", { name: "text", rows: 6, required: true, placeholder: "Let readers search their notes" }),
+      "An agent reads the repository and proposes tasks. You can edit them before any begins.",
+    ),
+    element(
+      "label",
+      { class: "form-check" },
+      element("input", { type: "checkbox", name: "unseen" }),
+      "Accept the plan unseen, and begin at once",
+    ),
+  ];
+  const onSubmit = async ({ text, unseen }) => {
+    const { task } = await send("add-goal", { text, auto_accept: Boolean(unseen) });
+    location.assign(taskHref(project, task, "plan"));
+  };
+  const draft = new Draft(project, null, "goal");
+  formDialog({ title: "Plan a goal", draft, body, submit: "Plan it", isWide: true, onSubmit });
 }
 
 async function edit(project, task) {
@@ -43,15 +79,43 @@ async function edit(project, task) {
   formDialog({
     title: `Edit ${task}`,
     draft: new Draft(project, task, "edit"),
-    body: titleAndText(oldTitle, old.text),
+    body: [...titleAndText(oldTitle, old.text), hintFields(old)],
     submit: "Save",
     isWide: true,
-    onSubmit: ({ title, text }) =>
-      send("edit", { task, ...(title !== oldTitle && { title }), ...(text !== old.text && { text }) }),
+    onSubmit: ({ title, text, ...hints }) => {
+      const before = { ...old, title: oldTitle };
+      const differs = ([name, value]) => JSON.stringify(value) !== JSON.stringify(before[name]);
+      const changes = Object.entries({ title, text, ...hintsIn(hints) }).filter(differs);
+      return send("edit", { task, ...Object.fromEntries(changes) });
+    },
   });
 }
 
-function titleAndText(title, text) {
+/** The fields for a task's priority and labels. `hintsIn` reads their values. */
+export function hintFields({ priority, labels }) {
+  const option = (name, value) => element("option", { value, selected: value === priority }, name);
+  return element(
+    "div",
+    { class: "form-pair" },
+    field("Priority", element("select", { name: "priority" }, PRIORITIES.map(option))),
+    field(
+      "Labels",
+      element("input", { type: "text", name: "labels", value: labels.join(", "), autocomplete: "off" }),
+      "Only an agent that has all of them takes the task.",
+    ),
+  );
+}
+
+export function hintsIn({ priority, labels }) {
+  return { priority: Number(priority), labels: listIn(labels) };
+}
+
+/** The items of a text that has commas between them. */
+export function listIn(text) {
+  return [...new Set(text.split(",").map((item) => item.trim()))].filter(Boolean);
+}
+
+export function titleAndText(title, text) {
   return [
     field(
       "Title",
@@ -77,7 +141,10 @@ function dependencies(project) {
     input.dispatchEvent(new Event("input", { bubbles: true }));
     input.focus();
   };
+  let isAsking = false;
   const suggest = async () => {
+    if (isAsking) return; // each search reads the whole board, so keys that come meanwhile wait for its answer
+    isAsking = true;
     const typed = input.value;
     const query = {
       project,
@@ -86,7 +153,9 @@ function dependencies(project) {
       limit: SUGGESTIONS,
     };
     const board = await get("view/board", query).catch(() => null); // ids can be typed without suggestions
-    if (!board || typed !== input.value) return;
+    isAsking = false;
+    if (typed !== input.value) return suggest();
+    if (!board) return;
     const cards = board.columns
       .flatMap((column) => column.cards)
       .filter(({ id }) => !idsIn(typed.slice(0, typed.length - lastWord().length)).includes(id));

@@ -72,12 +72,17 @@ export async function get(path, query = {}, { patience = ANSWER_MS, headers } = 
   return response.json().catch(noAnswer);
 }
 
+/** Sends JSON to a path, and returns the JSON of the answer. Throws `Failed`. */
+export async function post(path, body) {
+  const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+  const response = await request(path, {}, { ...options, signal: AbortSignal.timeout(ACTION_MS) });
+  return response.json().catch(noAnswer);
+}
+
 /** Does an action in the user's name, and lets all views read again. Throws `Failed`. */
 export async function act(name, body = {}) {
-  const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
   try {
-    const response = await request(`local/actions/${name}`, {}, { ...options, signal: AbortSignal.timeout(ACTION_MS) });
-    return await response.json().catch(noAnswer);
+    return await post(`local/actions/${name}`, body);
   } finally {
     announceChange();
   }

@@ -55,7 +55,7 @@ export function mount(place, { project, query }) {
     draw();
   });
   const review = () => {
-    const first = board?.needs.find((need) => need.kind === "review");
+    const first = board?.needs.find((need) => ["plan", "review"].includes(need.kind));
     if (first) location.assign(taskHref(project, first.task));
   };
   const removeShortcuts = shortcuts("Board", [
@@ -121,8 +121,9 @@ function beginning({ project, agents_total: agents, queue }) {
       { class: "plain" },
       step(
         "Say what should be done",
-        "A title is enough. A task can also wait for others.",
+        "A title is enough. For something larger, name a goal, and an agent proposes the tasks.",
         add,
+        canAct(project) && button("Plan a goal", { icon: "graph", onclick: () => run("goal", { project }) }),
         command('swoosh task add "Say what should be done"'),
       ),
       step(

@@ -4,7 +4,7 @@
 import { Failed, act } from "./api.js";
 import { element, render } from "./dom.js";
 import { withCode } from "./format.js";
-import { button, dialog, toast } from "./ui.js";
+import { button, dialog, ignoreSecondClick, toast } from "./ui.js";
 
 const UNSETTLED = "swoosh-unsettled-action";
 const REPEAT_MS = 600_000; // later, the same input is a new action
@@ -45,16 +45,15 @@ export class Draft {
 
   /** Fills the fields of a form, and from now on stores those that differ from what they began with. */
   attach(form) {
-    const fields = [...form.querySelectorAll("textarea[name], input[type=text][name]")];
-    const { values } = this;
-    for (const field of fields) field.value = values[field.name] ?? field.defaultValue;
+    const fields = [...form.querySelectorAll(":is(textarea, select, [type=text], [type=checkbox])[name]")];
+    const property = (field) => (field.type === "checkbox" ? "checked" : "value");
+    const read = () => fields.map((field) => [field.name, field[property(field)]]);
+    const [first, stored] = [Object.fromEntries(read()), this.values];
+    for (const field of fields) field[property(field)] = stored[field.name] ?? first[field.name];
     form.addEventListener("input", () => {
-      const changed = fields.filter((field) => field.value !== field.defaultValue);
+      const changed = read().filter(([name, value]) => value !== first[name]);
       if (changed.length === 0) return this.clear();
-      localStorage.setItem(
-        this.key,
-        JSON.stringify(Object.fromEntries(changed.map((field) => [field.name, field.value]))),
-      );
+      localStorage.setItem(this.key, JSON.stringify(Object.fromEntries(changed)));
     });
   }
 
@@ -98,40 +97,29 @@ export function formDialog({ draft, body, onSubmit, ...options }) {
 
 /** The field for the answer to the question with which an attempt has ended. */
 export function answerForm({ project, task }) {
-  const onSend = (text) => send("answer", { task, text });
-  return textForm(new Draft(project, task, "answer"), {
-    label: `Your answer about ${task}`,
-    placeholder: "Your answer",
-    submit: "Answer",
-    onSend,
-  });
+  const forAll = element("input", { type: "checkbox" });
+  const onSend = (text) => send("answer", { task, text, for_all: forAll.checked });
+  const extra = element("label", { class: "form-check muted" }, forAll, "Applies to all tasks");
+  return answerField(project, task, { extra, onSend });
+}
+
+function answerField(project, task, options) {
+  const words = { label: `Your answer about ${task}`, placeholder: "Your answer", submit: "Answer" };
+  return textForm(new Draft(project, task, "answer"), { ...words, ...options });
 }
 
 /** The choices that a running agent offers, or a field if it offers none. `request` is `{attempt, number, choices}`. */
 export function requestForm({ project, task, request: { attempt, number, choices } }) {
   const onSend = (answer) => send("answer-request", { task, attempt, number, answer });
   const key = `${task} ${attempt} ${number}`; // a new request gets new buttons, so a key press cannot answer it unseen
-  if (choices.length === 0) {
-    return textForm(new Draft(project, task, "answer"), {
-      key,
-      label: `Your answer about ${task}`,
-      placeholder: "Your answer",
-      submit: "Answer",
-      onSend,
-    });
-  }
+  if (choices.length === 0) return answerField(project, task, { key, onSend });
   const choice = ({ id, label, allows }) =>
-    button(label, { type: "submit", value: id, kind: "small", icon: allows && "check", onclick: ignoreDoubleClick });
+    button(label, { type: "submit", value: id, kind: "small", icon: allows && "check", onclick: ignoreSecondClick });
   return inlineForm(
     { key, "aria-label": `Your answer about ${task}` },
     element("div", { class: "row" }, choices.map(choice)),
     (event) => onSend(event.submitter.value),
   );
-}
-
-/** The second click could land on the agent's next request. */
-function ignoreDoubleClick(event) {
-  if (event.detail > 1) event.preventDefault();
 }
 
 /** The field for a message to the agent that works on a task, or to the next one. */
@@ -146,7 +134,7 @@ export function messageForm({ project, task }) {
 }
 
 /** A field that grows with its text. Enter sends it, and Shift+Enter begins a new line. */
-function textForm(draft, { key = draft.key, label, placeholder, submit, onSend }) {
+function textForm(draft, { key = draft.key, label, placeholder, submit, extra = null, onSend }) {
   const onkeydown = (event) => {
     if (event.key === "Escape") field.blur();
     if (event.key !== "Enter" || event.shiftKey || event.isComposing) return;
@@ -156,7 +144,7 @@ function textForm(draft, { key = draft.key, label, placeholder, submit, onSend }
   const field = element("textarea", { name: "text", rows: 1, "aria-label": label, placeholder, onkeydown });
   const form = inlineForm(
     { key },
-    element("div", { class: "form-line" }, field, button(submit, { type: "submit" })),
+    [element("div", { class: "form-line" }, field, button(submit, { type: "submit" })), extra],
     async () => {
       const text = field.value;
       if (!text.trim()) return field.focus();

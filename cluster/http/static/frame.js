@@ -58,6 +58,7 @@ function offerShortcuts() {
   removeShortcuts();
   removeShortcuts = shortcuts("Everywhere", [
     ...(canAct(project) ? [["c", "Add a task", () => run("add", { project })]] : []),
+    ...(canAct(project) ? [["G", "Plan a goal", () => run("goal", { project })]] : []),
     ...(project ? [["/", "Search tasks", () => find("#search").select()], ...SECTIONS.map(going)] : []),
     ["g c", "Go to Cluster", () => location.assign(CLUSTER)],
     ["?", "Show these shortcuts", showShortcuts],
@@ -136,11 +137,11 @@ function searchBox() {
 }
 
 function usage() {
-  const { today, day_budget: budget } = board;
+  const { day_summary: today, day_budget: budget } = board;
   return element(
     "a",
-    { key: "usage", class: "bar-usage", href: projectHref(project, "usage"), title: `Today (UTC): ${today.text}` },
-    element("span", { class: "truncate" }, element("span", { class: "muted" }, "Today "), budget?.text ?? today.text),
+    { key: "usage", class: "bar-usage", href: projectHref(project, "usage"), title: today.hint },
+    element("span", { class: "truncate" }, element("span", { class: "muted" }, `${today.label} `), today.text),
     budget && budget.percent !== null && meter(budget.percent, 100, "Today's budget"),
   );
 }

@@ -12,6 +12,7 @@ const GAP_X = 56;
 const GAP_Y = 20;
 const MARGIN = 20;
 const ARROW = 5;
+const DESCRIPTION = "The tasks from first to last. The table also says what each comes after.";
 
 export function mount(place, { project, query }) {
   let graph = null;
@@ -45,7 +46,8 @@ export function mount(place, { project, query }) {
   const show = (answer) => {
     const isFirst = graph === null;
     graph = answer;
-    draw(!graph.nodes.length ? nothing() : query.as === "table" ? table(graph) : picture(graph, query.task, point));
+    const box = (node) => task(node, project, node.id === query.task, point);
+    draw(!graph.nodes.length ? nothing() : query.as === "table" ? table(graph) : picture(graph, box, DESCRIPTION));
     point(pointed);
     if (isFirst) place.querySelector(".graph-task.chosen")?.scrollIntoView({ block: "center", inline: "center" });
   };
@@ -77,7 +79,8 @@ function corner({ layer, row }) {
   return { x: MARGIN + layer * (WIDTH + GAP_X), y: MARGIN + row * (HEIGHT + GAP_Y) };
 }
 
-function picture({ project, nodes, edges, layers, rows }, chosen, point) {
+/** A graph that the server has laid out. `content` makes the element for a node. */
+export function picture({ nodes, edges, layers, rows }, content, description) {
   const corners = new Map(nodes.map((node) => [node.id, corner(node)]));
   const end = corner({ layer: layers, row: rows });
   const size = { width: end.x - GAP_X + MARGIN, height: end.y - GAP_Y + MARGIN };
@@ -90,23 +93,10 @@ function picture({ project, nodes, edges, layers, rows }, chosen, point) {
       d: path(corners.get(from), corners.get(to)),
     });
   const box = (node) =>
-    svg(
-      "foreignObject",
-      { key: node.id, ...corners.get(node.id), width: WIDTH, height: HEIGHT },
-      task(node, project, node.id === chosen, point),
-    );
+    svg("foreignObject", { key: node.id, ...corners.get(node.id), width: WIDTH, height: HEIGHT }, content(node));
   const inReadingOrder = nodes.toSorted((one, other) => one.layer - other.layer || one.row - other.row);
   const drawing = svg("svg", size, svg("g", { "aria-hidden": true }, edges.map(line)), inReadingOrder.map(box));
-  return element(
-    "div",
-    {
-      key: "picture",
-      class: "graph",
-      role: "group",
-      "aria-label": "The tasks from first to last. The table also says what each comes after.",
-    },
-    drawing,
-  );
+  return element("div", { key: "picture", class: "graph", role: "group", "aria-label": description }, drawing);
 }
 
 /** An arrow from one task to another. One that skips layers runs between two rows, where no task can hide it. */

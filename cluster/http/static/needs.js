@@ -6,13 +6,14 @@ import { element } from "./dom.js";
 import { ago, count, withCode } from "./format.js";
 import { answerForm, requestForm } from "./forms.js";
 import { taskHref } from "./routes.js";
-import { badge, button, command, foldButton, icon } from "./ui.js";
+import { badge, button, command, foldButton, icon, ignoreSecondClick } from "./ui.js";
 
 const SHOWN = 5; // until the list is unfolded
 const LOOKS = {
   permission: ["shield", "warn"],
   request: ["question", "warn"],
   question: ["question", "warn"],
+  plan: ["graph", "warn"],
   review: ["eye", "warn"],
   stopped: ["stop", "neutral"],
   task_budget: ["coin", "bad"],
@@ -20,6 +21,7 @@ const LOOKS = {
   merge: ["merge", "warn"],
   commits: ["commit", "warn"],
   plan_file: ["alert", "warn"],
+  labels: ["alert", "warn"],
   login: ["lock", "bad"],
 };
 const TROUBLE = ["alert", "bad"];
@@ -115,14 +117,9 @@ function needItem(need, project) {
   );
 }
 
-/** The second click of a double click could land on the next need, which has moved up, and grant a permission unseen. */
-function ignoreSecondClick(event) {
-  if (event.detail > 1 && event.target.closest("button")) event.preventDefault();
-}
-
 function buttons({ kind, task, actions, request }, project) {
   if (kind === "question" || request) return null; // the form below is the action
-  if (kind === "review") return button("Review", { href: taskHref(project, task), kind: "small" });
+  if (["plan", "review"].includes(kind)) return button("Review", { href: taskHref(project, task), kind: "small" });
   const offer = (name) =>
     button(BUTTONS[name], {
       key: name,

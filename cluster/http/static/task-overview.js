@@ -1,6 +1,6 @@
 // The first tab of a task: what it asks for, what has been said about it, and its figures and dependencies.
 
-import { run } from "./actions.js";
+import { PRIORITIES, run } from "./actions.js";
 import { element } from "./dom.js";
 import { count, duration, shortCommit, tokens } from "./format.js";
 import { markdown, outsideLink } from "./markdown.js";
@@ -48,8 +48,9 @@ function lastFailure(page) {
 function submitted(page) {
   const { submission } = page;
   if (!submission?.note) return null;
+  const tab = page.tabs.includes("plan") ? "plan" : "changes";
   return card("What the agent says", cardBody(markdown(submission.note_body)), {
-    extra: button("Show the changes", { kind: "quiet small", href: page.href("changes") }),
+    extra: button(`Show the ${tab}`, { kind: "quiet small", href: page.href(tab) }),
   });
 }
 
@@ -62,14 +63,21 @@ function answers(view) {
   );
 }
 
-function details({ view, submission }) {
+function details({ view, submission, project }) {
   const mono = (text) => text && element("span", { class: "mono" }, text);
-  const isInReview = view.card.state === "DONE" && submission !== null;
+  const isInReview = view.card.state === "DONE" && submission !== null && !view.goal;
   const rows = [
+    ["Goal", view.part_of && taskLink(project, view.part_of)],
+    ["Plan file", mono(view.plan_file)],
+    ["Phase", view.phase],
+    ["Added by", view.added_by],
+    ["Priority", PRIORITIES[view.priority]],
+    ["Labels", view.labels.join(", ")],
+    ["Expected files", mono(view.files.join(", "))],
     ["Failed tries", `${view.failures} of ${Math.max(view.tries, view.failures)}`],
     ["Approvals", isInReview && `${submission.approvals} of ${submission.approvals_needed}`],
     ["Submission", mono(submission?.commit && shortCommit(submission.commit))],
-    ["Result", submission?.evidence && outsideLink(submission.evidence, submission.evidence)],
+    ["Result", !view.goal && submission?.evidence && outsideLink(submission.evidence, submission.evidence)],
     ["Branch", mono(submission?.branch)],
     ["Merged as", mono(submission?.merged && shortCommit(submission.merged))],
     ["Conflicts in", mono(view.conflicts.join(", "))],

@@ -10,7 +10,7 @@ import { Draft, formDialog, send } from "./forms.js";
 import { shortcuts } from "./keys.js";
 import { taskHref } from "./routes.js";
 import { commentList } from "./task-history.js";
-import { button, field, icon, notice, toast } from "./ui.js";
+import { button, dialog, field, icon, notice, toast } from "./ui.js";
 
 const OUTDATED =
   "A newer submission has arrived, so this verdict was not recorded. Close this dialog and load the new one. Your text is kept.";
@@ -73,7 +73,7 @@ export class Review {
       element(
         "span",
         { class: "task-fact task-reviewed" },
-        icon("commit"),
+        icon(submission.proposal ? "graph" : "commit"),
         element("span", { class: "mono truncate" }, name(submission)),
       ),
       comments > 0 &&
@@ -94,7 +94,7 @@ export class Review {
           shortcut: "r",
           onclick: () => this.#reject(),
         }),
-        button("Approve", {
+        button(submission.proposal ? "Accept" : "Approve", {
           icon: "check",
           kind: comments > 0 ? "" : "primary",
           shortcut: "a",
@@ -116,6 +116,7 @@ export class Review {
   #approve() {
     if (!this.#mayJudge()) return;
     const { task, submission } = this.#page;
+    if (submission.proposal) return this.#acceptPlan();
     const comments = this.#comments().length;
     const consent = element("input", { type: "checkbox", required: true });
     const body = [
@@ -126,7 +127,7 @@ export class Review {
         element("span", { class: "mono" }, name(submission)),
         submission.commit ? ". It goes to the merge queue." : ".",
       ),
-      submission.holds.map((hold) => notice("warn", element("strong", {}, "Held for your approval: "), withCode(hold))),
+      submission.holds.map((hold) => notice("warn", element("strong", {}, "Held for your approval. "), withCode(hold))),
       field("Note (optional)", element("textarea", { name: "reason", rows: 2 }), "Ctrl+Enter approves."),
       comments > 0 &&
         element(
@@ -143,6 +144,24 @@ export class Review {
     );
   }
 
+  #acceptPlan() {
+    const page = this.#page;
+    const { submission, plan } = page;
+    const { shown, edits } = plan;
+    if (!shown || shown.faults.length > 0 || page.tab !== "plan") {
+      if (page.tab === "plan" && shown) toast("Correct the plan first. Its faults are listed above it.", "warn");
+      return location.assign(page.href("plan"));
+    }
+    const told = `You accept ${name(submission)}${edits ? " with your edits" : ""}.`;
+    const body = element("p", { class: "muted" }, told, " Its tasks go on the board, and agents begin them.");
+    const onSubmit = async () => {
+      await this.#judge("accept-plan", submission, { tasks: edits }, { stays: true });
+      plan.forgetEdits();
+    };
+    const title = `Accept the plan of ${plural(shown.items.length, "task")}?`;
+    closeOnTyping(dialog({ title, body, submit: "Accept the plan", onSubmit }));
+  }
+
   #reject() {
     if (!this.#mayJudge()) return;
     const { task, submission } = this.#page;
@@ -154,6 +173,7 @@ export class Review {
         summary,
         "The next attempt gets this. Ctrl+Enter sends it.",
       ),
+      this.#page.plan.edits && notice("warn", "The agent gets its own plan and your words, but not your edits."),
       comments.length > 0 && [element("h3", {}, plural(comments.length, "comment")), commentList(comments)],
     ];
     const onSubmit = ({ reason }) => this.#judge("reject", submission, { reason, comments });
@@ -174,9 +194,9 @@ export class Review {
   }
 
   /** Sends a verdict on the submission that was on the screen when its dialog opened. */
-  async #judge(verdict, submission, content) {
+  async #judge(verdict, submission, content, { stays = false } = {}) {
     const page = this.#page;
-    const next = this.#neighbour(1);
+    const next = stays ? null : this.#neighbour(1);
     try {
       await send(verdict, { task: page.task, commit: submission.reviewed, ...content });
     } catch (failure) {

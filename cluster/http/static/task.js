@@ -16,6 +16,7 @@ import { attempts } from "./task-attempts.js";
 import { checks, receipt, verdicts } from "./task-history.js";
 import { overview } from "./task-overview.js";
 import { Slots, card, cardBody, written } from "./task-parts.js";
+import { Plan } from "./task-plan.js";
 import { Question } from "./task-question.js";
 import { Review } from "./task-review.js";
 import { button, command, empty, icon, notice, statusBadge } from "./ui.js";
@@ -29,10 +30,11 @@ const BUTTONS = {
 };
 const TABS = {
   overview: { title: "Overview", draw: overview },
-  changes: { title: "Changes", draw: changes },
+  plan: { title: "Plan", draw: (page) => page.plan.draw(), applies: hasPlan },
+  changes: { title: "Changes", draw: changes, applies: (view) => !hasPlan(view) },
   attempts: { title: "Attempts", draw: attempts, count: (view) => view.attempts.length },
   verdicts: { title: "Verdicts", draw: verdicts, count: (view) => view.verdicts.length },
-  checks: { title: "Checks", draw: checks, count: (view) => view.checks.length },
+  checks: { title: "Checks", draw: checks, count: (view) => view.checks.length, applies: (view) => !hasPlan(view) },
   receipt: { title: "Receipt", draw: receipt, applies: (view) => view.card.state === "MERGED" },
 };
 
@@ -54,6 +56,7 @@ class TaskPage {
     Object.assign(this, { root, route, project: route.project, task: route.task });
     this.canAct = canAct(route.project);
     this.question = new Question(this);
+    this.plan = new Plan(this);
     this.review = new Review(this);
     this.removeShortcuts = shortcuts("Task", this.#shortcuts());
     root.classList.add("task-page");
@@ -149,8 +152,8 @@ class TaskPage {
   }
 
   #takeSubmission() {
-    const { submission, note_body } = this.view;
-    this.submission = submission && { ...submission, note_body };
+    const { submission, note_body, goal } = this.view;
+    this.submission = submission && { ...submission, note_body, proposal: goal?.proposal };
   }
 
   #fail(failure) {
@@ -161,8 +164,13 @@ class TaskPage {
   }
 
   #shortcuts() {
-    const show = (name) => () => this.view && this.tabs.includes(name) && location.assign(this.href(name));
-    const tabs = Object.entries(TABS).map(([name, { title }], index) => [String(index + 1), title, show(name)]);
+    const show = (wanted) => () => {
+      const name = this.view && wanted === "changes" && hasPlan(this.view) ? "plan" : wanted; // it has that place
+      if (this.view && this.tabs.includes(name)) location.assign(this.href(name));
+    };
+    const tabs = Object.entries(TABS)
+      .filter(([name]) => name !== "plan")
+      .map(([name, { title }], index) => [String(index + 1), title, show(name)]);
     const actions = [
       ["m", "Send the agent a message", () => this.act("message")],
       ["e", "Edit the task", () => this.act("edit")],
@@ -171,8 +179,16 @@ class TaskPage {
   }
 }
 
+/** Whether the result of the task is a plan. A program that knows no goals may have submitted a commit instead. */
+function hasPlan({ goal, submission }) {
+  return goal !== null && !submission?.commit;
+}
+
 /** The tab that a task's state calls for, if the address names none. */
-function firstTab({ card: { state }, submission }, isLocal) {
+function firstTab(view, isLocal) {
+  const { submission } = view;
+  const { state } = view.card;
+  if (hasPlan(view) && ["DONE", "ACCEPTED"].includes(state)) return "plan";
   if (state === "DONE" && submission.commit && isLocal) return "changes";
   return state === "CLAIMED" && isLocal ? "attempts" : "overview";
 }
@@ -211,15 +227,12 @@ function header(page) {
       element("span", { class: "task-fact" }, icon("clock"), ago(task.since_ms)),
       task.used && element("span", { class: "task-fact" }, icon("coin"), task.used.text),
     ),
-    cause &&
-      !isAsking &&
-      !isHeld(page) &&
-      element("p", { class: "task-cause" }, withCode(cause[0].toUpperCase() + cause.slice(1))),
+    cause && !isAsking && !isHeld(page) && element("p", { class: "task-cause" }, withCode(cause)),
   );
 }
 
 function isHeld({ view, submission }) {
-  return view.card.state === "DONE" && submission?.holds.length > 0;
+  return view.card.state === "DONE" && submission?.holds.length > 0 && !submission.proposal;
 }
 
 /** What the user must see on every tab. */
@@ -228,8 +241,8 @@ function alerts(page) {
   const isWaiting = ["DONE", "ACCEPTED"].includes(view.card.state);
   return [
     page.question.card(),
-    isHeld(page) && pointedOut("Only a person can approve this", submission.holds),
-    isWaiting && submission && pointedOut("The submission gate points out", submission.remarks),
+    isHeld(page) && pointedOut("Only a person can approve this.", submission.holds),
+    isWaiting && submission && pointedOut("The submission gate points this out.", submission.remarks),
     !page.canAct && readOnly(view),
   ];
 }
@@ -243,7 +256,7 @@ function pointedOut(title, lines) {
           lines.map((line) => element("li", {}, withCode(line))),
         )
       : lines.map(withCode);
-  return lines.length > 0 && notice("warn", element("strong", {}, `${title}: `), list);
+  return lines.length > 0 && notice("warn", element("strong", {}, `${title} `), list);
 }
 
 function readOnly(view) {

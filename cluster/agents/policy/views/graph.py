@@ -77,7 +77,7 @@ def graph_view(source: Source, focus: str | None = None) -> Sliced[GraphView]:
     shown = connected if len(connected) <= NODES_MAX else _chosen(source, connected, dependents, focus)
     yield
     after = {name: [each for each in tasks[name].after if each in shown] for name in shown}
-    places = _places(after, tasks)
+    places = places_of(after, tasks)
     yield
     nodes = []
     for name, (layer, row) in places.items():
@@ -128,7 +128,7 @@ def _chosen(
 # --- where they are drawn ---------------------------------------------------------------------------------------------
 
 
-def _places(after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]) -> dict[str, tuple[int, int]]:
+def places_of(after: Mapping[str, list[str]], tasks: Mapping[str, BoardTask]) -> dict[str, tuple[int, int]]:
     """The layer and row of each task. Groups that no edge connects lie below each other, unfinished ones first."""
     layers: dict[str, int] = {}
     for name in TopologicalSorter(after).static_order():

@@ -11,12 +11,14 @@ from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.usage import BudgetUse, Used, task_budget_use, used, used_by
 from cluster.agents.policy.views.cards import Action, Badge, Card, TaskLink, Tone, actions_for, card, link
+from cluster.agents.policy.views.goal import GoalView, goal_view
 from cluster.agents.policy.views.highlight import visible
 from cluster.agents.policy.views.markdown import Node, link_address, markdown_tree
 from cluster.agents.policy.views.needs import Kind, Need, Request, needs_of, request_of
 from cluster.agents.policy.views.queue import CheckRow, check_row
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Activity, Source
+from cluster.agents.policy.views.wording import capitalized, sentence, why_waiting
 from swoosh import budgets
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.state import (
@@ -138,6 +140,10 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
         title: in full, to be edited. So is ``text``, and ``body`` is its Markdown tree.
         source: where the task comes from. ``source_url`` is set if that is an address to which the page may link.
         outside: a stranger may have written its text.
+        goal: set if it is one. ``part_of`` is the goal whose plan has added it.
+        plan_file: the plan that it comes from, and ``phase`` its phase there.
+        added_by: the name of the agent that has added it.
+        files: those that it will probably touch.
         cause: why it waits, or what has become of it.
         need: what it needs from a person.
         question: the one with which its last attempt has ended, until it is answered.
@@ -161,6 +167,14 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     source: str | None
     source_url: str | None
     outside: bool
+    goal: GoalView | None
+    part_of: TaskLink | None
+    plan_file: str | None
+    phase: str | None
+    added_by: str | None
+    priority: int
+    labels: list[str]
+    files: list[str]
     cause: str | None
     need: Need | None
     question: str | None
@@ -201,6 +215,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
     asked_now = request.text if request and request.kind == RequestKind.QUESTION else None
     question_body = yield from markdown_tree(asked or asked_now or "")
     note_body = yield from markdown_tree((submission.note if submission else None) or "")
+    goal = yield from goal_view(name, task, source)
     return TaskView(
         project=source.project,
         now_ms=source.now_ms,
@@ -212,6 +227,14 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         source=one_line(task.source) or None,
         source_url=link_address(task.source),
         outside=task.outside,
+        goal=goal,
+        part_of=link(task.part_of, source) if task.part_of else None,
+        plan_file=one_line(task.origin.file) if task.origin else None,
+        phase=one_line(task.origin.phase) or None if task.origin else None,
+        added_by=source.name_of(task.added_by) if task.added_by else None,
+        priority=task.effective_priority,
+        labels=[one_line(each) for each in task.labels or ()],
+        files=[one_line(each) for each in task.files or ()],
         cause=_cause(name, source),
         need=needs.of(name),
         question=asked and visible(asked),
@@ -240,20 +263,20 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         used=used_by(task),
         budget=task_budget_use(rules.task_budget, task),
         actions=actions_for(task),
-        to_review=needs.tasks(Kind.REVIEW)[:LINKS_SHOWN],
+        to_review=[*needs.tasks(Kind.PLAN), *needs.tasks(Kind.REVIEW)][:LINKS_SHOWN],
     )
 
 
 def _cause(name: str, source: Source) -> str | None:
     board = source.board
-    task, why = board.tasks[name], status.cause(name, board, source.running_check)
+    task, why = board.tasks[name], why_waiting(name, source)
     match task.state:
         case TaskState.MERGED:
-            return revert_note(name, board.tasks)
+            return (note := revert_note(name, board.tasks)) and capitalized(note)
         case TaskState.DROPPED:
-            return f"dropped: {one_line(task.note)}"
+            return capitalized(one_line(task.note)) or None
         case TaskState.OPEN if standstill := status.standstill(board, source.snapshot.usage, source.now_ms):
-            return f"{standstill}; {why}" if why else standstill
+            return " ".join(map(sentence, filter(None, (standstill, why))))
         case _:
             return why
 
@@ -269,8 +292,8 @@ def _submission(name: str, source: Source) -> Submission | None:
         branch=one_line(task.branch) or None,
         evidence=one_line(task.evidence) or None,
         note=visible(task.note) if is_handed_in and task.note else None,
-        holds=[one_line(each) for each in task.holds or ()],
-        remarks=[one_line(each) for each in task.remarks or ()],
+        holds=[capitalized(one_line(each)) for each in task.holds or ()],
+        remarks=[capitalized(one_line(each)) for each in task.remarks or ()],
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,
@@ -287,7 +310,7 @@ def _ended(attempt: Attempt) -> AttemptRow:
         running=False,
         outcome=attempt.outcome,
         status=Badge(status.capitalized(status.attempt_outcome(attempt)), _TONES.get(attempt.outcome, Tone.WARNING)),
-        reason=visible(attempt.reason) or None,
+        reason=capitalized(visible(attempt.reason)) or None,
         started_ms=attempt.started_ms,
         ended_ms=attempt.ended_ms,
         used=used(budgets.total_of(attempt)),

@@ -1,0 +1,156 @@
+"""A proposal is taken only if the board would take it, and each fault says how to correct it."""
+
+import json
+
+import pytest
+
+from cluster.agents.plans.proposal_notation import from_checklist, to_checklist
+from cluster.agents.policy.goals import NewGoal
+from cluster.agents.policy.proposal_text import proposal_text
+from cluster.agents.policy.proposals import EXAMPLE, FILE_BYTES_MAX, as_written, faults, read_proposal
+from swoosh.client.tasks import Seen
+from swoosh.regions.tasks import check_ids
+from swoosh.state import BoardTask, ProposedTask, TaskRules
+from tests.helpers.secrets import A20
+
+BOARD = Seen(TaskRules(), {"lexer": BoardTask("Lexer")})
+SECRET = f"ghp_{A20}{A20[:16]}"
+
+
+def task(name, **more):
+    return {"id": name, "title": f"Write {name}", "acceptance": ["It works"], **more}
+
+
+def read(*tasks, labels=()):
+    return read_proposal(json.dumps({"tasks": tasks}).encode(), BOARD, labels)
+
+
+def test_a_valid_proposal_is_tidied_and_gets_its_criteria_into_the_text():
+    written = task("parser", title=" Cafe\u0301\n\x1b[1mparser", text="One\r\n\r\nTwo", acceptance=["a\nb", " ", "c"])
+    written |= {"after": ["lexer", "lexer"], "files": ["./src/", "a.py", ""], "labels": ["rust"], "priority": 0}
+    text = "One\n\nTwo\n\nAcceptance criteria:\n- a b\n- c"
+    assert read(written, labels=[("web",), ("rust", "gpu")]) == (
+        (ProposedTask("parser", "Café parser", text, ("lexer",), 0, ("rust",), ("src/", "a.py")),),
+        [],
+    )
+
+
+def test_the_example_in_the_prompt_is_valid():
+    assert read(EXAMPLE, task(*EXAMPLE["after"])).faults == []
+
+
+@pytest.mark.parametrize(
+    ("data", "fault"),
+    [
+        (None, "there is no file swoosh-plan.json"),
+        (b'{"tasks": [\n{"id": }]}', "cannot be read: line 2"),
+        (b"\xff", "is not UTF-8"),
+        (b"[" * 100_000, "cannot be read"),
+        (b" " * (FILE_BYTES_MAX + 1), "shorten the texts"),
+        (b'{"plan": []}', "one object with a list of tasks"),
+        (b'{"tasks": []}', "the plan has no task"),
+        (b'[{"id": "a", "title": "A", "depends_on": []}]', "task number 1: Object contains unknown field `depends_on`"),
+        (b'[{"id": "a", "title": "A"}, "b"]', "task number 2: Expected `object`"),
+    ],
+    ids=lambda value: value[:20] if isinstance(value, str) else "",
+)
+def test_a_file_of_the_wrong_shape_is_explained(data, fault):
+    assert fault in read_proposal(data, BOARD).faults[0]
+
+
+@pytest.mark.parametrize(
+    ("tasks", "fault"),
+    [
+        ([task("Parser_1")], "task Parser_1: id: expected 1 to 64 of a-z"),
+        ([task("a"), task("a")], "several tasks have the id a"),
+        ([task("lexer")], "there already is a task lexer"),
+        ([task("a", after=["b"]), task("b", after=["a"])], "tasks wait for each other: a, b"),
+        ([task("a", after=["a"])], "tasks wait for each other: a"),
+        ([task("a", after=["grammar"])], "task a waits for grammar, which is not on the board"),
+        ([task("a", acceptance=[" "])], "task a has no acceptance criteria"),
+        ([task("a", title=" ")], "task a: it has no title"),
+        ([task("a", priority=5)], "$.priority"),
+        ([task("a", files=["/etc/hosts"])], "from the top of the repository, and not /etc/hosts"),
+        ([task("a", files=["src/../../x"])], "from the top of the repository"),
+        ([task("a", files=[".git/config"])], "from the top of the repository"),
+        ([task("a", files=[f"{n}.py" for n in range(33)])], "$.files"),
+        ([task("a", labels=["rust", "web"])], "the labels rust, web, which no agent has"),
+        ([task("a", text=f"Use {SECRET}")], "task a: it seems to contain a secret"),
+        ([task(f"t{n}") for n in range(51)], "has 51 tasks, and may have 50"),
+        ([task(f"t{n}", files=[f"{m}.py" for m in range(30)]) for n in range(30)], "name folders"),
+        ([task(f"t{n}", text="word " * 10_000) for n in range(4)], "shorten the texts"),
+    ],
+    ids=lambda value: value if isinstance(value, str) else "",
+)
+def test_each_fault_is_named(tasks, fault):
+    (found,) = read(*tasks, labels=[("rust",), ("web",)]).faults
+    assert fault in found and SECRET not in found
+
+
+def test_all_faults_are_named_at_once():
+    assert len(read(task("lexer", acceptance=[]), task("b", after=["c"], files=["../x"])).faults) == 4
+
+
+def test_a_proposal_comes_back_unchanged_from_a_prompt_and_from_an_editor():
+    text = "First line.\n\n- [ ] no task\n\n```\n{#code} after: x\n```"
+    first = task("a", text=text, after=["lexer"], priority=1, labels=["rust"], files=["my file.py", "src/"])
+    tasks, found = read(first, task("b", title="Use {braces} #1", after=["a"]), labels=[("rust",)])
+    assert read_proposal(as_written(tasks).encode(), BOARD, [("rust",)]) == (tasks, found) == (tasks, [])
+    assert from_checklist(to_checklist(tasks), BOARD) == ((tasks, []), [])
+
+
+def test_a_fault_in_an_edit_has_its_line_and_a_person_needs_no_criteria():
+    text = to_checklist([ProposedTask("a", "A"), ProposedTask("b", "B", after=("a",))])
+    lines = [line for line in text.splitlines() if "{#a" not in line]
+    (fault,) = from_checklist("\n".join(lines), BOARD)[0].faults
+    number = next(number for number, line in enumerate(lines, 1) if "{#b" in line)
+    assert fault.startswith(f"plan.md:{number}: b waits for a, which is neither")
+    assert from_checklist(text.replace("[ ]", "[x]", 1), BOARD)[0] == ((ProposedTask("b", "B"),), [])
+    assert from_checklist("", BOARD)[0].faults
+
+
+def test_the_terminal_gets_a_list_and_layers():
+    tasks = [
+        ProposedTask("docs", "Describe it", after=("api", "ui")),
+        ProposedTask("api", "Serve it", "Why.\n\nHow \x1b[8m.", ("lexer",), 0, ("rust",), ("api.rs",)),
+        ProposedTask("ui", "Show it"),
+    ]
+    assert faults(tasks, BOARD) == []
+    assert proposal_text(tasks).splitlines() == [
+        " 1. docs: Describe it",
+        "    after: api, ui",
+        "",
+        " 2. api: Serve it",
+        "    after: lexer",
+        "    priority: 0 (urgent)",
+        "    labels: rust",
+        "    files: api.rs",
+        "    │ Why.",
+        "    │",
+        "    │ How \ufffd[8m.",
+        "",
+        " 3. ui: Show it",
+        "",
+        "3 tasks in 2 layers. Those of one layer can run at the same time.",
+        " 1 ─┬─ api   ◀ lexer",
+        "    └─ ui",
+        " 2 ─── docs  ◀ api, ui",
+    ]
+
+
+def test_the_id_of_a_goal_depends_on_its_whole_text_alone():
+    goal = NewGoal.of("# Let readers search all of their notes\r\n\r\nBy title.\n")
+    assert (goal.title, goal.text) == ("Let readers search all of their notes", "By title.")
+    assert goal.id.startswith("let-readers-search-all-of-") and len(goal.id) == 30
+    assert goal.id == NewGoal.of(f"{goal.title}\n\nBy title.", auto_accept=True).id != NewGoal.of(goal.title).id
+    for text in ("検索", "x" * 300, "a " * 300, "#"):
+        check_ids("id", NewGoal.of(text).id)
+    assert NewGoal.of("a " * 300).text == ("a " * 300).strip()
+
+
+@pytest.mark.parametrize(
+    ("text", "why"), [(" \n", "empty"), ("x" * 70_000, "commit the text"), (SECRET, "secret")], ids=range(3)
+)
+def test_a_goal_that_the_board_cannot_take_is_refused(text, why):
+    with pytest.raises(ValueError, match=why):
+        NewGoal.of(text)
