@@ -94,15 +94,15 @@ def test_needs_come_in_their_order_of_urgency():
         ("permission", "wants", ("answer-request",), "ada asks for permission: Run it?"),
         ("request", "asks", ("answer-request",), "ada asks: Go on?"),
         ("question", "asked", ("answer",), "The agent asks: Which format?"),
-        ("review", "review", ("approve",), "ada has submitted it, and it waits for a r"),
-        ("stuck", "failed", ("retry",), "It failed 3 times: no test"),
-        ("stopped", "stopped", ("retry",), "It was stopped: wrong approach"),
+        ("review", "review", ("approve",), "The work of ada waits for a review."),
+        ("stuck", "failed", ("retry",), "It failed 3 times. No test."),
+        ("stopped", "stopped", ("retry",), "It was stopped. Wrong approach."),
         ("task_budget", "dear", ("retry",), "The task has used $6.00 of a budget of $5."),
         ("day_budget", None, ("budgets",), "Today the agents have used 10 tokens of a "),
-        ("commits", None, (), "Main fails the check"),
-        ("merge", "delayed", (), "the target is checked out"),
-        ("login", None, (), "Log in with the agent's own program; it th"),
-        ("agent", None, (), "Its command fails"),
+        ("commits", None, (), "Main fails the check."),
+        ("merge", "delayed", (), "The target is checked out."),
+        ("login", None, (), "Log in with the agent's own program, and t"),
+        ("agent", None, (), "Its command fails."),
     ]
     assert len(needs) == 12 and [need.kind for need in needs.first(3)] == ["permission", "request", "day_budget"]
     assert [need.command for need in needs][:5:2] == [
@@ -196,7 +196,7 @@ def test_agents_come_from_claims_and_from_this_process():
         ("ada", "Waits for you", "c", "Go on?"),
         ("bo", "Reviewing", "d", None),
         ("far", "No heartbeat", "b", None),
-        ("w-2", "Paused", None, "the agents are paused"),
+        ("w-2", "Paused", None, "The agents are paused"),
         ("w-10", "Working", "a", "edits a.py"),
     ]
     assert board.pause.sentence == "The agents are paused." and "resume" in board.actions
@@ -208,7 +208,7 @@ def test_the_queue_has_the_running_batch_and_the_latest_checks():
     tasks = {**dict.fromkeys("abc", task("ACCEPTED")), "report": task("ACCEPTED", commit="", evidence="https://a.org")}
     found = view("board", source(tasks, queue=queue)).queue
     assert (found.length, [each.id for each in found.running.tasks]) == (3, ["a", "b"])
-    assert [(each.task.id, each.why) for each in found.waiting] == [("c", "waits for the running check")]
+    assert [(each.task.id, each.why) for each in found.waiting] == [("c", "Waits for the running check")]
     assert [(each.subject, each.status.text) for each in found.checks] == [
         ("the target by itself", "Passed"),
         ("2 tasks", "Failed"),
@@ -253,7 +253,7 @@ def test_a_task_shows_its_history_and_the_running_attempt():
     assert [(each.by, each.current, each.comments[0].line) for each in found.verdicts] == [("me", True, 3)]
     assert ([each.id for each in (*found.after, *found.dependents)], found.to_review) == (["lexer", "docs"], ["next"])
     assert found.actions == ["message", "stop", "drop"]
-    assert view("task", source(tasks, **SPENT), task="docs").cause.endswith("at 00:00 UTC; after parser")
+    assert view("task", source(tasks, **SPENT), task="docs").cause.endswith("at 00:00 UTC. After parser.")
 
 
 def test_questions_and_notes_are_markdown_but_a_permission_is_not():
@@ -343,3 +343,28 @@ def test_of_finished_chains_the_newest_part_is_shown():
     chain = {f"t{at}": task("MERGED", after=(f"t{at - 1}",) * bool(at)) for at in range(400)}
     shown = places(view("graph", source(chain | {"alone": task()})))
     assert "t399" in shown and "t0" not in shown
+
+
+def test_reasons_read_as_sentences_without_what_the_badge_says():
+    failed = task("STUCK", failures=2, reasons=("nothing was changed; the last output was: no qrcode; sorry",))
+    held = task("DONE", agent="ada", holds=("it changes protected paths: a.sql",))
+    board = view("board", source({"failed": failed, "held": held, "asked": TROUBLED["asked"]}))
+    assert {card.id: card.line for column in board.columns for card in column.cards} == {
+        "failed": "Nothing was changed. Last output: “no qrcode; sorry”",
+        "held": "It changes protected paths: a.sql.",
+        "asked": "Which format?",
+    }
+    assert board.needs[1].sentence == "The work of ada waits for your approval. It changes protected paths: a.sql."
+
+
+@pytest.mark.parametrize(
+    ("total", "told"),
+    [
+        (UsageTotal(), "Today usage unknown"),
+        (UsageTotal(Usage(500, cost_micros=2_000_000), 1), "Today so far 500 tokens, $2.00"),
+        (UsageTotal(Usage(500, cost_micros=2_000_000), 2, without_cost=1), "Today 500 tokens, at least $2.00"),
+    ],
+)
+def test_the_top_bar_says_at_least_only_for_attempts_that_have_ended_without_a_figure(total, told):
+    summary = view("board", source({"a": task("CLAIMED")}, usage=ProjectUsage(days={TODAY: total}))).day_summary
+    assert f"{summary.label} {summary.text}" == told and "Running attempts" in summary.hint

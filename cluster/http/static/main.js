@@ -35,6 +35,7 @@ async function navigate() {
   if (current?.identity === identity && current.view.update) return current.view.update(route);
   const isFirst = current === null;
   current?.view.unmount();
+  for (const open of document.querySelectorAll("dialog[open]")) open.close(); // it was about the view that goes
   const place = element("div", { class: "page" });
   find("#view").replaceChildren(place);
   current = { identity, view: (VIEWS[route.view]?.mount ?? mountUnknown)(place, route) };

@@ -67,7 +67,7 @@ function together(agents) {
     ...agents[0],
     name: `${count(agents.length)} agents`,
     names,
-    since_ms: Math.max(...agents.map((agent) => agent.since_ms)),
+    since_ms: Math.max(...agents.map((agent) => agent.since_ms)) || null,
   };
 }
 
@@ -91,19 +91,14 @@ function agentItem({ name, names, status, since_ms: since, task, detail }, proje
       "div",
       { class: "side-line" },
       element("span", { class: status.tone === "active" ? "agent-dot pulse" : "agent-dot" }),
-      element("strong", { class: "truncate" }, name),
+      element("strong", {}, name),
       element("span", { class: "agent-status" }, status.text),
-      element("span", { class: "push muted small" }, elapsed(since)),
+      since && element("span", { class: "push muted small" }, elapsed(since)),
+      tools && element("span", { class: "agent-tools" }, tools),
     ),
-    task &&
-      element(
-        "div",
-        { class: "side-line agent-task" },
-        taskLink(task, project),
-        tools && element("span", { class: "agent-tools push" }, tools),
-      ),
-    names && element("p", { class: "agent-detail truncate", title: names }, names),
-    detail && element("p", { class: task ? "agent-detail truncate" : "agent-detail", title: detail }, withCode(detail)),
+    task && element("a", { class: "agent-task", href: taskHref(project, task.id), title: task.title }, task.title),
+    names && element("p", { class: "agent-detail brief", title: names }, names),
+    detail && element("p", { class: task ? "agent-detail brief" : "agent-detail", title: detail }, withCode(detail)),
   );
 }
 

@@ -2,7 +2,7 @@
 
 import { Failed } from "./api.js";
 import { element, find, render } from "./dom.js";
-import { count } from "./format.js";
+import { count, withCode } from "./format.js";
 import { icon } from "./icons.js";
 
 export { icon };
@@ -66,6 +66,12 @@ export function foldButton({ isUnfolded, toggle }, rest) {
   });
 }
 
+/** A click handler for buttons in a list that changes. The second click of a double click could land on the next entry,
+ * and grant a permission unseen. */
+export function ignoreSecondClick(event) {
+  if (event.detail > 1 && event.target.closest("button")) event.preventDefault();
+}
+
 /** A control with its label above it, and a hint below. */
 export function field(label, control, hint = null) {
   return element("label", { class: "field" }, label, control, hint && element("small", {}, hint));
@@ -127,7 +133,7 @@ export function dialog({ title, body, submit = null, onSubmit = null, isDanger =
       shown.close();
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
-      render(error, failure.message);
+      render(error, withCode(failure.message));
     } finally {
       isSending = false;
       sender.ariaDisabled = null;

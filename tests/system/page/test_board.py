@@ -133,7 +133,7 @@ async def test_a_troubled_board_says_why_each_task_waits_and_what_to_type(page, 
     async with serving(troubled(), context) as url:
         await page.goto(url)
         needs = page.locator("#needs")
-        for text in (f"Which {MARKUP}?", "swoosh task answer t1", "a likely secret", f"FAILED {MARKUP}", "swoosh open"):
+        for text in (f"Which {MARKUP}?", "swoosh task answer t1", "A likely secret", f"FAILED {MARKUP}", "swoosh open"):
             await expect(needs).to_contain_text(text)
         await expect(page.get_by_role("button", name=re.compile("Add task|Pause|Answer|Retry|Stop"))).to_have_count(0)
         lines = {"t2": "no model yet", "t3": "try later", "t4": "the lid was closed", "t6": "in parser.py"}

@@ -1,5 +1,6 @@
 """The page of a task and the usage view: what they show, each action, and reviewing."""
 
+import asyncio
 import re
 
 import pytest
@@ -87,6 +88,31 @@ async def test_a_task_is_added_edited_stopped_retried_and_dropped(up, page):
         await submit_dialog(page, f"{action} task")
         task = await up.task("parser")
         assert task.state == state and f"why {action}" in str(task)
+
+
+async def test_a_dialog_asks_one_thing_at_a_time_and_goes_with_its_view(up, page):
+    await up.add("suggested")
+    await visit(page, up, "/tasks/suggested")
+    await page.get_by_role("navigation", name="Views").get_by_role("link", name="Usage").click()
+    await expect(page.get_by_role("heading", level=1)).to_have_text("Usage")
+    asked, is_released = [], asyncio.Event()
+
+    async def hold(route):
+        asked.append(route.request.url)
+        await is_released.wait()
+        await route.continue_()
+
+    await page.route("**/view/board?*state=*", hold)
+    await page.get_by_role("button", name="Add task").click()
+    await page.get_by_label("Depends on").press_sequentially("sugges")
+    is_released.set()
+    await expect(page.get_by_role("group", name="Matching tasks")).to_have_text("suggested")
+    assert len(asked) <= 2
+
+    await page.go_back()
+    await expect(page.get_by_role("dialog")).to_have_count(0)
+    await page.get_by_role("button", name="Add task").click()
+    await expect(page.get_by_label("Depends on")).to_have_value("sugges")
 
 
 async def test_a_running_agent_gets_messages_and_answers(up, page):
