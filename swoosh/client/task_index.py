@@ -61,7 +61,7 @@ class TaskIndex:
     """For each task, those that have or had it in ``after``."""
     _changes: tuple[list[str], ...] = ()
     """The changed tasks of each of the latest calls of ``with_changes`` that have led to this index."""
-    _ranks: dict[str, int] = field(default_factory=dict, compare=False)
+    _ranks: dict[str, task_order.Rank] = field(default_factory=dict, compare=False)
     """Is filled by the first call of ``ranks``, and passed on to the next index if the order stays the same."""
 
     def names(self, key: _Key) -> Sequence[str]:
@@ -78,12 +78,15 @@ class TaskIndex:
         """The ready tasks that have labels, by their sorted labels."""
         return {key: names for key, names in self._lists.items() if isinstance(key, tuple) and names}
 
-    def ranks(self, tasks: Mapping[str, BoardTask]) -> Mapping[str, int]:
-        """A number for each unfinished one of the indexed ``tasks``. The lowest should begin first: task_order.py."""
+    def ranks(self, tasks: Mapping[str, BoardTask]) -> Mapping[str, task_order.Rank]:
+        """The rank of each unfinished one of the indexed ``tasks``. The lowest should begin first."""
         if not self._ranks:
-            order = task_order.in_order(tasks, self.names(Group.UNFINISHED))
-            self._ranks.update({name: rank for rank, name in enumerate(order)})
+            self._ranks.update(task_order.ranks(tasks, self.names(Group.UNFINISHED)))
         return self._ranks
+
+    def dependents(self, name: str) -> Sequence[str]:
+        """The tasks that have this one in ``after``, or had it there."""
+        return self._dependents.get(name, ())
 
     @property
     def totals(self) -> Totals:

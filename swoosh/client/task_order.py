@@ -12,12 +12,21 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from itertools import chain
+from typing import NamedTuple
 
 from swoosh.state import BoardTask
 
 
-def in_order(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> list[str]:
-    """The unfinished tasks in that order. It takes linear time, apart from the sorting."""
+class Rank(NamedTuple):
+    """A task's ``place`` in that order, and the ``priority`` and the length of the ``chain`` that it follows from."""
+
+    place: int
+    priority: int
+    chain: int
+
+
+def ranks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, Rank]:
+    """The rank of each unfinished task. It takes linear time, apart from the sorting."""
     priorities = {name: tasks[name].effective_priority for name in unfinished}
     lengths = dict.fromkeys(priorities, 1)
     dependents_left = Counter(chain.from_iterable(tasks[name].after for name in priorities))
@@ -30,7 +39,8 @@ def in_order(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> list[
             dependents_left[needed] -= 1
             if not dependents_left[needed]:
                 settled.append(needed)
-    return sorted(priorities, key=lambda name: (priorities[name], -lengths[name], tasks[name].effective_order))
+    order = sorted(priorities, key=lambda name: (priorities[name], -lengths[name], tasks[name].effective_order))
+    return {name: Rank(place, priorities[name], lengths[name]) for place, name in enumerate(order)}
 
 
 def keeps_order(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:

@@ -27,9 +27,9 @@ def present(pools: Mapping[str, AgentPool], role: AttemptRole, now_ms: int) -> d
     return {principal: pool for principal, pool in pools.items() if pool.role == role and pool.until_ms > now_ms}
 
 
-def worker_pool(labels: Iterable[str], kind: str | None = None) -> AgentPool:
+def worker_pool(labels: Iterable[str], kind: str | None = None, size: int = 1) -> AgentPool:
     """The caller's own workers. No failed task is left to them on this account: that takes an announcement."""
-    return AgentPool(kind or "", AttemptRole.WORK, until_ms=0, labels=tuple(labels), available=False)
+    return AgentPool(kind or "", AttemptRole.WORK, until_ms=0, size=size, labels=tuple(labels), available=False)
 
 
 def missing_labels(pool: AgentPool, labels: Iterable[str]) -> list[str]:

@@ -9,7 +9,8 @@ Workers take open tasks in this order:
 
 A worker passes over tasks that are not for its pool (routing.py). A task that no worker present can take waits for a
 person, and keeps no other task waiting. One that is expected to touch the same files as unmerged work comes after all
-others (file_hints.py), but a worker rather takes it than stay idle.
+others (file_hints.py), but a worker rather takes it than stay idle. A worker does stay idle for a short time if a
+better task is about to become ready (upcoming.py).
 
 A blocked task waits for one merge the first time, and for twice as many each further time, because every run costs
 tokens. The statechart does not enforce these waits: a person or a program may claim a blocked task at any time.
@@ -28,6 +29,7 @@ from itertools import chain, filterfalse, takewhile
 
 from cluster.agents.policy.file_hints import ExpectedFiles
 from cluster.agents.policy.routing import Workers
+from cluster.agents.policy.upcoming import Upcoming, upcoming
 from swoosh import budgets
 from swoosh.client.task_index import Group, best_first, index_of
 from swoosh.client.tasks import Seen
@@ -43,10 +45,13 @@ _WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, WaitCause.STOPPED, WaitCause.BUDGE
 
 
 class Offers:
-    """What one board offers to agents. Each answer is computed once, however many agents ask."""
+    """What one board offers to agents. Each answer is computed once, however many agents ask.
 
-    def __init__(self, board: Seen, workers: Workers | None = None) -> None:
-        self.board, self._workers = board, workers
+    ``has_reviewers`` says that reviewing agents are present, so a submission need not wait for a person.
+    """
+
+    def __init__(self, board: Seen, workers: Workers | None = None, *, has_reviewers: bool = False) -> None:
+        self.board, self._workers, self._has_reviewers = board, workers, has_reviewers
         self._expected: dict[frozenset[str], ExpectedFiles] = {}
 
     @cached_property
@@ -68,6 +73,34 @@ class Offers:
             else:
                 yield name
         yield from overlapping
+
+    def without_waiting(self, names: Iterable[str], pool: AgentPool, idle: int) -> Iterable[str]:
+        """The first of these tasks that a pool with so many ``idle`` workers can take, and still keep one worker free
+        for each upcoming task that goes before them."""
+        tasks, workers = self.board.tasks, self._workers
+        if workers is None or len(self._upcoming) < idle:
+            return names
+        index, awaited = index_of(tasks), [each for each in self._upcoming if workers.may_take(pool, tasks[each.name])]
+        size = max(pool.size, sum(each.size for each in workers.pools if each.available))
+        ranks, per_worker = index.ranks(tasks), len(index.names(Group.UNFINISHED)) / size
+
+        def leaves_enough(name: str) -> bool:
+            is_redone = _waits_as(tasks[name], AttemptOutcome.CONFLICT)
+            return is_redone or sum(each.goes_before(ranks[name], per_worker) for each in awaited) < idle
+
+        return takewhile(leaves_enough, names)
+
+    @property
+    def waits_until_ms(self) -> int | None:
+        """When the first upcoming task is no longer worth waiting for. None if there is none."""
+        return min((each.until_ms for each in self._upcoming), default=None)
+
+    @cached_property
+    def _upcoming(self) -> list[Upcoming]:
+        board, states = self.board, [TaskState.ACCEPTED, *[TaskState.DONE] * self._has_reviewers]
+        active = {name: board.tasks[name] for name in board.active}
+        submitted = (name for name, task in active.items() if task.state in states and _is_under_way(task, board.rules))
+        return list(upcoming(board.tasks, submitted, self._workers.now_ms)) if self._workers else []
 
     def without_overlap(self, names: Iterable[str], chosen: Collection[str]) -> list[str]:
         """Those of the tasks that are not expected to touch the same files as unmerged work or a ``chosen`` task."""
