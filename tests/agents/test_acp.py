@@ -298,7 +298,7 @@ async def test_an_agent_that_crashes_has_failed(rig, tmp_path):
         (tmp_path / "crash").touch()
         await asyncio.Future()
 
-    before = "trap 'echo out of memory; exit 0' USR1; (until test -e crash; do sleep 0.01; done; kill -USR1 $$) & :"
+    before = "trap 'echo out of memory; exit 0' ALRM; (until test -e crash; do sleep 0.01; done; kill -ALRM $$) & :"
     agent = await rig.serve(turn, before=before)
     run = await rig.launch(agent.command.replace("cat > to-agent;", "exec 3<&0; cat <&3 > to-agent & wait;"))
     assert run.error == "sh ended with exit code 0 before it had finished. It printed: out of memory"
