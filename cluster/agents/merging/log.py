@@ -16,8 +16,9 @@ from msgspec.structs import replace
 
 from cluster.agents.merging.notes import Notes
 from cluster.agents.policy.queue import Results
+from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.policy.text import head, short_line, tail
-from cluster.agents.steps import is_from_older_chart, refused_by, with_text
+from cluster.agents.steps import refused_by, with_text
 from cluster.runtime.clock import Clock
 from swoosh import limits
 from swoosh.client import Accepted, Board, Outcome, Refused
@@ -172,7 +173,7 @@ class QueueLog:
         outcome = await with_text(partial(step, name, commit=task.commit), reason)
         if isinstance(outcome, Refused) and outcome.findings:  # in the name of a file
             outcome = await with_text(partial(step, name, commit=task.commit, files=()), reason)
-        if is_from_older_chart(outcome):
+        if is_chart_too_old(outcome):
             outcome = await with_text(partial(self._board.reopen, name, commit=task.commit, failed=True), reason)
         _require(outcome)
 
