@@ -496,8 +496,8 @@ class PastVerdict(Item, frozen=True):
 class PlanOrigin(Item, frozen=True):
     """The plan file that a task comes from, and its phase there.
 
-    ``digest`` identifies what the file said when the task last followed it. ``withdrawn`` says that the task was
-    dropped because of the file, and not by a person.
+    ``digest`` identifies what the file said when the task last followed it. ``withdrawn`` says that the file
+    no longer asks for the task. If the task is dropped, the file is the reason, and not a person.
     """
 
     file: str

@@ -95,8 +95,11 @@ def test_ticked_and_removed_items_are_dropped_until_they_come_back(desk):
     assert desk.states == {"walrus": "OPEN", "heron": "OPEN", "otter": "DROPPED"}
 
 
-def test_a_person_may_retry_what_the_file_has_dropped(desk):
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_a_person_may_retry_what_the_file_no_longer_asks_for(desk, is_merged):
     desk.sync("Walrus", "Heron")
+    if is_merged:
+        desk.merge("walrus")
     desk.sync("Heron")
     desk.story.does("op", "TASK_REOPENED", task="walrus", reason="after all")
     desk.sync("Heron")

@@ -111,8 +111,8 @@ class PlanCheckout:
                 return f"{which} has conflict markers in line {len(content[: conflict.start() + 1].splitlines())}"
             if before and _is_cut_off(before.files.get(file, b""), content):
                 return f"{which} seems to be cut off; if it is not, end it with a line break"
-        if before and not now.is_committed and (file := _shortened_list(before.files, now.files)):
-            return f"{file} is missing or has lost its last items; if you mean that, commit it, or tick them instead"
+        if before and not now.is_committed and (shorter := _shortened_list(before.files, now.files)):
+            return f"{shorter} is missing or has lost its last items; if you mean that, commit it, or tick them instead"
         if before and now.files != before.files and await self._is_stashed(name, now, before):
             return "your changes to it are stashed; `git stash pop` brings them back"
         return None

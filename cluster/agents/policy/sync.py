@@ -220,7 +220,7 @@ class _Follower:
         elif (before := before or self.before.get(record.item or item.id)) and before != version:
             compared = zip(record.hashes, before, hashes, strict=False)  # only what has changed here is applied
             return record._replace(hashes=tuple(now if old == now else there for there, old, now in compared))
-        if is_withdrawn or not task.is_finished:
+        if not task.is_finished or (is_withdrawn and task.state == TaskState.DROPPED):
             self.elsewhere.append(item.id)
         return None
 
@@ -323,24 +323,29 @@ class _Follower:
         due = []
         for name in self.closed:
             task, record = self.board[name], recorded(self.board[name])
-            if task.origin and record and not task.origin.withdrawn and not task.is_finished:
-                if record.checkout == self.checkout.id or (record.item or name) in self.before:
-                    due.append((name, task, task.origin, record._replace(checkout=self.checkout.id)))
-                else:
-                    self.elsewhere.append(name)
-        spared = self._maybe_cut_off([name for name, *_ in due if name not in self.items])
+            if not task.origin or not record or task.origin.withdrawn or task.state == TaskState.DROPPED:
+                continue
+            if record.checkout == self.checkout.id or (record.item or name) in self.before:
+                due.append((name, task, task.origin, record._replace(checkout=self.checkout.id)))
+            elif not task.is_finished:
+                self.elsewhere.append(name)
+        spared = self._maybe_cut_off(
+            [name for name, task, *_ in due if name not in self.items and not task.is_finished]
+        )
         for name, task, origin, record in due:
             why = f"was {_WHY_CLOSED[self.items[name].state if name in self.items else None]} {origin.file}"
-            taken_over = _origin(origin.file, record.digest, origin.phase)
-            if name not in spared and task.state in _UNBEGUN:
-                self.revisions[name] = {"drop": f"it {why}", "origin": taken_over | {"withdrawn": True}}
+            withdrawn = _origin(origin.file, record.digest, origin.phase, withdrawn=True)
+            if task.is_finished:  # so that it is not dropped if a person opens it again
+                self.revisions[name] = {"origin": withdrawn}
+            elif name not in spared and task.state in _UNBEGUN:
+                self.revisions[name] = {"drop": f"it {why}", "origin": withdrawn}
                 self.sync.changes[Change.DROPPED].append(name)
-                continue
-            if record.digest != origin.digest:
-                self.revisions[name] = {"origin": taken_over}
-            if name not in spared:
-                self.sync.waiting.append(name)
-                self._tell_of_begun(name, why, "drop")
+            else:
+                if record.digest != origin.digest:
+                    self.revisions[name] = {"origin": _origin(origin.file, record.digest, origin.phase)}
+                if name not in spared:
+                    self.sync.waiting.append(name)
+                    self._tell_of_begun(name, why, "drop")
 
     def _maybe_cut_off(self, removed: Sequence[str]) -> set[str]:
         """The removed items that were the last ones of an unconfirmed file, if they are several.
