@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 
 from playwright.async_api import Page, async_playwright
 
 from chaos.demo.links import Demo, running
+from chaos.live.browser import launch
 from chaos.live.programs import require
 from chaos.output import Ending
 from cluster.agents.page.address import page_url, stored_port, token_of
 from swoosh.client.tasks import Snapshot
 from swoosh.state import TaskState
 
-BROWSER_OPTIONS = ("--disable-background-networking", "--disable-component-update", "--no-proxy-server")
 WIDTH, HEIGHT = 1400, 900
 SETTLE_MS = 700
 STATES = {
@@ -82,7 +81,7 @@ async def conduct(target: Path, folder: Path) -> Ending:
     """Run the demo in ``folder``, and write the pictures into ``target``."""
     require("chromium")
     async with running(folder, folder / "up.log", nodes=3) as demo, async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=shutil.which("chromium"), args=BROWSER_OPTIONS)
+        browser = await launch(playwright)
         page = await browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, reduced_motion="reduce")
         await _take_all(demo, Camera(demo, page, target))
         await browser.close()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import shutil
 import tempfile
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -21,11 +20,6 @@ from swoosh.client import Accepted, Board
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
-CHROMIUM_OPTIONS = (
-    *("--disable-background-networking", "--disable-component-update", "--no-proxy-server"),
-    "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1",
-)
 AXE = Path.home() / ".cache" / "swoosh-test-tools" / "node_modules" / "axe-core" / "axe.min.js"
 SECONDS = 60
 

@@ -6,8 +6,9 @@ import os
 import pytest
 from playwright.async_api import async_playwright, expect
 
+from chaos.live.browser import CHROMIUM, launch
 from tests.helpers.model import Script
-from tests.helpers.page import CHROMIUM, CHROMIUM_OPTIONS, SECONDS, Up, Watch, visit
+from tests.helpers.page import SECONDS, Up, Watch, visit
 from tests.real_agents.programs import runs, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]
@@ -26,7 +27,7 @@ async def page(model):
         pytest.skip("chromium is not installed")
     expect.set_options(timeout=SECONDS * 1000)
     async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=CHROMIUM_OPTIONS)
+        browser = await launch(playwright)
         context = await browser.new_context(viewport={"width": 1400, "height": 900})
         context.set_default_timeout(SECONDS * 1000)
         watch = Watch(context)

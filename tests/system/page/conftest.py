@@ -11,7 +11,8 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import async_playwright, expect
 
-from tests.helpers.page import CHROMIUM, CHROMIUM_OPTIONS, SECONDS, Up, Watch
+from chaos.live.browser import CHROMIUM, launch
+from tests.helpers.page import SECONDS, Up, Watch
 
 expect.set_options(timeout=SECONDS * 1000)
 
@@ -39,7 +40,7 @@ async def browser():
     if CHROMIUM is None:
         pytest.skip("chromium is not installed")
     async with async_playwright() as playwright:
-        started = await playwright.chromium.launch(executable_path=CHROMIUM, args=CHROMIUM_OPTIONS)
+        started = await launch(playwright)
         yield started
         await started.close()
 
