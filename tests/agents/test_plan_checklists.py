@@ -22,6 +22,10 @@ def notes(text):
     return [str(note) for note in parse_plan(text, "PLAN.md").notes]
 
 
+def trimmed(text):
+    return "\n".join(line.rstrip() for line in text.strip().split("\n"))
+
+
 def test_an_item_has_what_is_indented_below_it_except_for_other_items():
     text = (
         "# Next {#next}\n## Reading\n"
@@ -41,6 +45,7 @@ def test_an_item_has_what_is_indented_below_it_except_for_other_items():
     [
         ("Do it {#a after=b} soon", {"id": "a", "title": "Do it soon", "after": ("b",)}),
         ("Do it {#a}.", {"id": "a", "title": "Do it."}),
+        ("Do it {#a} \n  well", {"id": "a", "title": "Do it", "text": "well"}),
         ("{#a} Do it", {"id": "a", "title": "Do it"}),
         ("Do it\n  well {#a}", {"id": "a", "title": "Do it", "text": "well"}),
         ("Do it {after=B, priority=high}", {"id": "do-it", "after": ("b",), "priority": 1}),
@@ -108,6 +113,10 @@ def test_a_stated_dependency_wins_over_the_nesting():
     assert notes(text) == [
         "PLAN.md:2: the dependencies of p, q, x contradict their places in the plan; the dependencies count"
     ]
+
+
+def test_a_part_does_not_wait_for_what_its_ticked_parent_waited_for():
+    assert waits("- [x] p {after=gone}\n  - [ ] q\n") == {"q": set()}
 
 
 def test_a_ticked_item_is_not_confused_with_an_open_one_of_its_name():
@@ -186,7 +195,7 @@ PIECES = [
 ]
 BLOCKS = ["\n", "\n\n", "- [ ] ", "    ", "\t", "> ", "---", "```markdown\n", "\n```", "_Requirements: ", "- [ ]* "]
 WORDS = st.lists(st.sampled_from(PIECES), min_size=1, max_size=6).map("".join).filter(str.strip)
-TEXTS = st.lists(st.sampled_from(PIECES + BLOCKS), max_size=10).map(lambda each: "".join(each).strip())
+TEXTS = st.lists(st.sampled_from(PIECES + BLOCKS), max_size=10).map(lambda each: trimmed("".join(each)))
 VALUES = st.lists(WORDS, max_size=2, unique=True).map(tuple)
 
 

@@ -103,6 +103,12 @@ def test_ticking_items_off_keeps_the_order_of_the_rest():
     assert before[2:] == after[2:]
 
 
+@pytest.mark.parametrize("number", ["T001", "1."])
+def test_a_nested_checkbox_is_text_unless_it_has_a_mark(number):
+    plan = parse_plan(f"# Implementation Plan\n- [x] {number} a\n  - [ ] Step\n  - [ ] Part {{#part}}\n", "tasks.md")
+    assert (waits(plan), noted(plan)) == (["part"], [3])
+
+
 def test_a_phase_may_have_hundreds_of_tasks():
     text = "## Phase 1\n" + "".join(f"- [ ] T{number:03} [P] a\n" for number in range(1, 201))
     assert len(items(parse_plan(f"{text}## Phase 2\n- [ ] T201 [P] b", "tasks.md"))["t201"].after) == 200
@@ -193,11 +199,11 @@ def test_a_folder_with_a_list_gives_the_items_of_that_list(folder):
 
 def test_task_master_has_tags_and_subtasks():
     plan = sample("tasks.json")
-    assert waits(plan, "master-") == ["2 2-1 2-2", "2-1", "2-2 2-1", "3 2-2", "kiosk-3 2"]
+    assert waits(plan, "master-") == ["2 2-1 2-2", "2-1", "2-2 2-1", "3 2-2", "kiosk-4 3"]
     found = items(plan, "master-")
     assert [(item.line, item.priority) for item in map(found.get, ("2", "2-1", "3"))] == [(5, 1), (15, 1), (19, 3)]
     assert all(words in found["2"].text for words in ("Late readers pay.", "Ten cents", "after 60 days"))
-    assert (found["5"].state, found["kiosk-3"].phase) == ("deferred", "kiosk")
+    assert (found["5"].state, found["kiosk-4"].phase) == ("deferred", "kiosk")
     assert noted(plan) == [20, 21, 25, 27]
 
 

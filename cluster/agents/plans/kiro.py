@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import Checkbox, Document
 from cluster.agents.plans.notation import STATES, read_item
-from cluster.agents.plans.numbered import enclosing_task, feature_of, numbered_item, parts_of
+from cluster.agents.plans.numbered import enclosing_task, feature_of, is_step, numbered_item, parts_of
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
 from cluster.agents.plans.records import Record, parse_records
 from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat
@@ -39,7 +39,7 @@ def read_kiro(document: Document) -> Plan:
     notes, numbers = list(document.missed_checkboxes()), dict[Checkbox, str | None]()
     for box in document.checkboxes:
         head = _HEAD.match(box.paragraph)
-        if head or not enclosing_task(box, numbers):
+        if head or not is_step(box, numbers, document.name, notes):
             numbers[box] = head["number"] if head else None
     drafts = {box: _draft(document, box, numbers, notes) for box in numbers}
     by_number = {number: box for box, number in numbers.items() if number}

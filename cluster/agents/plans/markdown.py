@@ -19,7 +19,7 @@ from cluster.agents.policy.text import short_line
 
 CODE = r"(?P<code>(?<!`)(?P<ticks>`++)[^`]++(?P=ticks))"
 """The pattern of a code span."""
-_CODE_OR_COMMENT = re.compile(rf"{CODE}|<!--.*?-->", re.DOTALL)
+_CODE_OR_COMMENT = re.compile(rf"{CODE}|(?P<comment><!--.*?-->)|<!--.*", re.DOTALL)
 _BOX = re.compile(r"\[(?P<symbol>[xX]|[^\w\]\n])\](?P<star>\\?\*)?\s+(?=\S)")
 _LIKE_A_BOX = re.compile(r"[>\s#|]*+(?:[-+*•–—]|\d++[.)])?[\s*_]*+(?:\\?\[\s*+[xX]?\s*+\\?\](?![(:\[])|[☐□])")
 _QUOTED = re.compile(r"\s*>(?: ?>)*")
@@ -109,7 +109,7 @@ class Document:
         """Notes on the lines that look like an item and are none, except in closed code blocks and comments."""
         explained = {box.line - 1 for box in self.checkboxes}
         for token in self._tokens:
-            if token.map and _is_closed_block(token, self.lines):
+            if token.map and _is_closed_block(token):
                 explained.update(range(*token.map))
         for number, line in enumerate(self.lines):
             if number not in explained and _LIKE_A_BOX.match(line):
@@ -126,9 +126,9 @@ def normalized(text: str) -> str:
     return unicodedata.normalize("NFC", text).removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
 
 
-def _is_closed_block(token: Token, lines: list[str]) -> bool:
+def _is_closed_block(token: Token) -> bool:
     if token.type == "fence" and token.map:
-        return lines[token.map[1] - 1].lstrip("> \t").startswith(token.markup)
+        return token.content[-1:] in ("", "\n") and token.content.count("\n") == token.map[1] - token.map[0] - 2
     return token.type == "html_block" and token.content.lstrip().startswith("<!--") and "-->" in token.content
 
 
@@ -164,4 +164,6 @@ def _checkboxes(tokens: list[Token]) -> Iterator[Checkbox]:
 
 
 def _without_comments(text: str) -> str:
-    return (_CODE_OR_COMMENT.sub(lambda found: found["code"] or "", text) if "<!--" in text else text).strip()
+    if "<!--" in text:
+        text = _CODE_OR_COMMENT.sub(lambda found: "" if found["comment"] else found[0], text)
+    return text.strip()

@@ -34,7 +34,7 @@ _SETTINGS = re.sub(r"\?P<\w+>", "?:", _SETTING.pattern)
 _MARK = rf"\{{(?:#(?P<name>[^\s{{}}]++)\s*+|(?={_KEY}))(?P<settings>(?:{_SETTINGS})*)\}}"
 _LIKE_A_MARK = rf"\{{(?:\s*+#|{_KEY})(?:[^{{}}`]*+\}}|[^\s{{}}`]*+)"
 _BRACES = re.compile(rf"{CODE}|(?<!\\)(?:(?P<mark>{_MARK})|(?P<broken>{_LIKE_A_MARK}))")
-_LAST_MARK = re.compile(rf"(?<!\\){_MARK}$", re.MULTILINE)
+_LAST_MARK = re.compile(rf"(?<!\\){_MARK}(?=[ \t]*+$)", re.MULTILINE)
 _PLAIN_VALUE = re.compile(r"[\w./*@+:-]+")
 _EXAMPLE = "{#name after=first,second priority=1 label=web files=src/app.py}"
 

@@ -31,7 +31,7 @@ from swoosh.task_ids import task_id
 STATES = {**dict.fromkeys(" \t", ItemState.OPEN), **dict.fromkeys("xX✓✔✅", ItemState.DONE)}
 """What the symbol in a checkbox means."""
 _PHASE = re.compile(r"\W*(?:Phase|Fase)\s+(?:\d|[A-Z]\b)", re.IGNORECASE)
-_ANCHOR = re.compile(r"\s*\{#[^{}]*\}$")
+_ANY_MARK = re.compile(r" ?\{(?:#|\w+=)[^{}`]*\}(?!`)")
 _DEPENDENCY_IN_WORDS = re.compile(r"\((?:depends on|blocked by|after:)[^()]*\)", re.IGNORECASE)
 _FENCED_TEXT = re.compile(r"(?P<fence>`{3,}+)markdown\n(?P<text>(?:(?!(?P=fence)).*\n)*)(?P=fence)")
 _ESCAPED = re.compile(r"(?<=<)\\(\\*!--)|\\(\{)")
@@ -96,7 +96,8 @@ def read_item(
         notes += (Note(document.name, box.line, doubt) for doubt in doubts)
     own = "\n".join([*map(str.strip, rest.split("\n")), document.text_below(box, parts)]).strip("\n")
     fenced, phase = _FENCED_TEXT.fullmatch(own), phase_of(box)
-    above = [_ANCHOR.sub("", each) for each in (*(each.title.partition("\n")[0] for each in box.headings), *box.above)]
+    titles = (*(heading.title for heading in box.headings), *box.above)
+    above = [_ANY_MARK.sub("", each.partition("\n")[0]).strip() for each in titles]
     context = [f"This is part of: {' / '.join(above)}"] if above else []
     former_id = item_id if former_name == name else task_id(former_name)
     item = PlanItem(
@@ -138,10 +139,11 @@ def _written(item: PlanItem) -> str:
     if not text.strip():
         return line
     plain = f"{line}\n{_indented(text)}"
-    document = Document(plain, "")
-    if len(document.checkboxes) == 1 and not any(document.missed_checkboxes()):
-        is_closed = len(Document(f"{plain}\n{line}", "").checkboxes) == 2
-        if is_closed and read_item(document, document.checkboxes[0], (), []).item.text == text:
+    trial = Document(f"{plain}\n{line}", "")  # with a next item, which the text must not swallow
+    is_one_item = [box.line for box in trial.checkboxes] == [1, len(trial.lines) - 1]
+    if is_one_item and not any(trial.missed_checkboxes()):
+        read = read_item(trial, trial.checkboxes[0], (), []).item
+        if read.text == text:
             return plain
     fence = "`" * max([3, *(len(ticks) + 1 for ticks in re.findall("`+", text))])
     return f"{line}\n" + _indented(f"{fence}markdown\n{text}\n{fence}")

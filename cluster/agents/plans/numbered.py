@@ -12,8 +12,8 @@ from pathlib import PurePosixPath
 from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import Checkbox
-from cluster.agents.plans.notation import Parsed
-from cluster.agents.policy.plan import PlanItem
+from cluster.agents.plans.notation import STATES, Parsed
+from cluster.agents.policy.plan import ItemState, Note, PlanItem
 from swoosh import limits
 from swoosh.task_ids import task_id
 
@@ -51,6 +51,16 @@ def numbered_item(parsed: Parsed, name: str, title: str, *paragraphs: str) -> Pl
         files=item.files or tuple(dict.fromkeys(_paths(f"{title}\n{own_text}")))[: limits.FILE_HINTS_MAX],
         former_id=None if former_id == item_id else former_id,
     )
+
+
+def is_step(box: Checkbox, tasks: Collection[Checkbox], file: str, notes: list[Note]) -> bool:
+    """Whether a checkbox without a number is only text of the task that it is nested in. A mark makes it a task."""
+    task = enclosing_task(box, tasks)
+    if task is None or "{#" in box.paragraph:
+        return False
+    if box.symbol == " " and STATES.get(task.symbol) is ItemState.DONE:
+        notes.append(Note(file, box.line, "this step is left out, because its task is ticked off"))
+    return True
 
 
 def parts_of(box: Checkbox, tasks: Collection[Checkbox]) -> Iterator[Checkbox]:

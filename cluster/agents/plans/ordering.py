@@ -76,8 +76,9 @@ def _ancestors(draft: Draft, drafts: Mapping[str, Draft]) -> list[str]:
 
 
 def _inherited(key: str, items: Mapping[str, PlanItem], ancestors: Mapping[str, list[str]]) -> list[str]:
-    """What the ancestors of an item wait for, except for their own parts."""
-    return [name for above in ancestors[key] for name in items[above].after if above not in ancestors.get(name, ())]
+    """What the open ancestors of an item wait for, except for their own parts."""
+    are_open = (items[above] for above in ancestors[key] if items[above].is_open)
+    return [name for above in are_open for name in above.after if above.id not in ancestors.get(name, ())]
 
 
 def _defer(items: dict[str, PlanItem], needs: Mapping[str, Sequence[str]]) -> list[Note]:

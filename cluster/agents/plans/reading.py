@@ -93,7 +93,7 @@ def parse_plan(text: str, name: str) -> Plan:
 def _parse_json(text: str, name: str) -> Plan:
     lines = [(number, line) for number, line in enumerate(text.split("\n"), 1) if line.strip()]
     first = lines[0][1].strip()
-    if name.endswith(".jsonl") or (len(lines) > 1 and first.startswith('{"') and first.endswith("}")):
+    if first.startswith("{") and (name.endswith(".jsonl") or (len(lines) > 1 and first.endswith("}"))):
         values = [(number, parse_records(line, name, number)) for number, line in lines]
     else:
         top = parse_records(text, name)

@@ -127,7 +127,9 @@ def parse_records(text: str, file: str, first_line: int = 1) -> Any:
             raise PlanError(file, line, f"{error}; remove one") from None
 
     try:
-        return json.loads(text, object_pairs_hook=record, parse_int=str, parse_float=str)
+        return json.loads(
+            text, object_pairs_hook=record, parse_int=str, parse_float=lambda each: each.removesuffix(".0")
+        )
     except json.JSONDecodeError as error:
         line, cause = line_and_cause(json_fault(error))
         raise PlanError(file, (line or 1) + first_line - 1, f"this is not valid JSON: {cause}") from None

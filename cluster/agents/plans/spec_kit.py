@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from cluster.agents.plans.markdown import Checkbox, Document
 from cluster.agents.plans.marks import PRIORITIES
 from cluster.agents.plans.notation import phase_name, phase_of, read_item
-from cluster.agents.plans.numbered import enclosing_task, feature_of, numbered_item, parts_of
+from cluster.agents.plans.numbered import enclosing_task, feature_of, is_step, numbered_item, parts_of
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
 from cluster.agents.policy.plan import Note, Plan, PlanError, PlanFormat
 from cluster.agents.policy.text import short_line
@@ -85,15 +85,16 @@ class _Numbers:
 
 
 def _tasks(document: Document, notes: list[Note]) -> dict[Checkbox, re.Match[str] | None]:
-    """The checkboxes that are tasks. One without a number must stand in a phase or among numbered ones."""
+    """The checkboxes that are tasks. One without a number needs a mark, a phase or numbered neighbours."""
     heads = {box: _HEAD.match(box.paragraph) for box in document.checkboxes}
     sections = {box.headings[-1].line if box.headings else 0 for box, head in heads.items() if head}
     tasks = dict[Checkbox, re.Match[str] | None]()
     for box, head in heads.items():
-        is_among_tasks = (box.headings[-1].line if box.headings else 0) in sections or phase_of(box)
-        if head or (is_among_tasks and not enclosing_task(box, tasks)):
+        if not head and is_step(box, tasks, document.name, notes):
+            continue
+        if (box.headings[-1].line if box.headings else 0) in sections or phase_of(box) or "{#" in box.paragraph:
             tasks[box] = head
-        elif box.symbol == " " and not enclosing_task(box, tasks):
+        elif box.symbol == " ":
             text = f"{short_line(box.paragraph, 60)!r} is left out: it is in no phase, and has no number such as T001"
             notes.append(Note(document.name, box.line, text))
     return tasks

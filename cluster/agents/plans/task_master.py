@@ -18,20 +18,22 @@ _IGNORED = "parentId parentTaskId complexity recommendedSubtasks expansionPrompt
 
 
 def tags_of(top: Record) -> dict[str, Record]:
-    """The tags of a file. There are none if it is not Task Master's."""
+    """The tags of a file, the default one first. There are none if it is not Task Master's."""
     tags = {name: each for name, each in top.fields.items() if isinstance(each, Record) and "tasks" in each.fields}
-    return {_DEFAULT_TAG: top, **tags} if isinstance(top.fields.get("tasks"), list) else tags
+    if isinstance(top.fields.get("tasks"), list):
+        tags.setdefault(_DEFAULT_TAG, top)
+    return dict(sorted(tags.items(), key=lambda tag: tag[0] != _DEFAULT_TAG))
 
 
 def read_task_master(top: Record) -> Plan:
-    """All tags are read. A task that was copied to another tag, with its number and title, is one task."""
+    """All tags are read. A task that was copied to another tag, with its number, title and subtasks, is one task."""
     drafts, notes, records = list[Draft](), list[Note](), list[Record]()
-    first_tags: dict[tuple[str, str], str] = {}
-    for position, (tag, content) in enumerate(tags_of(top).items()):
+    first_tags: dict[tuple[tuple[str, str], ...], str] = {}
+    for tag, content in tags_of(top).items():
         tasks = content.records("tasks")
-        if tasks and position and drafts:
+        if tasks and drafts:
             notes.append(content.note(f"the tasks of the tag {tag[:40]!r} are read too, and wait for no other tag"))
-        owners = [first_tags.setdefault((task.required("id"), task.required("title")), tag) for task in tasks]
+        owners = [first_tags.setdefault(_outline(task), tag) for task in tasks]
         prefixes = {task.required("id"): task_id(owner) for task, owner in zip(tasks, owners, strict=True)}
         for task, owner in zip(tasks, owners, strict=True):
             if owner == tag:
@@ -41,6 +43,10 @@ def read_task_master(top: Record) -> Plan:
                 notes.append(task.note(f"this task is left out, because the tag {owner[:40]!r} has it too"))
     check_distinct([draft.item for draft in drafts])
     return ordered_plan(top.file, PlanFormat.TASK_MASTER, drafts, notes + unread_fields(records, _IGNORED))
+
+
+def _outline(task: Record) -> tuple[tuple[str, str], ...]:
+    return tuple((each.required("id"), each.required("title")) for each in (task, *task.records("subtasks")))
 
 
 def _drafts(task: Record, tag: str, prefixes: Mapping[str, str], notes: list[Note]) -> Iterator[Draft]:
