@@ -18,6 +18,7 @@ import tempfile
 from pathlib import Path
 
 from chaos.live import LiveCluster, free_base_port
+from cluster.agents.receipts.registry import register
 from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE
 from cluster.runtime.clock import SystemClock
@@ -25,7 +26,7 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
-from swoosh.state import AnsweredQuestion, Budget, Choice, LineComment, ProposedTask, Usage
+from swoosh.state import AnsweredQuestion, Budget, Choice, Identity, LineComment, ProposedTask, Usage
 
 FORMAT = 3
 WORK, MERGED, TREE, FOREIGN = (digit * 40 for digit in "1234")
@@ -138,6 +139,15 @@ async def fill_plans(board: Board) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def add_follow_up(admin: Client, endpoints: list[str]) -> None:
+    """A task that an agent has added."""
+    key = Key.generate()
+    await register(admin, key.principal, Identity("ada", ("agent",), ("atlas",)), admin.propose)
+    async with Client(endpoints, key=key) as client:
+        added = await Board(client, "atlas").add([{"id": "follow-up", "title": "A task that an agent has added"}])
+    assert isinstance(added, Accepted), added
+
+
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "cluster"
@@ -150,6 +160,7 @@ async def main(target: Path) -> None:
             await fill_attempts(Board(client, "atlas"))
             await fill_queue(Board(client, "atlas"))
             await fill_plans(Board(client, "atlas"))
+            await add_follow_up(client, cluster.endpoints)
             await fill_steering(Board(client, "atlas"))
             state = await client.state("atlas")
         assert cluster.stop("node-1") == 0 and state is not None
