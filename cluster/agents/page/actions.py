@@ -193,7 +193,7 @@ class Answer(Action, frozen=True):
 
     def done(self) -> Done:
         who = "the agents of all tasks get" if self.for_all else "the next attempt gets"
-        return Done(f"{self.task} is open again; {who} your answer.", self.task)
+        return Done(f"{self.task} is answered; {who} your answer.", self.task)
 
 
 class AnswerRequest(Action, frozen=True):
