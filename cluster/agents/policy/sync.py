@@ -432,12 +432,12 @@ def _unfinished(board: Mapping[str, BoardTask]) -> int:
 def _refuse_secrets(items: Sequence[PlanItem]) -> None:
     """A request with a secret would quarantine the project, and so stop all agents."""
 
-    def secrets(some: Sequence[PlanItem]) -> list[str]:
+    def broken_rules(some: Sequence[PlanItem]) -> list[str]:
         lines = (line for item in some for line in (item.title, item.text, item.phase, *item.labels, *item.files))
         return [finding.rule for finding in quarantining(scanner().scan("\n".join(lines)))]
 
-    for item in items if secrets(items) else ():
-        for rule in secrets([item]):
+    for item in items if broken_rules(items) else ():
+        for rule in broken_rules([item]):
             raise PlanError(item.file, item.line, f"{item.id[:20]} seems to contain a secret ({rule}); take it out")
 
 
