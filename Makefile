@@ -207,6 +207,10 @@ bench-core: $(STAMP) ## How many transitions a second the pure core decides, wit
 bench: $(STAMP) ## Throughput, latency and CPU time of three real nodes, beside Restate and etcd if installed (QUICK=1)
 	@$(BIN)/python -m chaos bench $(if $(QUICK),--rounds 1 --seconds 1)
 
+.PHONY: bench-page
+bench-page: $(STAMP) ## How soon the page shows a change, and a large board, diff or transcript; needs Chromium
+	@$(BIN)/python -m chaos page
+
 .PHONY: bench-pages
 bench-pages: $(STAMP) ## What a node loses while 50 people look at its page
 	@$(BIN)/python -m chaos pages
@@ -232,6 +236,10 @@ bench-workspaces: $(STAMP) ## The time from a claim to the start of the agent's 
 .PHONY: bench-agents
 bench-agents: $(STAMP) ## Check runs and CPU time for a merged task, and tasks an hour beside a serial queue (ROWS=)
 	@$(BIN)/python -m chaos agents $(if $(ROWS),--row $(ROWS))
+
+.PHONY: bench-scheduling
+bench-scheduling: $(STAMP) ## How soon simulated agents finish random graphs of tasks, and the conflicts that hints avoid
+	@$(BIN)/python -m chaos.bench.scheduling
 
 .PHONY: docs
 docs: $(STAMP) ## Write the generated pages anew (steps, keys, facts, codes, settings, limits, metrics, openapi.json)

@@ -96,9 +96,15 @@ async def _plans(options: Options, directory: Path) -> Ending:
 
 
 async def _screenshots(options: Options, directory: Path) -> Ending:
-    from chaos.demo import screenshots  # only this needs Playwright
+    from chaos.demo import screenshots  # it needs Playwright
 
     return await screenshots.conduct(options.into, directory)
+
+
+async def _page(options: Options, directory: Path) -> Ending:
+    from chaos.bench import page_speed  # it needs Playwright
+
+    return await page_speed.conduct(options.rounds, directory)
 
 
 async def _judge(options: Options, directory: Path) -> Ending:
@@ -187,6 +193,8 @@ def _parser() -> argparse.ArgumentParser:
     option = add("bench", lambda o, d: compare.conduct(o.rounds, o.seconds, d), "speed beside Restate and etcd")
     option("--rounds", type=int, default=3, help="the medians of so many rounds are reported")
     option("--seconds", type=float, default=5.0, help="length of one measurement")
+    option = add("page", _page, "how soon does the page show a change, or something large?")
+    option("--rounds", type=at_least_one, default=5, help="the medians of so many rounds are reported")
     option = add("pages", lambda o, d: pages.conduct(o.pages, o.rounds, o.seconds, d), "what do open pages cost?")
     option("--pages", type=int, default=50)
     option("--rounds", type=int, default=7, help="pairs of measurements; the median loss is reported")

@@ -1,7 +1,7 @@
 """Open pages as a node sees them: the requests that cluster/http/static sends, without a browser.
 
-They run in a process of their own, so that the program that makes the load does not read them too. Every fifth page
-shows a project, each another one; the others show the cluster.
+They run in a process of their own, so that the program that makes the load does not read them too. Of five pages, one
+shows a project's board, one its statechart, and three the cluster.
 """
 
 from __future__ import annotations
@@ -10,27 +10,50 @@ import asyncio
 import multiprocessing
 import re
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
 from multiprocessing.synchronize import Event
 
 import uvloop
 
 from chaos.bench.connection import Connection
 
-VIEW_SECONDS = 6.0
+VIEW_SECONDS = 5.0
 """How often a page reads again what changes all the time."""
+GAP_SECONDS, POLL_SECONDS = 0.2, 3.0
+"""The board is read after each step of its project, but not more often than the first and not less than the second."""
 START_SECONDS = 30.0
 HEADERS = "Cache-Control: max-age=1\r\n"
 LOCAL = "consistency=local&max_staleness=1000000000&min_index={heard}"
-CLUSTER = (f"/projects?after=&limit=50&search=&{LOCAL}", "/rejections?limit=6&everywhere=true")
-PROJECT = (
-    f"/next-steps?project={{project}}&{LOCAL}",
-    f"/state?project={{project}}&{LOCAL}&projection=Meta,Lifecycle,Council,Pause,Recovery,Policy",
-    f"/tasks?project={{project}}&{LOCAL}&limit=20",
-    f"/windows?project={{project}}&{LOCAL}",
-    f"/wal?project={{project}}&{LOCAL}&limit=8",
-    "/rejections?project={project}&limit=5&everywhere=true",
+BOARD = f"/view/board?project={{project}}&limit=8&more=needs:100,DROPPED:0&{LOCAL}"
+
+
+@dataclass(frozen=True)
+class View:
+    """What a view asks. ``watched`` is the query of its event stream, and ``paths`` are read every few seconds."""
+
+    watched: str
+    paths: Sequence[str]
+    has_board: bool = False
+
+
+_CLUSTER = View(
+    "project=*&newest=10", (f"/projects?after=&limit=50&search=&{LOCAL}", "/rejections?limit=6&everywhere=true")
 )
+_STATECHART = View(
+    "project={project}&newest=1",
+    (
+        "/members",
+        f"/view/board?project={{project}}&limit=0&more=needs:100&{LOCAL}",
+        f"/next-steps?project={{project}}&{LOCAL}",
+        f"/state?project={{project}}&{LOCAL}&projection=Meta,Lifecycle,Council,Pause,Recovery,Policy",
+        f"/tasks?project={{project}}&{LOCAL}&limit=280&each=40",
+        f"/windows?project={{project}}&{LOCAL}",
+        f"/wal?project={{project}}&{LOCAL}&limit=8",
+        "/rejections?project={project}&limit=50&everywhere=true",
+    ),
+)
+VIEWS = (View("project={project}", ("/members",), has_board=True), _STATECHART, _CLUSTER, _CLUSTER, _CLUSTER)
 _INDEX = re.compile(rb"\nid: (\d+)\.")
 
 
@@ -56,38 +79,56 @@ def _open(address: str, projects: Sequence[str], pages: int, ready: Event) -> No
     async def run() -> None:
         async with asyncio.TaskGroup() as group:
             for number in range(pages):
-                views = CLUSTER if number % 5 else PROJECT
-                group.create_task(_look(address, views, projects[number % len(projects)]))
+                group.create_task(_look(address, VIEWS[number % len(VIEWS)], projects[number % len(projects)]))
                 await asyncio.sleep(VIEW_SECONDS / pages)
             ready.set()
 
     uvloop.run(run())
 
 
-async def _look(address: str, views: Sequence[str], project: str) -> None:
-    """One page: an event stream, which also tells of the members, and what it reads besides."""
-    stream, connection = await Stream.open(address), await Connection.open(address)
-    while True:
-        for path in views:
-            answer = await connection.ask("GET", path.format(project=project, heard=stream.heard), headers=HEADERS)
-            if answer.status != 200:
-                raise RuntimeError(f"{path}: {answer}")
-        await asyncio.sleep(VIEW_SECONDS)
+async def _look(address: str, view: View, project: str) -> None:
+    """One page: its event stream, and what it reads besides."""
+    stream = await Stream.open(address, view.watched.format(project=project))
+
+    async def read(connection: Connection, path: str) -> None:
+        headers = "" if path.startswith("/view/") else HEADERS
+        answer = await connection.ask("GET", path.format(project=project, heard=stream.heard), headers=headers)
+        if answer.status != 200:
+            raise RuntimeError(f"{path}: {answer}")
+
+    async def follow_board(connection: Connection) -> None:
+        while True:
+            stream.changed.clear()
+            await asyncio.gather(read(connection, BOARD), asyncio.sleep(GAP_SECONDS))
+            with suppress(TimeoutError):
+                await asyncio.wait_for(stream.changed.wait(), POLL_SECONDS)
+
+    async with asyncio.TaskGroup() as group:
+        if view.has_board:
+            group.create_task(follow_board(await Connection.open(address)))
+        connection = await Connection.open(address)
+        while True:
+            for path in view.paths:
+                await read(connection, path)
+            await asyncio.sleep(VIEW_SECONDS)
 
 
 class Stream(asyncio.Protocol):
-    """The event stream of a page. `heard` is the newest log entry that it told of."""
+    """The event stream of a page. ``heard`` is the newest log entry that it told of; each one sets ``changed``."""
 
-    heard = 0
+    def __init__(self) -> None:
+        self.heard, self.changed = 0, asyncio.Event()
 
     @classmethod
-    async def open(cls, address: str) -> Stream:
-        """Connect and ask for the newest events of all projects."""
+    async def open(cls, address: str, query: str) -> Stream:
+        """Connect, and ask for the events that the query names."""
         host, _, port = address.rpartition(":")
         transport, stream = await asyncio.get_running_loop().create_connection(cls, host, int(port))
-        path = f"/watch?project=*&newest=10&{LOCAL.format(heard=0)}"
-        transport.write(f"GET {path} HTTP/1.1\r\nHost: {address}\r\n{HEADERS}\r\n".encode())
+        path = f"/watch?{query}&{LOCAL.format(heard=0)}"
+        transport.write(f"GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n".encode())
         return stream
 
     def data_received(self, data: bytes) -> None:
-        self.heard = max(self.heard, *map(int, _INDEX.findall(data)), 0)
+        if indexes := _INDEX.findall(data):
+            self.heard = max(self.heard, *map(int, indexes))
+            self.changed.set()

@@ -1,0 +1,245 @@
+"""``make bench-page``: how soon the page of `swoosh up` shows a change, and the first screen of something large.
+
+A large and a tiny project each have a real `swoosh up`, and Chromium visits them in turns. A time ends when the browser
+has drawn the frame that shows the text. The run fails if the median of a large case misses its goal.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+
+import msgspec
+from playwright.async_api import Browser, Page, async_playwright
+
+from chaos.bench.agents_project import PATIENCE_SECONDS, Project, task
+from chaos.demo.screenshots import HEIGHT, WIDTH
+from chaos.live.browser import launch
+from chaos.live.programs import git, require
+from chaos.output import Ending, Teller, append
+from cluster.agents.git.branches import task_branch
+from cluster.agents.git.command import AGENTS_AT
+from cluster.agents.home import Home, home_of
+from cluster.agents.page.address import page_url, stored_port, token_of
+from cluster.agents.transcripts import files
+from swoosh.client import Accepted, Board, Outcome
+
+CHANGE_GOAL, LOAD_GOAL = 0.5, 2.0
+CHANGES_PER_ROUND = 2
+PAUSE_SECONDS = 0.43
+"""Between two changes. It is no divisor of the page's own intervals, so changes meet them at different moments."""
+AUTHOR, CLAIMED, TALKING = "author", "claimed", "talking"
+_TALK = f'while echo "printed at $(date +%s%3N)."; do sleep {PAUSE_SECONDS}; done'
+_TIMES_SHOWN = r"document.querySelector('[role=log]').textContent.match(/(?<=printed at )\d+/g)"
+_WHEN_DRAWN = """async ([selector, pattern, patience]) => {
+  const frame = () => new Promise(requestAnimationFrame);
+  for (const due = Date.now() + patience; Date.now() < due; await frame()) {
+    const found = [...document.querySelectorAll(selector)].map((each) => each.textContent.match(pattern)).find(Boolean);
+    if (found) return frame().then(() => [Date.now(), found[0], performance.timeOrigin]);
+  }
+  throw new Error(`${selector} has not shown ${pattern}`);
+}"""
+
+
+@dataclass(frozen=True)
+class Size:
+    """How much a project has. Each diff has ``lines`` lines, in one file or in ``files`` files."""
+
+    tasks: int
+    lines: int
+    files: int
+    transcript_bytes: int
+
+
+LARGE = Size(tasks=10_000, lines=5_000, files=250, transcript_bytes=50_000_000)
+TINY = Size(tasks=20, lines=10, files=2, transcript_bytes=5_000)
+
+
+class Row(msgspec.Struct, frozen=True):
+    """Seconds in the large project, and for the same view of the tiny one."""
+
+    title: str
+    goal: float
+    large: list[float]
+    tiny: list[float]
+
+    @property
+    def holds(self) -> bool:
+        """Whether the large project reaches the goal."""
+        return median(self.large) <= self.goal
+
+
+@dataclass(frozen=True)
+class Drawn:
+    """A text on the screen. Both times are seconds since 1970."""
+
+    text: str
+    at: float
+    navigated_at: float
+
+
+class Site:
+    """A project with its `swoosh up`, and a browser to look at its page. ``board`` signs as an agent."""
+
+    def __init__(self, project: Project, home: Home, board: Board, browser: Browser) -> None:
+        self._project, self._home, self._board, self._browser = project, home, board, browser
+
+    async def fill(self, size: Size, rounds: int) -> None:
+        """Add the tasks, the transcript, and new diffs for each round, so that the server has none of them cached."""
+        others = len((CLAIMED, TALKING)) + 2 * rounds
+        waiting = (task(f"task-{number}", CLAIMED) for number in range(size.tasks - others))
+        await self._project.add([task(CLAIMED), *waiting])
+        self._require(await self._board.claim(CLAIMED, agent=AUTHOR, seconds=PATIENCE_SECONDS))
+        _write_transcript(files.path_of(self._home.folder / "logs", files.name_of(CLAIMED, 1)), size.transcript_bytes)
+        for number in range(rounds):
+            for name, count in ((f"one-{number}", 1), (f"many-{number}", size.files)):
+                await self._submit(
+                    name, {f"src/part_{n:03}.py": _code(name, size.lines // count) for n in range(count)}
+                )
+
+    async def _submit(self, name: str, contents: Mapping[str, str]) -> None:
+        branch = task_branch(name)
+        head = (
+            f"commit refs/heads/{branch}\ncommitter {AUTHOR} <{AUTHOR}{AGENTS_AT}> now\ndata 0\nfrom refs/heads/main\n"
+        )
+        added = "".join(f"M 644 inline {path}\ndata <<END\n{text}END\n" for path, text in contents.items())
+        git(self._project.top, "fast-import", "--quiet", "--date-format=now", send=(head + added).encode())
+        commit = git(self._project.top, "rev-parse", branch).decode().strip()
+        await self._project.add([task(name)])
+        self._require(await self._board.claim(name, agent=AUTHOR, seconds=PATIENCE_SECONDS))
+        self._require(await self._board.done(name, commit=commit, branch=branch))
+
+    def _require(self, outcome: Outcome) -> None:
+        if not isinstance(outcome, Accepted):
+            raise self._project.trouble(f"the board has not taken a step: {outcome}")
+
+    @asynccontextmanager
+    async def _tab(self, route: str) -> AsyncIterator[Page]:
+        """A tab in a new browser profile, which has nothing cached and no open connection."""
+        url = page_url(stored_port(self._home) or 0, token_of(self._home), f"/{self._board.project}{route}")
+        async with await self._browser.new_context(viewport={"width": WIDTH, "height": HEIGHT}) as context:
+            page = await context.new_page()
+            await page.goto(url, wait_until="commit")
+            yield page
+
+    async def first_screen(self, route: str, selector: str, pattern: str) -> float:
+        """Seconds from the start of a navigation until an element shows a text."""
+        async with self._tab(route) as page:
+            drawn = await _drawn(page, selector, pattern)
+        return drawn.at - drawn.navigated_at
+
+    async def steps(self, count: int) -> list[float]:
+        """For each of some steps, the seconds from sending it until the board shows it."""
+        seconds = []
+        async with self._tab("") as page:
+            await _drawn(page, ".board-card", CLAIMED)
+            for number in range(count):
+                await asyncio.sleep(PAUSE_SECONDS)
+                shown = asyncio.create_task(_drawn(page, ".board-card", note := f"Step {number} is taken"))
+                sent_at = time.time()
+                self._require(await self._board.renew(CLAIMED, seconds=PATIENCE_SECONDS, note=note))
+                seconds.append((await shown).at - sent_at)
+        return seconds
+
+    async def printed_lines(self, count: int) -> list[float]:
+        """Start an agent that prints the time again and again. For each line, the seconds until the page shows it."""
+        await self._project.add([task(TALKING)])
+        agent = self._project.agents(1, _TALK)
+        async with self._tab(f"/tasks/{TALKING}/attempts") as page:
+            await _drawn(page, "[role=log]", "printed at")
+            seconds = []
+            for _ in range(count):
+                seen = "|".join(f"printed at {each}" for each in await page.evaluate(_TIMES_SHOWN))
+                drawn = await _drawn(page, "[role=log]", rf"(?!{seen})printed at \d+")
+                seconds.append(drawn.at - int(drawn.text.split()[-1]) / 1000)
+        agent.stop()
+        return seconds
+
+
+async def _drawn(page: Page, selector: str, pattern: str) -> Drawn:
+    at_ms, text, navigated_ms = await page.evaluate(_WHEN_DRAWN, [selector, pattern, 60_000])
+    return Drawn(text, at_ms / 1000, navigated_ms / 1000)
+
+
+def _code(name: str, lines: int) -> str:
+    return "".join(f'value_{number} = compute("{name}", {number}, limit=None)  # a remark\n' for number in range(lines))
+
+
+def _write_transcript(output: Path, size: int) -> None:
+    entries = (
+        {"kind": "message", "text": "The test fails, so I change `parse` and run it **again**."},
+        {"kind": "result", "text": "tests/test_parser.py::test_empty_line PASSED\n" * 20},
+    )
+    pair = b"".join(msgspec.json.encode(entry) + b"\n" for entry in entries)
+    output.parent.mkdir(exist_ok=True)
+    output.touch()
+    files.entries_beside(output).write_bytes(pair * (size // len(pair) + 1) + b'{"kind":"message","text":"The end."}\n')
+
+
+@asynccontextmanager
+async def _site(folder: Path, size: Size, rounds: int, browser: Browser) -> AsyncIterator[Site]:
+    with Project(folder) as project:
+        project.up("", 1)
+        async with project.board(AUTHOR) as board:
+            site = Site(project, await home_of(project.top), board, browser)
+            await site.fill(size, rounds)
+            yield site
+
+
+_FIRST_SCREENS = (
+    (f"a board of {LARGE.tasks:,} tasks", "", ".board-card", "Write"),
+    (f"a diff of {LARGE.lines:,} lines in one file", "/tasks/one-{}/changes", ".diff-line", "compute"),
+    (f"a diff of {LARGE.lines:,} lines in {LARGE.files} files", "/tasks/many-{}/changes", ".diff-line", "compute"),
+    (f"a transcript of {LARGE.transcript_bytes // 10**6} MB", f"/tasks/{CLAIMED}/attempts", "[role=log]", "The end"),
+)
+
+
+async def _measure(large: Site, tiny: Site, rounds: int, teller: Teller) -> list[Row]:
+    rows = []
+    for what, route, selector, pattern in _FIRST_SCREENS:
+        teller.tell(what)
+        row = Row(f"first screen of {what}", LOAD_GOAL, [], [])
+        for number in range(rounds):
+            for site, seconds in ((tiny, row.tiny), (large, row.large)):
+                seconds.append(await site.first_screen(route.format(number), selector, pattern))
+        rows.append(row)
+    for what, measure in (("a step", Site.steps), ("a line that an agent prints", Site.printed_lines)):
+        teller.tell(what)
+        count = rounds * CHANGES_PER_ROUND
+        rows.append(
+            Row(f"from {what} to the screen", CHANGE_GOAL, await measure(large, count), await measure(tiny, count))
+        )
+    return rows
+
+
+async def conduct(rounds: int, directory: Path) -> Ending:
+    """Measure, and print the table."""
+    require("chromium")
+    teller, began = Teller(), time.monotonic()
+    teller.tell("filling the projects")
+    async with (
+        async_playwright() as playwright,
+        await launch(playwright) as browser,
+        _site(directory / "large", LARGE, rounds, browser) as large,
+        _site(directory / "tiny", TINY, rounds, browser) as tiny,
+    ):
+        rows = await _measure(large, tiny, rounds, teller)
+    seconds = round(time.monotonic() - began)
+    append("page", {"rows": rows, "seconds": seconds})
+    print("", *report(rows), "", f"This took {seconds} s on {os.cpu_count()} cores.", sep="\n")
+    return Ending.HELD if all(row.holds for row in rows) else Ending.VIOLATED
+
+
+def report(rows: Sequence[Row]) -> list[str]:
+    """The lines of a Markdown table."""
+    lines = ["| seconds | median | slowest | tiny project | goal | reached |", "|---|--:|--:|--:|--:|---|"]
+    for row in rows:
+        figures = (f"{each:.2f}" for each in (median(row.large), max(row.large), median(row.tiny)))
+        lines.append(f"| {' | '.join((row.title, *figures, f'{row.goal:g}', 'yes' if row.holds else 'NO'))} |")
+    return lines
