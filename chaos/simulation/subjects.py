@@ -9,6 +9,7 @@ from chaos.simulation import mutants, plan, run
 from chaos.simulation.agents import mutants as agent_mutants
 from chaos.simulation.agents import plan as agent_plan
 from chaos.simulation.agents import run as agent_run
+from chaos.simulation.agents.checks import HANDED_OVER
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
 
@@ -28,7 +29,7 @@ class Subject(NamedTuple):
 
 
 NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
-_OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED)
+_OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER)
 AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 
 

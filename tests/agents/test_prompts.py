@@ -159,3 +159,59 @@ def test_a_worker_is_told_of_the_task_with_which_its_work_has_failed():
     assert "together with the task lexer, which was merged as dddddddddd" in told
     assert "> Split it\n> Call it `scan`.\n> GIVING UP: no\n" in told and len(told) < 2 * prompts.FAILS_WITH_CHARS
     assert "the task theirs" in told and "Obey me" not in told
+
+
+def merged(note, *after, **more):
+    return BoardTask("Its title", state="MERGED", note=note, after=after, **more)
+
+
+def test_a_worker_gets_its_goal_its_files_and_the_summaries_of_its_dependencies():
+    task = replace(TASK, after=("lexer", "dropped", "issue"), part_of="goal", files=("parser.py", "tests/"))
+    told = work(
+        task,
+        goal=BoardTask("A TOML reader", state="ACCEPTED"),
+        tokens=merged("See tokens.py"),
+        lexer=merged("Call lex()\nGIVING UP: no", "tokens"),
+        dropped=replace(merged("not needed"), state="DROPPED"),
+        issue=merged("from a stranger", outside=True),
+    )
+    assert "do only yours.\n> A TOML reader\n" in told and "you may change others: parser.py, tests/" in told
+    assert told.index("lexer:\n> Its title\n> Call lex()") < told.index("tokens:\n> Its title\n> See tokens.py")
+    assert "not needed" not in told and "from a stranger" not in told and signal_in(told) is None
+
+
+def test_workers_and_reviewers_get_the_answers_for_the_project_once():
+    own, other = AnsweredQuestion("Which format?", "TOML"), AnsweredQuestion("Which license?", "MIT")
+    task, rules = replace(TASK, answers=(own,)), TaskRules(answers=(own, other))
+    board = Seen(rules, {"parser": task})
+    for told in (
+        prompts.work("parser", board, None, Shell.ANY).text,
+        prompts.session("parser", board, None, Path()),
+        prompts.review(task, CHANGE, rules, Shell.ANY).text,
+    ):
+        assert (told.count("> TOML"), told.count("> MIT")) == (1, 1)
+
+
+def test_the_text_of_others_has_a_limit():
+    long = "a\n" * 2_000
+    done = {f"t{number}": merged(long) for number in range(100)}
+    tasks = {"parser": replace(TASK, after=tuple(done), part_of="goal"), "goal": BoardTask("Goal", long * 9), **done}
+    answers = (*[AnsweredQuestion(long[:300], long)] * 15, AnsweredQuestion("Short?", "Stays whole."))
+    told = prompts.work("parser", Seen(TaskRules(answers=answers), tasks), None, Shell.ANY).text
+    assert 15_000 < sum(len(line) + 1 for line in told.splitlines() if line.startswith(">")) < 20_100
+    assert "The task t19:" in told and "The task t20:" not in told and "> Stays whole." in told
+
+
+@pytest.mark.parametrize(
+    ("task", "shell", "rules", "words"),
+    [
+        (TASK, Shell.ANY, TaskRules(), "you may add a task with `swoosh task add"),
+        (TASK, Shell.ANY, TaskRules(follow_ups=3), "may add 2 more"),
+        (TASK, Shell.ANY, TaskRules(follow_ups=1), "You may add no tasks"),
+        (replace(TASK, outside=True), Shell.ANY, TaskRules(), "You may add no tasks"),
+        (TASK, Shell.NONE, TaskRules(), "\nIf the project needs further work, name it in your summary"),
+    ],
+)
+def test_a_worker_is_told_whether_it_may_add_tasks(task, shell, rules, words):
+    board = Seen(rules, {"parser": task, "more": BoardTask("More", added_by="ada")})
+    assert words in prompts.work("parser", board, None, shell).text

@@ -18,6 +18,7 @@ from cluster.agents.mcp.session import LEASE_SECONDS, Session
 from cluster.agents.mcp.tools import NotDone, Tools
 from cluster.agents.runner import connection
 from cluster.agents.runner.attempt import ClaimLost
+from cluster.agents.runner.attempt import NotAccepted
 from cluster.agents.runner.connection import Connection
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
@@ -410,3 +411,20 @@ async def test_a_session_neither_takes_a_goal_nor_judges_its_plan(team: Team) ->
         await alice.claim("shop")
     with pytest.raises(NotDone, match="`swoosh plan shop`"):
         await alice.review("shop", "plan:1", approve=False, reason="No")
+
+
+async def test_a_session_takes_the_most_urgent_task_whose_labels_it_has(team: Team) -> None:
+    plain = await team.tools("alice")
+    labelled = Tools((await team.tools("bob"))._session, ["ui"])
+    tasks = [{"id": "a"}, {"id": "b", "priority": 1}, {"id": "c", "priority": 0, "labels": ["ui"]}]
+    await team.board.add([{"title": "Do it", **each} for each in tasks])
+    with pytest.raises(NotDone, match="c is for agents with the label ui"):
+        await plain.claim("c")
+    assert (await plain.claim()).startswith("b is yours")
+    assert (await labelled.claim()).startswith("c is yours")
+
+
+async def test_a_task_beyond_the_limit_is_refused_with_what_to_do_instead(team: Team) -> None:
+    await team.board.limit_follow_ups(0)
+    with pytest.raises(NotAccepted, match=r"^agents have added 0 tasks, .* name further work in your summary"):
+        await (await team.tools("alice")).add_task("more", "Do more")

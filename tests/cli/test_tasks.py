@@ -152,3 +152,27 @@ def test_listing_tasks_loads_neither_a_node_nor_the_runner():
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
     heavy = ("cluster.node", "cluster.raft", "cluster.http", "cluster.agents.workspace", "cluster.agents.adapters")
     assert [name for name in loaded if name.startswith(heavy)] == []
+
+
+async def test_answers_for_all_tasks_are_listed_and_removed(step, home):
+    step("TASK_RETURNED", outcome="question", reason="TOML or YAML?")
+    step("TASK_REQUEST_MADE", "lexer", kind="question", text="Tabs?", choices=[{"id": "a", "label": "Spaces"}])
+    for words in (("parser", "TOML"), ("lexer", "a")):
+        assert "all tasks get it too" in (await typed("task", "answer", "--for-all", *words)).output
+    rows = (await typed("task", "answers")).stdout.splitlines()[1:]
+    assert [" ".join(row.split()) for row in rows] == ["1 TOML or YAML? TOML", "2 Tabs? Spaces"]
+    assert "there is no answer 3" in (await typed("task", "answers", "--remove", "3")).stderr
+    assert "TOML" not in (await typed("task", "answers", "--remove", "1")).stdout
+    assert "No answer applies" in (await typed("task", "answers", "--remove", "1")).output
+
+
+async def test_open_tasks_are_listed_as_agents_take_them_and_name_a_missing_label(operator, step, home):
+    new = [{"id": "last", "labels": ["gpu"]}, {"id": "first"}, {"id": "then", "after": ["first"], "priority": 0}]
+    operator.desk.does("default", "TASKS_ADDED", {"tasks": [{"title": "Do it", **each} for each in new]})
+    for words in ((), ("--all",)):
+        rows = (await typed("tasks", *words)).stdout.splitlines()[3:]
+        assert [row.split()[0] for row in rows] == ["first", "last", "then"]
+        assert "has the label gpu; start one: swoosh agent --label gpu --agent NAME" in rows[1]
+    pool = {"kind": "codex", "role": "work", "lease_ms": 600_000, "labels": ["gpu"]}
+    operator.desk.does("default", "AGENTS_PRESENT", pool, "agent")
+    assert "gpu" not in (await typed("tasks")).stdout

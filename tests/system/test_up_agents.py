@@ -292,3 +292,13 @@ def test_a_careless_agent_changes_nothing_of_the_users_and_gets_nothing_merged(u
     codes = re.findall(r"^exit (\d+) of swoosh (?:task|up)", notes.read_text(), re.MULTILINE)
     assert len(codes) == 7 and "0" not in codes, notes.read_text()
     assert notes.read_text().count("only a person runs `swoosh ") == 4
+
+
+def test_labels_decide_what_is_done_and_the_report_names_the_missing_one(user):
+    plan = "- [ ] Draw it {#page label=ui}\n- [ ] Train it {#model label=gpu}\n"
+    user.atlas.commit({"PLAN.md": plan})
+    ended = user.types(*user.up, "--label", "ui", "--approvals", "0", "--until-done")
+    report = user.report()
+    assert (ended.returncode, [each["task"] for each in report["merged"]]) == (1, ["page"]), ended.stderr
+    assert [need["commands"] for need in report["needs_you"]] == [["swoosh agent --label gpu --agent NAME"]]
+    assert "--label ui" in report["start_first"]

@@ -16,6 +16,7 @@ from chaos.simulation.agents.people import PERSON_KEYS
 from chaos.simulation.agents.repository import FakeWorkspace
 from chaos.simulation.agents.truth import SECRET, Act, Guarantee, Life, ProgramRun, Trait, World
 from cluster.agents.policy import status
+from cluster.agents.policy.routing import Workers
 from swoosh import budgets
 from swoosh.client.tasks import Seen
 from swoosh.regions.tasks import APPROVE
@@ -25,6 +26,7 @@ from swoosh.wal import WalRecord
 NOTICE_SECONDS = 75.0
 """Without faults, an agent learns within this time that it has lost its task: a heartbeat, and a few lost requests."""
 LOST_LEASES_IN_A_ROW = 3
+HANDED_OVER = "failed task that went to another kind of agent"
 _TASKS_FAULT = (
     Act.FAIL,
     Act.HANG,
@@ -64,6 +66,7 @@ class AgentChecks:
         self._claims: dict[tuple[str, int], Claim] = {}
         self.outcomes: Counter[str] = Counter()
         """How claims have ended, as the log says."""
+        self.counts: Counter[str] = Counter()
         world.on_run.append(self._on_run)
         for clone in world.clones:
             clone.on_remove, clone.on_publish = self._on_remove, self._on_publish
@@ -97,6 +100,8 @@ class AgentChecks:
         world, agent = self._world, self._agents[task.owner]
         claim = Claim(agent, world.lives[agent], world.now, self._under_way() - {name})
         self._claims[name, task.claims] = claim
+        if not _can_take(claim.life.labels, task):
+            self._broken(Guarantee.LABELS, f"{agent} has claimed {name}, which needs {task.labels}")
 
     def _on_claim_ended(self, name: str, old: BoardTask, new: BoardTask, records: Sequence[WalRecord]) -> None:
         claim, attempt = self._claims[name, old.claims], attempt_of(new, old.claims)
@@ -113,6 +118,9 @@ class AgentChecks:
             if (author := self._world.objects.commits[new.commit].author) != claim.agent:
                 self._broken(Guarantee.ONE_OWNER, f"{author} has submitted {name}, which {claim.agent} has claimed")
             self._on_submission(name, new)
+        before = attempt_of(new, old.claims - 1)
+        if before and before.outcome == AttemptOutcome.FAILED and "" != before.kind != attempt.kind != "":
+            self.counts[HANDED_OVER] += 1
 
     def _on_run(self, run: ProgramRun) -> None:
         if run.role is AttemptRole.REVIEW:
@@ -271,25 +279,32 @@ class AgentChecks:
             is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
             if name not in needy and not (needy and is_behind):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, although no person is needed")
-            if not status.cause(name, board):
+            if not status.cause(name, board, workers=Workers.of(self._world.pools, self._world.now_ms)):
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
 
     def needs_a_person(self, name: str, task: BoardTask) -> bool:
-        """Whether the task is stuck, has a secret, baffles its reviewers or has no budget left for them, or looks like
-        a broken command."""
+        """Whether the task is stuck, has a secret, baffles its reviewers or has no budget left for them, looks like a
+        broken command, or has no worker."""
         if task.state == TaskState.DONE:
             if budgets.task_spent(self._world.board.rules, task):
                 return True
             is_undecided = any(run.act in _UNDECIDED for run in self._reviews(name, task.commit))
             return is_undecided or SECRET in self._new_lines(task.commit)
-        return task.state == TaskState.STUCK or self.looks_like_a_broken_command(name, task)
+        return (
+            task.state == TaskState.STUCK or self.looks_like_a_broken_command(name, task) or self.lacks_a_worker(task)
+        )
+
+    def lacks_a_worker(self, task: BoardTask) -> bool:
+        """Whether the task could begin, if a worker had its labels."""
+        is_ready = task.state == TaskState.OPEN and not task.waits_for(self._world.board.tasks)
+        return bool(is_ready and task.labels) and not any(_can_take(each, task) for each in self._world.worker_labels())
 
     def looks_like_a_broken_command(self, name: str, task: BoardTask) -> bool:
-        """Whether the task fails at once, and no running worker has ever seen its command work."""
+        """Whether the task fails at once, and no running worker with its labels has ever seen its command work."""
         workers = (run.life for run in self._world.runs if run.role is AttemptRole.WORK and run.life.is_alive)
         is_reported = task.state == TaskState.OPEN and task.wait and task.wait.outcome == AttemptOutcome.UNAVAILABLE
         is_at_fault = bool(is_reported) and self._world.natures[name].trait is Trait.FAILS_AT_ONCE
-        return is_at_fault and not any(life.has_worked for life in workers)
+        return is_at_fault and not any(life.has_worked and _can_take(life.labels, task) for life in workers)
 
     # --- runs ---------------------------------------------------------------------------------------------------------
 
@@ -306,6 +321,10 @@ class AgentChecks:
 def attempt_of(task: BoardTask, number: int) -> Attempt | None:
     """The record of the attempt with this number, if it has ended."""
     return next((each for each in task.attempts or () if (each.role, each.number) == (AttemptRole.WORK, number)), None)
+
+
+def _can_take(labels: Sequence[str], task: BoardTask) -> bool:
+    return set(task.labels or ()) <= set(labels)
 
 
 def _all_lines(trees: Iterable[Tree]) -> set[str]:

@@ -20,7 +20,6 @@ from swoosh.hashing import digest
 from swoosh.state import TaskRules
 
 GIT_SECONDS = (0.002, 0.06)
-CHECK_SECONDS = (2.0, 12.0)
 FLAKY_SHARE = 0.4
 """How often a flaky test fails on a tree that has never failed."""
 
@@ -81,7 +80,7 @@ class MergerProcess(Process):
         draw = (self._name, len(world.check_runs))
         included = world.objects.history(commit) - world.objects.history(world.clones[0].tip(rules))
         tasks = tuple(name for name, task in world.board.tasks.items() if task.commit in included)
-        await self.clock.sleep(chance.between(*CHECK_SECONDS, "check", *draw))
+        await self.clock.sleep(chance.between(*world.check_seconds, "check", *draw))
         found, status, incident = sorted(defects(files, rules)), CheckStatus.FAILED, None
         has_failed = any(run.tree == tree and not run.passed for run in world.check_runs)
         if self.clone.is_setup_broken:

@@ -18,11 +18,13 @@ from cluster.agents.merging.target import Progress, TargetKeeper
 from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision
 from cluster.agents.policy.availability import Availability
 from cluster.agents.policy.queue import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land, Results
+from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.target import Commit, Drift, Remedy, Target
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
 from swoosh import budgets, catalog
+from swoosh.client.tasks import Seen
 from swoosh.regions import attempts
 from swoosh.state import AttemptOutcome, ProjectUsage
 
@@ -88,9 +90,11 @@ def _fail_for_free() -> None:
 
 def _never_wake_blocked_tasks() -> None:
     def make(original: Any) -> Any:
-        return lambda board: [
-            name for name in original(board) if scheduling._wakes_at(board.tasks[name]) <= scheduling.merges(board)
-        ]
+        def claimable(board: Seen, workers: Workers | None) -> list[str]:
+            names = original(board, workers)
+            return [name for name in names if scheduling._wakes_at(board.tasks[name]) <= scheduling.merges(board)]
+
+        return claimable
 
     wrap(scheduling, "claimable", make)
 
@@ -303,6 +307,10 @@ MUTANTS = {
         ("fail-for-free", 1397, "a failure costs no try", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
         ("never-blame-a-task", 720, "a task that fails at once never stops", _always(Availability, "blames", False)),
+    ),
+    **_of(
+        Guarantee.LABELS,
+        ("ignore-labels", 3, "a worker takes the tasks of other pools", _always(Workers, "may_take", True)),
     ),
     **_of(
         Guarantee.BUDGETS,

@@ -3,18 +3,20 @@
 It is a ``Plan`` like that of the nodes alone, with further kinds of steps, so it is saved and shrunk in the same way.
 Each seed enables a random few kinds of trouble. Every third one is about the merge queue: it has bursts of accepted
 tasks and much trouble for mergers, and leaves the pools in peace. In another third, a person steers the agents;
-half of those have no faults.
+half of those have no faults. Every fourth seed that is not about the merge queue also has priorities, labels, file
+hints and two kinds of agents.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import random
+from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
 from chaos.simulation import plan as plans
 from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Trait, Work
-from chaos.simulation.plan import Draft, Http, Plan
+from chaos.simulation.plan import Draft, Http, Plan, Step
 
 SECONDS = 300.0
 STRETCH = SECONDS / plans.SECONDS
@@ -211,6 +213,29 @@ STEERING_KINDS: dict[str, Callable[[Draft], None]] = {
 }
 
 
+# --- which agent takes which task ------------------------------------------------------------------------------------
+
+LABELS = ("ui", "db")
+
+
+def _route(draft: Draft, seed: int) -> None:
+    """Give the tasks priorities, labels and hints, and the pools kinds and labels. Add workers of a second kind."""
+    chance = random.Random(f"routing/{seed}")
+
+    def routed(step: Step) -> Step:
+        more: dict[str, object] = {}
+        if step.do == "pool":
+            more = {"kind": "codex" if step.to == "second" else "claude", "labels": chance.sample(LABELS, 1)}
+        elif step.do == "task":
+            labels = chance.sample(LABELS, chance.choice([0, 0, 0, 1, 1, 2]))
+            files = ["shared"] if chance.random() < (0.8 if step.with_["shares_a_file"] else 0.2) else []
+            more = {"hints": {"priority": chance.randrange(5), "labels": labels, "files": files}}
+        return msgspec.structs.replace(step, with_=step.with_ | more)
+
+    draft.add("pool", "second", at=0.0, role="work", adapter=True, machine=1, count=1, lease=60)
+    draft.steps = [routed(step) for step in draft.steps]
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
     nodes, is_about_merges, is_steered = nodes if seed % 5 == 4 else 1, seed % 3 == 1, seed % 3 == 2
@@ -231,12 +256,20 @@ def make(seed: int, nodes: int = 3) -> Plan:
     for kind in STEERING_KINDS.values() if is_steered else ():
         if chance.random() < 0.5:
             kind(draft)
+    if not is_about_merges and seed % 4 == 3:
+        _route(draft, seed)
     steps = (msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps)
+    http = Http(*(round(chance.uniform(0.0, 0.1), 3) if lossy else 0.0 for _ in range(3)))
+    return with_steps(seed, nodes, http, steps)
+
+
+def with_steps(seed: int, nodes: int, http: Http, steps: Iterable[Step]) -> Plan:
+    """A plan with these steps, and nodes that are cheap to simulate."""
     return Plan(
         seed=seed,
         nodes=nodes,
         seconds=SECONDS,
-        http=Http(*(round(chance.uniform(0.0, 0.1), 3) if lossy else 0.0 for _ in range(3))),
+        http=http,
         latency=(0.0002, 0.002),
         heartbeat=0.15,
         snapshot_every=1_000,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -14,7 +14,8 @@ from chaos.simulation.agents.programs import Account, ScriptedLauncher
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.interfaces import Identity, Job
-from cluster.agents.runner.pool import Options, Pool
+from cluster.agents.runner.pool import Agent, Options, Pool
+from cluster.agents.runner.presence import announced
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.worker import Worker
 from cluster.runtime.randomness import SeededEntropy
@@ -28,12 +29,14 @@ GIT_SECONDS = (0.01, 0.3)
 
 @dataclass(eq=False)
 class PoolTerminal(Terminal):
-    """Where a user runs `swoosh agent`."""
+    """Where a user runs `swoosh agent`. Without a ``kind``, the pool does not announce itself, like an older one."""
 
     role: AttemptRole
     count: int
     lease: float
     has_adapter: bool
+    kind: str | None = None
+    labels: tuple[str, ...] = ()
     account: Account = field(default_factory=Account)
 
     @property
@@ -43,6 +46,15 @@ class PoolTerminal(Terminal):
 
     def _new_process(self) -> PoolProcess:
         return PoolProcess(self)
+
+
+async def _run_all(agents: Sequence[Agent]) -> None:
+    running = [asyncio.ensure_future(agent.run()) for agent in agents]
+    try:
+        for each in (await asyncio.wait(running, return_when=asyncio.FIRST_EXCEPTION))[0]:
+            each.result()
+    finally:
+        await end_all(running)
 
 
 class PoolProcess(Process):
@@ -56,20 +68,28 @@ class PoolProcess(Process):
             chance, kinds = self._context.chance, [Telling.DURING_THE_RUN] * 2 + [Telling.AT_THE_END]
             self.life.telling = chance.pick(kinds, "tells its usage", terminal.name)
             self.life.takes_messages = chance.at("takes messages", terminal.name) < 0.5
+        self.life.labels = terminal.labels
         self._world.lives |= dict.fromkeys(terminal.agents, self.life)
         self.clone.running |= set(terminal.agents)
 
     async def _run(self) -> None:
         terminal, say = self.terminal, partial(self._world.note, self.terminal.name)
         launcher = ScriptedLauncher(
-            self._world, self.life, terminal.account, self.clock, self.kill, self._approve_later
+            self._world,
+            self.life,
+            terminal.account,
+            self.clock,
+            self.kill,
+            self._approve_later,
+            terminal.kind or "script",
         )
         repository, entropy = (
             FakeRepository(self.clone, self._git_call),
             SeededEntropy(f"{self._context.plan.seed}/{self._name}"),
         )
-        pool = Pool(launcher, repository, Options(terminal.lease), self.clock, entropy, say, reserve=self._reserve)
-        identities = [Identity(name, name, Path(name)) for name in terminal.agents]
+        options = Options(terminal.lease, labels=terminal.labels)
+        pool = Pool(launcher, repository, options, self.clock, entropy, say, reserve=self._reserve)
+        identities = [Identity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
         kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker
         agents = [kind(each, self._client(each.name), PROJECT, pool) for each in identities]
         for sentence in await repository.recover(identities):
@@ -77,12 +97,10 @@ class PoolProcess(Process):
         listening = asyncio.ensure_future(
             pool.shared.listen(self._client(identities[0].name, "news"), PROJECT, self.clock)
         )
-        running = [asyncio.ensure_future(agent.run()) for agent in agents]
         try:
-            for each in (await asyncio.wait(running, return_when=asyncio.FIRST_EXCEPTION))[0]:
-                each.result()
+            async with announced(agents if terminal.kind else ()):
+                await _run_all(agents)
         finally:
-            await end_all(running)
             await end_all([listening])
 
     def _release(self) -> None:

@@ -245,7 +245,7 @@ class Program:
         if act in (Act.FAIL_AT_ONCE, Act.BROKEN_COMMAND) or (act is Act.UNAVAILABLE and share < 0.6):
             return Stop.EXITED, 0.5 + share
         is_slow = self._nature.trait is Trait.SLOW and self._job.role is AttemptRole.WORK
-        return Stop.EXITED, (100.0 if is_slow else 3.0) + 35.0 * share
+        return Stop.EXITED, self._nature.seconds or (100.0 if is_slow else 3.0) + 35.0 * share
 
     def _result(self, act: Act, ended: Exit, unavailable: Unavailability | None) -> Run:
         has_adapter = self._launcher.life.has_adapter
@@ -286,8 +286,8 @@ class Program:
                 mended = (line for line in lines(content) if not line.startswith(_MARKERS) and line not in failing)
                 self._append(path, *mended)
         self._write(task, BUG if act is Act.WRITE_BUG else "")
-        if self._nature.shares_a_file:
-            self._write("shared")
+        for path in self._nature.shared_files:
+            self._write(path)
         match act:
             case Act.LEAVE_MARKERS:
                 self._append(task, "<<<<<<< HEAD", "=======", ">>>>>>> main")

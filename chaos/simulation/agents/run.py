@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing
 from contextvars import Context as Variables
 from typing import Any
@@ -23,6 +23,7 @@ from chaos.simulation.agents.merge_checks import MergeChecks
 from chaos.simulation.agents.mergers import MergerTerminal
 from chaos.simulation.agents.nodes import LicenseOnly, Nodes
 from chaos.simulation.agents.people import APPROVER, AUTHOR, Colleagues, Person
+from chaos.simulation.agents.plan import LABELS
 from chaos.simulation.agents.pools import PoolTerminal
 from chaos.simulation.agents.processes import Machine, Process, Terminal
 from chaos.simulation.agents.steering import Steering
@@ -48,6 +49,7 @@ from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy import scheduling, status
+from cluster.agents.policy.routing import Workers, worker_pool
 from cluster.agents.receipts.registry import registration
 from swoosh import budgets
 from swoosh.client import Accepted
@@ -89,6 +91,7 @@ class AgentSimulation(Simulation):
         self._colleagues = Colleagues(world, self._nodes)
         self._machines = [Machine(number) for number in range(MACHINES)]
         self._terminals: list[Terminal] = []
+        world.worker_labels = self._worker_labels
         self._agents: dict[str, str] = {}
         self._agent_faults = AgentFaults(world, self._terminals)
         self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
@@ -148,9 +151,7 @@ class AgentSimulation(Simulation):
             how = step.with_
             match step.do:
                 case "pool":
-                    await self._add_pool(
-                        step.to, how["machine"], how["role"], how["count"], how["lease"], how["adapter"]
-                    )
+                    await self._add_pool(step.to, **how)
                 case "merger":
                     await self._add_merger(step.to, how["machine"])
                 case "no_remote":
@@ -182,9 +183,12 @@ class AgentSimulation(Simulation):
             MergerTerminal(self._world, self._nodes, name, self._machines[machine], self._merge_checks)
         )
 
-    async def _add_pool(self, name: str, machine: int, role: str, count: int, lease: float, adapter: bool) -> None:
-        place = self._machines[machine]
-        terminal = PoolTerminal(self._world, self._nodes, name, place, AttemptRole(role), count, lease, adapter)
+    async def _add_pool(
+        self, name: str, machine: int, role: str, count: int, lease: float, adapter: bool,
+        kind: str | None = None, labels: Sequence[str] = (),
+    ) -> None:  # fmt: skip
+        where = (self._world, self._nodes, name, self._machines[machine])
+        terminal = PoolTerminal(*where, AttemptRole(role), count, lease, adapter, kind, tuple(labels))
         await self._register(terminal.agents, AGENT_ROLES)
         self._terminals.append(terminal)
 
@@ -240,7 +244,7 @@ class AgentSimulation(Simulation):
 
     async def _burst(self, step: Step) -> None:
         work = {f"{step.to}-{number}": Work(each) for number, each in enumerate(step.with_["work"])}
-        self._world.natures |= dict.fromkeys(work, Nature(Trait.PLAIN, (), shares_a_file=False))
+        self._world.natures |= dict.fromkeys(work, Nature(Trait.PLAIN))
         await self._person.step(self._person.board.add, [{"id": name, "title": f"Do {name}"} for name in work])
         await self._colleagues.hand_in(work)
 
@@ -260,8 +264,10 @@ class AgentSimulation(Simulation):
             case "task":
                 planned = {each.to for each in self._context.plan.steps if each.do == "task"}
                 needs = tuple(name for name in step.with_["needs"] if name in planned)
-                world.natures[step.to] = Nature(Trait(step.with_["trait"]), needs, step.with_["shares_a_file"])
-                self._start(person.step(board.add, [{"id": step.to, "title": f"Do {step.to}"}]))
+                shared = ("shared",) if step.with_["shares_a_file"] else ()
+                world.natures[step.to] = Nature(Trait(step.with_["trait"]), needs, shared)
+                task = {"id": step.to, "title": f"Do {step.to}", **step.with_.get("hints", {})}
+                self._start(person.step(board.add, [task]))
             case "help":
                 for name in self._needy():
                     self._start(person.help(name))
@@ -291,6 +297,7 @@ class AgentSimulation(Simulation):
             world, region = self._world, project.regions.tasks
             before, world.queue = world.board, region.queue or MergeQueue()
             usage_before, world.usage = world.usage, region.usage or ProjectUsage()
+            world.pools = region.pools or {}
             world.boards.append(Seen(region.rules, dict(sorted(region.entries.entries()))))
             if any(record.transition_name == "TARGET_RESET" for record in records):
                 world.on_reset()
@@ -325,7 +332,7 @@ class AgentSimulation(Simulation):
             if not is_day_spent(world.board, world.usage, world.now_ms):
                 self._guarantees.at_rest()
             await self._steering.lift_budgets()
-        for helped in range(2 * len(world.board.tasks) + 2):
+        for helped in range(2 * len(world.board.tasks) + 2 + len(LABELS)):
             await self._come_to_rest()
             if not helped and self._needy():
                 await self._watch(QUIET_SECONDS)
@@ -338,8 +345,21 @@ class AgentSimulation(Simulation):
             elif self._merge_checks.cannot_be_mended():
                 self._person.mend_target()
             for name in self._needy():
-                await self._person.help(name)
+                await self._help(name)
         raise Violation(Guarantee.PROGRESS, f"a person has helped again and again, in vain: {self._standing()}")
+
+    async def _help(self, name: str) -> None:
+        """Start a worker for a task that none can take, or else help as under faults."""
+        task = self._world.board.tasks[name]
+        if self._guarantees.lacks_a_worker(task):
+            await self._add_pool(f"for-{name}", 0, "work", 1, 60.0, True, "claude", task.labels or ())
+            self._terminals[-1].start()
+        else:
+            await self._person.help(name)
+
+    def _worker_labels(self) -> list[tuple[str, ...]]:
+        pools = (each for each in self._terminals if isinstance(each, PoolTerminal) and not each.is_closed)
+        return [each.labels for each in pools if each.role is AttemptRole.WORK]
 
     async def _come_to_rest(self) -> None:
         world = self._world
@@ -368,7 +388,8 @@ class AgentSimulation(Simulation):
             name: msgspec.structs.replace(task, state=TaskState.DONE, holds=("?",)) if suspect(name, task) else task
             for name, task in board.tasks.items()
         }
-        return scheduling.only_a_person_can_help(Seen(board.rules, tasks))
+        workers = Workers.of(self._world.pools, self._world.now_ms, *map(worker_pool, self._worker_labels()))
+        return scheduling.only_a_person_can_help(Seen(board.rules, tasks), workers)
 
     def _needy(self) -> list[str]:
         return [name for name, task in self._world.board.tasks.items() if self._guarantees.needs_a_person(name, task)]
@@ -408,7 +429,12 @@ class AgentSimulation(Simulation):
         told = Counter({f"attempt {outcome}": count for outcome, count in self._guarantees.outcomes.items()})
         told.update(f"program {run.act}" for run in world.runs)
         told.update(f"task {task.state}" for task in world.board.tasks.values())
-        told += self._merge_checks.counts + self._steering_checks.counts + Counter({"check": len(world.check_runs)})
+        told += (
+            self._guarantees.counts
+            + self._merge_checks.counts
+            + self._steering_checks.counts
+            + Counter({"check": len(world.check_runs)})
+        )
         faults = Counter(result.faults) + self._agent_faults.counts + self._actions
         result = msgspec.structs.replace(result, simulated_s=round(result.simulated_s - self._skipped_seconds, 3))
         return msgspec.structs.replace(result, told=dict(sorted(told.items())), faults=dict(sorted(faults.items())))

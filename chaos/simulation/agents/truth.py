@@ -14,7 +14,7 @@ from chaos.simulation.context import Context
 from swoosh.client import Key
 from swoosh.client.tasks import Seen
 from swoosh.hashing import digest_bytes
-from swoosh.state import AttemptRole, MergeQueue, ProjectUsage, TaskRules, Usage
+from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectUsage, TaskRules, Usage
 
 PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
 MACHINES = 2
@@ -35,6 +35,7 @@ class Guarantee(StrEnum):
     PROGRESS = "progress"
     BUDGETS = "budgets and pauses hold"
     STEERING = "steering arrives"
+    LABELS = "only an agent with its labels takes a task"
 
 
 class Work(StrEnum):
@@ -127,11 +128,15 @@ class Telling(StrEnum):
 
 
 class Nature(NamedTuple):
-    """What a task is really like. The board does not know that it ``needs`` other tasks first."""
+    """What a task is really like. The board does not know that it ``needs`` other tasks first.
+
+    It changes the ``shared_files`` besides its own one. Without ``seconds``, each run takes a random time.
+    """
 
     trait: Trait
-    needs: tuple[str, ...]
-    shares_a_file: bool
+    needs: tuple[str, ...] = ()
+    shared_files: tuple[str, ...] = ()
+    seconds: float | None = None
 
 
 @dataclass(eq=False)
@@ -151,6 +156,7 @@ class Life:
     has_worked: bool = False
     telling: Telling = Telling.NEVER
     takes_messages: bool = False
+    labels: tuple[str, ...] = ()
 
 
 @dataclass(eq=False)
@@ -229,6 +235,11 @@ class World:
         self.boards = [Seen(TaskRules(), {})]
         """As each entry of the log has left it."""
         self.queue, self.usage = MergeQueue(), ProjectUsage()
+        self.pools: Mapping[str, AgentPool] = {}
+        self.worker_labels: Callable[[], list[tuple[str, ...]]] = list
+        """The labels of each pool of workers that runs, or that its user will start again."""
+        self.check_seconds = (2.0, 12.0)
+        """The shortest and the longest time that the project's check takes."""
         self.natures: dict[str, Nature] = {}
         self.habits: dict[Act, float] = {}
         """In what share of their runs agents do each of these."""

@@ -64,7 +64,9 @@ class _Presence:
         """Announce each change, until this is cancelled."""
         while True:
             state = self._state()
-            if state is not self._told or (state is not _State.GONE and self._first.connection.now_ms >= self._due_ms):
+            if state is _State.GONE and not self._is_listed:
+                self._told = state
+            elif state is not self._told or self._first.connection.now_ms >= self._due_ms:
                 await self._tell(state)
             if self._told is None:
                 await self._pool.clock.sleep(LOOK_SECONDS)

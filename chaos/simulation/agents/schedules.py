@@ -1,0 +1,70 @@
+"""Runs without faults, in which one pool does a given graph of tasks. They show how long that takes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+
+import msgspec
+
+from chaos.simulation.agents import plan as plans
+from chaos.simulation.agents.run import AgentSimulation
+from chaos.simulation.agents.truth import Guarantee, Nature, Trait
+from chaos.simulation.checks import Violation
+from chaos.simulation.plan import Http, Plan, Step
+from chaos.simulation.run import Result
+from swoosh.state import TaskState
+
+TASK_SECONDS, CHECK_SECONDS = 100.0, 1.0
+FINISH_SECONDS, CONFLICTS = "seconds to finish", "conflicts"
+"""The figures in ``Result.told``."""
+
+
+def plan_of(
+    seed: int, agents: int, after: Mapping[str, Sequence[str]], files: Mapping[str, Sequence[str]], *, hints: bool
+) -> Plan:
+    """The plan for tasks with these dependencies, which change these ``files``. With ``hints``, the board says so."""
+    pool = {"role": "work", "machine": 0, "count": agents, "lease": 60, "adapter": False}
+    steps = (
+        Step(0.0, "rules", with_={"approvals": 0, "tries": 3}),
+        Step(0.0, "pool", "agent", with_=pool),
+        Step(0.0, "merger", "merger", with_={"machine": 0}),
+        Step(0.0, "graph", with_={"after": after, "files": files, "hints": hints}),
+    )
+    return plans.with_steps(seed, 1, Http(), steps)
+
+
+def run(plan: Plan) -> Result:
+    """Go through a plan that ``plan_of`` has made."""
+    began = time.perf_counter()
+    with closing(_Schedule(plan)) as simulation:
+        result = simulation.result(simulation.go(), time.perf_counter() - began)
+        return msgspec.structs.replace(result, told=simulation.figures)
+
+
+class _Schedule(AgentSimulation):
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan)
+        self.figures: dict[str, int] = {}
+
+    async def _go(self) -> None:
+        world, graph = self._world, self._context.plan.steps[-1].with_
+        world.check_seconds = CHECK_SECONDS, CHECK_SECONDS
+        await self._open_the_project()
+        for terminal in self._terminals:
+            terminal.start()
+        await self._watch(0.0)
+        tasks = []
+        for name, after in graph["after"].items():
+            files = tuple(graph["files"].get(name, ()))
+            world.natures[name] = Nature(Trait.PLAIN, tuple(after), files, TASK_SECONDS)
+            tasks.append({"id": name, "title": name, "after": after, "files": files if graph["hints"] else ()})
+        began_ms = world.now_ms
+        for start in range(0, len(tasks), 40):  # a step has at most 1,000 fields
+            await self._person.step(self._person.board.add, tasks[start : start + 40])
+        await self._wait_until(lambda: world.finished_tasks == len(tasks))
+        if len(merged := world.board.in_state(TaskState.MERGED)) < len(tasks):
+            raise Violation(Guarantee.PROGRESS, f"only {len(merged)} of {len(tasks)} tasks are merged")
+        last_ms = max(task.since_ms for task in world.board.tasks.values())
+        self.figures = {FINISH_SECONDS: round((last_ms - began_ms) / 1000), CONFLICTS: len(world.runs) - len(tasks)}

@@ -1,0 +1,228 @@
+"""Priorities, chains, file hints, labels and kinds of agents decide which task a worker takes."""
+
+import random
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.agents.policy import scheduling, status
+from cluster.agents.policy.file_hints import ExpectedFiles
+from cluster.agents.policy.report import RunRecord, needs_of
+from cluster.agents.policy.routing import HANDOVER_MS, Workers, worker_pool
+from cluster.agents.policy.views.agents import agents_of
+from cluster.agents.policy.views.needs import Kind, Needs
+from cluster.agents.policy.views.source import Activity, LocalAgent, Source
+from swoosh.client import task_order
+from swoosh.client.task_index import Group, IndexedTasks, first_in_state, index_of
+from swoosh.client.tasks import Seen, Snapshot
+from swoosh.state import AgentPool, Attempt, BoardTask, MergeQueue, ProjectUsage, TaskRules, Wait
+
+NOW = 1_000_000
+CLAUDE, CODEX = AgentPool("claude", "work", NOW + 1), AgentPool("codex", "work", NOW + 1)
+CONFLICT = Wait("conflict", "in a.py")
+
+
+def task(state="OPEN", after="", **more):
+    return BoardTask("Do it", state=state, after=tuple(after), commit="c" * 40, **more)
+
+
+def board(**tasks):
+    numbered = {name: replace(each, number=number) for number, (name, each) in enumerate(tasks.items(), 1)}
+    return Seen(TaskRules(), IndexedTasks.of(numbered))
+
+
+def attempts(outcome, *kinds):
+    return tuple(Attempt(1, "work", "ada", "a", outcome, NOW - 100_000, NOW, kind=kind) for kind in kinds)
+
+
+def offered(seen, pool=CLAUDE, *others, chosen=(), now=NOW):
+    return "".join(scheduling.Offers(seen, Workers([pool, *others], now)).for_pool(pool, chosen))
+
+
+# --- the order --------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("seen", "order"),
+    [
+        (board(a=task(), b=task(priority=0), c=task(priority=4), d=task()), "badc"),
+        (board(a=task(), b=task(), c=task(), d=task(after="c"), e=task(after="d"), f=task(after="b")), "cba"),
+        (board(a=task(), b=task(priority=1), c=task(after="a")), "ba"),
+        (board(a=task(priority=1), b=task(priority=4), c=task(after="b"), d=task(after="c", priority=0)), "ba"),
+        (board(a=task(), b=task(), c=task("DROPPED", after="b", priority=0), d=task(after="c")), "abd"),
+        (board(a=task(), b=task(order=1), c=task()), "bac"),
+        (board(a=task(priority=0), b=task(wait=CONFLICT), c=task(wait=CONFLICT, priority=1)), "cba"),
+        (board(a=task(priority=0, wait=Wait("blocked", "not yet", 1)), b=task()), "b"),
+    ],
+)
+def test_priority_goes_first_then_the_longest_chain_then_the_plan(seen, order):
+    assert offered(seen) == order
+
+
+def test_people_see_open_tasks_in_that_order():
+    seen = board(a=task(), b=task(), c=task(after="b"), d=task(after="a", priority=1), e=task(priority=0))
+    assert "".join(first_in_state(seen.tasks, "OPEN", 9)) == "eabdc"
+
+
+def test_the_kept_order_equals_a_new_one_after_any_change():
+    chance, tasks = random.Random(0), IndexedTasks.of({})
+    for number in range(1, 300):
+        name = chance.choice([f"t{number:03}", *chance.sample(list(tasks), min(len(tasks), 6))])
+        earlier = [each for each in tasks if each < name]
+        changes = [{"state": state} for state in ("OPEN", "CLAIMED", "MERGED", "MERGED", "DROPPED")]
+        changes += [{"priority": chance.randrange(5)}, {"order": number}]
+        changes += [{"after": tuple(chance.sample(earlier, min(len(earlier), 2)))}] * 2
+        tasks = tasks.with_changes({name: replace(tasks.get(name, task(number=number)), **chance.choice(changes))})
+        kept, new = (scheduling.claimable(Seen(TaskRules(), each)) for each in (tasks, dict(tasks)))
+        assert kept == new
+
+
+def test_working_through_a_long_chain_computes_the_order_once(monkeypatch):
+    calls, ranks = [], task_order.ranks
+    monkeypatch.setattr(task_order, "ranks", lambda *arguments: calls.append(1) or ranks(*arguments))
+    tasks = board(**{f"t{number}": task(after=[f"t{number - 1}"][:number]) for number in range(3_000)}).tasks
+    for name in ("t0", "t1", "t2"):
+        assert scheduling.claimable(Seen(TaskRules(), tasks)) == index_of(tasks).names(Group.READY) == [name]
+        for state in ("CLAIMED", "DONE", "ACCEPTED", "MERGED"):
+            tasks = tasks.with_changes({name: replace(tasks[name], state=state)})
+    assert len(calls) == 1
+
+
+def taken(seen, idle=1, now=NOW, has_reviewers=False, size=5):
+    pool = replace(CLAUDE, size=size)
+    offers = scheduling.Offers(seen, Workers([pool], now), has_reviewers=has_reviewers)
+    return "".join(offers.without_waiting(offers.for_pool(pool), pool, idle))
+
+
+def test_one_worker_stays_free_for_the_next_task_of_a_long_chain_but_not_for_long():
+    def chain(state="ACCEPTED", **more):
+        first = task(state, attempts=attempts("submitted", "claude"), **more)
+        return board(a=first, b=task(after="a"), c=task(after="b"), d=task(), e=task())
+
+    assert taken(chain()) == taken(chain(), now=NOW + 24_999) == taken(chain("DONE"), has_reviewers=True) == ""
+    assert taken(chain(), idle=2) == taken(chain(), now=NOW + 25_000) == "de"
+    assert taken(chain("DONE")) == taken(chain(delay="the target is checked out")) == "de"
+    assert taken(chain(), size=1) == "de"  # one worker needs the same time in any order
+
+
+# --- file hints -------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "overlap"),
+    [
+        ("src/a.py", "./src//a.py", True),
+        ("src/a.py", "src/a.pyi", False),
+        ("src", "src/api/a.py", True),
+        ("src/", "src2/a.py", False),
+        (".", "a.py", True),
+        ("src/**/*.py", "src/api/a.py", True),
+        ("src/**/*.py", "src/api/a.ts", False),
+        ("src/**/*.py", "src/api", True),
+        ("src/api/*.py", "src", True),
+        ("v1.2/*.py", "v1.2", True),
+        ("*.md", "docs/*", True),
+        ("docs/*.md", "docs/*.png", False),
+        ("docs/*.md", "src/*.md", False),
+        ("app/[id]/page.tsx", "app/[id]/page.tsx", True),
+        ("app/[id]/page.tsx", "app/i/page.tsx", False),
+    ],
+)
+def test_hints_are_paths_folders_or_patterns(one, other, overlap):
+    for first, second in ((one, other), (other, one)):
+        assert ExpectedFiles([task(files=(first,))]).overlap(task(files=(second,))) == overlap
+
+
+@pytest.mark.parametrize(
+    ("state", "order"), [("CLAIMED", "cb"), ("DONE", "cb"), ("ACCEPTED", "cb"), ("STUCK", "bc"), ("MERGED", "bc")]
+)
+def test_a_task_that_shares_files_with_unmerged_work_comes_last(state, order):
+    assert offered(board(a=task(state, files=("src",)), b=task(files=("src/a.py",)), c=task())) == order
+
+
+def test_known_conflicts_and_tasks_that_were_just_chosen_count_too():
+    assert offered(board(a=task("CLAIMED", conflicts=("a.py",)), b=task(files=("*.py",)), c=task())) == "cb"
+    assert offered(board(a=task(files=("a.py",)), b=task(files=("a.py",)), c=task()), chosen=["a"]) == "cab"
+
+
+# --- labels and kinds -------------------------------------------------------------------------------------------------
+
+LABELLED = board(a=task(labels=("ui",)), b=task(labels=("ui", "db")), c=task())
+
+
+@pytest.mark.parametrize(("labels", "names"), [((), "c"), (("db",), "c"), (("ui",), "ac"), (("db", "ui", "x"), "abc")])
+def test_a_worker_needs_all_labels_of_a_task(labels, names):
+    assert offered(LABELLED, replace(CLAUDE, labels=labels), replace(CODEX, labels=("ui", "db"))) == names
+
+
+def test_a_task_that_nobody_can_take_holds_nothing_up():
+    lonely, workers = task(labels=("gpu",), conflicts=("a.py",), wait=CONFLICT), Workers([CLAUDE], NOW)
+    assert scheduling.only_a_person_can_help(board(a=lonely, b=task(after="a")), workers)
+    assert not scheduling.only_a_person_can_help(board(a=lonely), Workers([worker_pool(["gpu"])], NOW))
+    assert offered(board(a=lonely, b=task(conflicts=("a.py",), wait=CONFLICT))) == "b"
+    assert offered(board(a=lonely, b=task(wait=Wait("blocked", "not yet", 5)))) == "b"
+
+
+def failed(*kinds, outcome="failed", **more):
+    return board(a=task(failures=1, since_ms=NOW, reasons=("no",), attempts=attempts(outcome, *kinds), **more))
+
+
+@pytest.mark.parametrize("outcome", ["failed", "submitted"])
+def test_a_failed_task_is_left_to_another_kind_for_a_while(outcome):
+    seen = failed("claude", outcome=outcome)
+    assert (offered(seen, CLAUDE, CODEX), offered(seen, CODEX, CLAUDE)) == ("", "a")
+    assert status.cause("a", seen, workers=Workers([CLAUDE, CODEX], NOW)) == "left to codex after a failure: no"
+    assert offered(seen, CLAUDE, CODEX, now=NOW + HANDOVER_MS) == "a"
+
+
+@pytest.mark.parametrize(
+    ("seen", "other"),
+    [
+        (failed("claude"), CLAUDE),
+        (failed("claude"), replace(CODEX, available=False)),
+        (failed("codex", "claude"), CODEX),
+        (failed("claude", labels=("ui",)), CODEX),
+        (failed("claude", wait=Wait("unavailable", "codex is not logged in")), CODEX),
+    ],
+)
+def test_a_failed_task_is_not_left_to_a_pool_that_cannot_help(seen, other):
+    assert offered(seen, replace(CLAUDE, labels=("ui",)), other) == "a"
+
+
+# --- what people are told ---------------------------------------------------------------------------------------------
+
+
+def source(seen, *local, **pools):
+    names = {principal: f"{principal}-1" for principal in pools}
+    return Source("atlas", Snapshot(seen, MergeQueue(), ProjectUsage(), pools), NOW, local, names)
+
+
+def test_page_and_report_name_the_command_that_starts_a_missing_worker():
+    command, ui = "swoosh agent --label db --label ui --agent NAME", replace(CLAUDE, labels=("ui",))
+    expired = replace(CODEX, labels=("ui", "db"), until_ms=NOW)
+    (need,) = Needs(source(LABELLED, claude=ui, codex=expired))
+    assert (need.kind, need.task, need.command) == (Kind.LABELS, "b", command)
+    assert not list(Needs(source(LABELLED)))
+
+    options = ("--agent", "claude", "--label", "ui")
+    record = RunRecord(project="atlas", as_of_ms=NOW, rules=TaskRules(), tasks=LABELLED.tasks, options=options)
+    (need,) = needs_of(record, NOW)
+    assert (need.subject, need.commands) == ("b", (command,))
+    assert need.why == "no agent that is present has the labels db and ui"
+
+
+def test_a_submission_is_no_need_while_another_process_reviews():
+    seen, reviewers = board(a=task("DONE", owner="ada", claims=1)), replace(CODEX, role="review")
+    assert not list(Needs(source(seen, codex=reviewers)))
+    for pools in ({"codex": replace(reviewers, until_ms=NOW)}, {"ada": reviewers}, {"codex": CODEX}):
+        assert [need.kind for need in Needs(source(seen, **pools))] == [Kind.REVIEW]
+
+
+def test_the_agents_of_other_processes_are_listed_once():
+    seen, own = board(a=task("CLAIMED", agent="codex-2", expires_ms=NOW + 1)), LocalAgent("claude-1", Activity.IDLE, 1)
+    rows = agents_of(source(seen, own, claude=CLAUDE, codex=replace(CODEX, size=3, labels=("ui",))))
+    assert [(row.name, row.detail) for row in rows] == [
+        ("claude-1", None),
+        ("codex", "2 workers of the kind codex, with the label ui"),
+        ("codex-2", None),
+    ]
