@@ -33,11 +33,13 @@ class _Entry(NamedTuple):
 
 
 class _Leaf:
-    __slots__ = ("_hash", "entries")
+    __slots__ = ("_count", "_counted_by", "_hash", "entries")
 
     def __init__(self, entries: dict[str, _Entry]) -> None:
         self.entries = entries
         self._hash: str | None = None
+        self._counted_by: Callable[[Any], bool] | None = None  # there are many leaves, so each keeps only one count
+        self._count = 0
 
     @property
     def hash(self) -> str:
@@ -50,7 +52,9 @@ class _Leaf:
         return len(self.entries)
 
     def count(self, test: Callable[[Any], bool]) -> int:
-        return sum(test(entry.value) for entry in self.entries.values())
+        if self._counted_by is not test:
+            self._count, self._counted_by = sum(test(entry.value) for entry in self.entries.values()), test
+        return self._count
 
 
 class _Branch:
@@ -136,7 +140,7 @@ class MerkleMap(Mapping[str, V], Generic[V]):
     def count(self, test: Callable[[V], bool]) -> int:
         """How many values pass the test, which must be a pure function defined at the top of a module.
 
-        Each branch remembers its count, as it does its hash. So only the first call looks at all entries; a later one,
+        Each node remembers its count, as it does its hash. So only the first call looks at all entries; a later one,
         also on a map that was made from this one, looks only at the paths that have changed.
         """
         return self._node.count(test)
