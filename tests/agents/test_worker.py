@@ -8,14 +8,15 @@ from pathlib import Path
 import pytest
 
 from chaos.workload.solo import Solo
-from cluster.agents.interfaces import RepositoryError
+from cluster.agents.interfaces import RepositoryError, Shell
 from cluster.agents.policy import availability
-from cluster.agents.runner import connection
+from cluster.agents.runner import connection, prompts
 from cluster.agents.steps import FORBIDDEN
 from cluster.agents.workspace.repository import GitRepository
 from cluster.config import packaged_chart
 from cluster.runtime.backoff import Backoff
 from swoosh.hashing import digest_file
+from swoosh.state import TaskRules
 from tests.helpers import worker_world
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
@@ -141,6 +142,19 @@ async def test_the_next_attempt_goes_on_with_the_work_and_its_submission_has_no_
     assert "- no such page" in story.atlas.git("show", f"{commit}:text")
     assert story.atlas.git("rev-parse", f"{commit}^@") == story.base
     assert list(await story.branches.tips("swoosh/**")) == ["swoosh/tasks/parser"]
+
+
+async def test_a_task_for_which_those_before_it_have_left_nothing_is_reviewed_without_a_commit(story):
+    await story.add("parser")
+    sure(await story.board().add([{"id": "verify", "title": "Run all tests", "after": ["parser"]}]))
+    sure(await story.board().drop("parser", "done by hand"))
+    assert not await story.run("alice", "echo They pass.")
+    assert await story.run("bob", "grep -q COMPLETE && echo They pass. && echo COMPLETE")
+    task = await story.task("verify")
+    assert (task.state, task.commit, task.evidence, task.failures) == ("DONE", "", f"unchanged:{story.base}", 1)
+    assert "It has changed nothing" in prompts.review(task, None, TaskRules(), Shell.NONE).text
+    sure(await story.board().judge("verify", task.evidence, "approve"))
+    assert (await story.task("verify")).is_finished
 
 
 async def test_earlier_work_is_submitted_unchanged_only_if_the_agent_says_that_it_is_complete(story):

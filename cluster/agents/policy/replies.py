@@ -2,7 +2,7 @@
 
     GIVING UP: reason     it cannot do the task, and may add `NEEDS: task-1, task-2`
     QUESTION: text        it needs an answer from a person
-    COMPLETE              the earlier work needs no further change
+    COMPLETE              the earlier work, or that of the tasks before this one, needs no further change
     SUBJECT: text         the subject of the commit that SWOOSH makes of its work
     APPROVE               a reviewer accepts the submission
     REJECT: reason        a reviewer does not
@@ -25,6 +25,8 @@ SUBJECT_CHARS_MAX = 200
 _FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
 _FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
 _INLINE_CODE = re.compile(r"`[^`\n]+`")
+UNCHANGED = "unchanged:"
+"""Begins the evidence of a task for which nothing was left to do. The commit that its agent has examined follows."""
 _EMPHASIS = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
 """What may stand before the word: a heading mark, an emoji, bold or italics. No indentation, bullet or quote mark."""
 _VERDICT_IS = r"(?i:verdict|decision|conclusion|recommendation|answer)(?: is)?[^\w\n]+"

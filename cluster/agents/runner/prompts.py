@@ -17,6 +17,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from cluster.agents.interfaces import Change, Resumed, Shell
+from cluster.agents.policy.replies import UNCHANGED
 from cluster.agents.policy.scheduling import INCONCLUSIVE
 from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.policy.supervision import unread
@@ -87,6 +88,10 @@ def work(name: str, board: Seen, resumed: Resumed | None, shell: Shell, follow_u
     endings = _ENDINGS
     if resumed:
         endings += "\nIf the earlier work needs no further change, end with the line `COMPLETE`."
+    elif task.after:
+        endings += (
+            "\nIf the tasks before this one have left nothing to change, say why, and end with the line `COMPLETE`."
+        )
     if others := _other_tasks(name, board):
         endings += (
             f"\nIf you give up because one of these tasks must come first, add the line `NEEDS: ` and its id:\n{others}"
@@ -110,9 +115,13 @@ def session(name: str, board: Seen, resumed: Resumed | None, folder: Path) -> st
 
 
 def review(task: BoardTask, change: Change | None, rules: TaskRules, shell: Shell) -> Prompt:
-    """For a reviewer. Without a ``change``, the result lies outside the repository."""
+    """For a reviewer. Without a ``change``, nothing was changed, or the result lies outside the repository."""
     done = f"{short_line(task.agent)} has done this task. The task and any messages above are its acceptance criteria."
     parts, attachments = [f"{done} The result is at {short_line(task.evidence, 512)}"], {}
+    if change is None and task.evidence.startswith(UNCHANGED):
+        parts = [
+            f"{done} It has changed nothing, and says that the files in this folder meet them already. Verify that."
+        ]
     if change is not None:
         parts = [f"{done} The result is in this folder. Changed files: {listed(change.files)}"]
         if shell in (Shell.ANY, Shell.UNKNOWN):

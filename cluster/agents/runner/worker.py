@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
-from cluster.agents.policy.replies import subject_in
+from cluster.agents.policy.replies import UNCHANGED, subject_in
 from cluster.agents.policy.routing import worker_pool
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.policy.supervision import Answer, Lost, Stop, Tell
@@ -54,6 +54,7 @@ class _Submitted(NamedTuple):
     submission: Submission
     branch: str | None
     note: str
+    evidence: str = ""
 
 
 class Worker(Agent):
@@ -116,7 +117,7 @@ class Worker(Agent):
             try:
                 await attempt.submit(*result)
             except (MessageUnread, ProposalRefused):
-                await self.connection.read()  # the follow-up needs the message
+                await self.connection.read()  # the follow-up must know what has changed
                 continue
             held = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
             self.say(f"has done {task}: {result.submission.size}{held}")
@@ -160,6 +161,9 @@ class Worker(Agent):
         if not isinstance(result, Finished):
             await attempt.publish(saved)
             return result
+        if attempt.task.after and not changed and saved.snapshot == saved.base:  # the tasks before it have done it all
+            nothing = Submission(commit="", size="no change was needed")
+            return _Submitted(nothing, await attempt.publish(saved), text.tail(run.reply), UNCHANGED + saved.base)
         inspected = await attempt.inspect(saved, subject)
         if isinstance(inspected, Refusal):
             await attempt.publish(saved)

@@ -77,7 +77,7 @@ function details({ view, submission, project }) {
     ["Failed tries", `${view.failures} of ${Math.max(view.tries, view.failures)}`],
     ["Approvals", isInReview && `${submission.approvals} of ${submission.approvals_needed}`],
     ["Submission", mono(submission?.commit && shortCommit(submission.commit))],
-    ["Result", !view.goal && submission?.evidence && outsideLink(submission.evidence, submission.evidence)],
+    ["Result", !view.goal && !submission?.unchanged && submission?.evidence && outsideLink(submission.evidence, submission.evidence)],
     ["Branch", mono(submission?.branch)],
     ["Merged as", mono(submission?.merged && shortCommit(submission.merged))],
     ["Conflicts in", mono(view.conflicts.join(", "))],

@@ -296,6 +296,8 @@ function changes(page) {
       icon("agent"),
       element("div", { tabindex: 0 }, markdown(submission.note_body, 2)),
     );
+  if (submission?.unchanged)
+    return [note, card("No change", cardBody("The agent says that the tasks before this one have left nothing to do."))];
   if (submission && !submission.commit)
     return [
       note,

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import msgspec
 
 from cluster.agents.policy import status
+from cluster.agents.policy.replies import UNCHANGED
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.usage import BudgetUse, Used, task_budget_use, used, used_by
@@ -46,6 +47,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         reviewed: what a verdict must name: the ``commit``, or else the evidence exactly. It is not for display.
+        unchanged: the agent says that the tasks before this one have left nothing to change.
         holds: why only a person may approve it.
         remarks: what the submission gate points out to the reviewer.
         approvals: how many it has, of ``approvals_needed``. That of an operator is enough by itself.
@@ -57,6 +59,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
     commit: str | None
     branch: str | None
     evidence: str | None
+    unchanged: bool
     note: str | None
     holds: list[str]
     remarks: list[str]
@@ -291,6 +294,7 @@ def _submission(name: str, source: Source) -> Submission | None:
         commit=task.commit or None,
         branch=one_line(task.branch) or None,
         evidence=one_line(task.evidence) or None,
+        unchanged=not task.commit and task.evidence.startswith(UNCHANGED),
         note=visible(task.note) if is_handed_in and task.note else None,
         holds=[capitalized(one_line(each)) for each in task.holds or ()],
         remarks=[capitalized(one_line(each)) for each in task.remarks or ()],
