@@ -20,8 +20,8 @@ from chaos.bench.connection import Connection
 
 VIEW_SECONDS = 5.0
 """How often a page reads again what changes all the time."""
-GAP_SECONDS, POLL_SECONDS = 0.2, 3.0
-"""The board is read after each step of its project, but not more often than the first and not less than the second."""
+GAP_SECONDS, POLL_SECONDS = 0.4, 3.0
+"""The shortest and the longest time between two reads of a board. Within them, it is read after each step."""
 START_SECONDS = 30.0
 HEADERS = "Cache-Control: max-age=1\r\n"
 LOCAL = "consistency=local&max_staleness=1000000000&min_index={heard}"

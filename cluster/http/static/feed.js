@@ -6,6 +6,7 @@ import { local, note } from "./node.js";
 
 const NEEDS_READ = 100;
 const GLANCE_MS = 5_000;
+const NODE_GAP_MS = 400; // a node may have many onlookers, so they read a busy board less often
 const NO_CARDS = { limit: 0 };
 
 const listeners = new Set();
@@ -33,7 +34,7 @@ export function follow(project, isGlance) {
   const reading = live(read, tell, {
     fail: (failure) => tell({ failure }),
     whileHidden: true,
-    gapMs: isGlance ? GLANCE_MS : undefined,
+    gapMs: isGlance ? GLANCE_MS : session.can_act ? undefined : NODE_GAP_MS,
   });
   const stopWatching = watch({ project, newest: isGlance ? 1 : null, ...local(), min_index: null }, (name, data) => {
     note(name, data);

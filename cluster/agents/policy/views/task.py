@@ -19,7 +19,7 @@ from cluster.agents.policy.views.needs import Kind, Need, Request, needs_of, req
 from cluster.agents.policy.views.queue import CheckRow, check_row
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Activity, Source
-from cluster.agents.policy.views.wording import capitalized, sentence, why_waiting
+from cluster.agents.policy.views.wording import capitalized, sentence, whole_reason, why_waiting
 from swoosh import budgets
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.state import (
@@ -314,7 +314,7 @@ def _ended(attempt: Attempt) -> AttemptRow:
         running=False,
         outcome=attempt.outcome,
         status=Badge(status.capitalized(status.attempt_outcome(attempt)), _TONES.get(attempt.outcome, Tone.WARNING)),
-        reason=capitalized(visible(attempt.reason)) or None,
+        reason=whole_reason(visible(attempt.reason)) or None,
         started_ms=attempt.started_ms,
         ended_ms=attempt.ended_ms,
         used=used(budgets.total_of(attempt)),

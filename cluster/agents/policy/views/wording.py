@@ -31,6 +31,11 @@ def sentence(phrase: str) -> str:
     return capitalized(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
 
 
+def whole_reason(reason: str) -> str:
+    """Why an attempt has ended, for a place that has room for several lines."""
+    return capitalized(reason.replace(f"; {LAST_OUTPUT}", ". Last output:\n", 1))
+
+
 def why_waiting(name: str, source: Source) -> str | None:
     """Why a task waits. None if it gets on, is finished, or simply has not had its turn yet."""
     task = source.board.tasks[name]
