@@ -24,6 +24,7 @@ from cluster.agents.plans.goals import add_goal
 from cluster.agents.policy import goals, status
 from cluster.agents.policy.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.proposal_text import proposal_text
+from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.text import short_line
 from cluster.cli.board import accepted, ask, now_ms, users_home
 from cluster.cli.choices import Choice
@@ -46,11 +47,13 @@ from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key, Outcome
 from swoosh.client.tasks import Excerpt
 from swoosh.regions.tasks import APPROVE, check_ids
-from swoosh.state import AttemptCause, AttemptRole, BoardTask, ProposedTask, TaskState
+from swoosh.state import AttemptCause, BoardTask, ProposedTask, TaskState
 
 LOOK_SECONDS = 0.3
 ARRIVAL_SECONDS = 5.0
 """How long agents that are just starting may take to say that they are there."""
+_NEED_A_PERSON = (AttemptCause.LOGIN, AttemptCause.MACHINE, AttemptCause.UNKNOWN)
+"""Why an agent cannot work, as far as waiting does not help."""
 
 
 @click.command(epilog='Example: swoosh plan "Let readers search the notes" --agent claude')
@@ -129,14 +132,16 @@ def _planner(home: Home, name: str, options: Sequence[str]) -> Iterator[None]:
     """While the block lasts, a `swoosh up` runs that only plans for this goal."""
     say(f"`swoosh up` is not running, so {options[1]} is started for the planning alone.")
     words = [sys.executable, "-P", "-m", "cluster", "up", str(home.top), *options, "--detach", "--plan-only", name]
-    if code := subprocess.run(words, stdin=subprocess.DEVNULL, check=False).returncode:
-        raise click.exceptions.Exit(code)
     usual = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    starting = subprocess.Popen(words, stdin=subprocess.DEVNULL)
     try:
+        if code := starting.wait():
+            raise click.exceptions.Exit(code)
         yield
     finally:
         signal.signal(signal.SIGTERM, usual)
-        if home.is_up:
+        starting.terminate()  # if the start is not over, this ends it
+        if starting.wait() == 0 and home.is_up:
             run(background.stop(home, SystemClock()))
 
 
@@ -174,7 +179,9 @@ class _Planning:
                 pass
         except (click.exceptions.Exit, click.Abort) as end:
             if isinstance(end, click.Abort) or end.exit_code in (0, 130):
-                say(f"\nThe goal stays on the board. Go on with it: {again}")
+                say(
+                    f"\nThe goal stays on the board. `{again}` goes on with it; `swoosh task drop {self.name}` ends it."
+                )
             raise
 
     def _attend(self, task: BoardTask) -> bool:
@@ -200,8 +207,8 @@ class _Planning:
                 raise click.exceptions.Exit
             return True
         else:
-            step = status.next_step(name, task) or f"swoosh task retry {name} plans it again"
-            fail(f"{status.sentence(name, task)}. {'Start `swoosh up`. Then' if self.is_alone else 'Next'}: {step}")
+            why = goals.standing(name, task) if task.is_finished else f"{status.sentence(name, task)}."
+            fail(why + " `swoosh task` works only while `swoosh up` runs." * self.is_alone)
         return False
 
     async def _accept(self, client: Client, task: BoardTask) -> Outcome:
@@ -257,9 +264,8 @@ class _Planning:
         if why := status.standstill(seen.board, seen.usage, now):
             return f"{why}; {status.standstill_step(seen.board.rules)}"
         for last in (task.attempts or ())[-1:]:
-            if last.ended_ms >= began_ms and last.cause in (AttemptCause.LOGIN, AttemptCause.MACHINE):
+            if last.ended_ms >= began_ms and last.cause in _NEED_A_PERSON:
                 return short_line(f"{last.agent} cannot plan: {last.reason}", 600)
-        workers = [pool for pool in seen.pools.values() if pool.role == AttemptRole.WORK and pool.until_ms > now]
-        if has_waited and not workers and not self.is_alone:
+        if has_waited and not Workers.of(seen.pools, now).pools and not self.is_alone:
             return f"no agent is there to plan. Start one in another terminal: swoosh agent --agent {_some_agent()}"
         return None

@@ -21,7 +21,8 @@ if test -z "$SWOOSH_PLAN_FILE"; then {scripted_claude.WORK}
 elif ! grep -q Green "$SWOOSH_TASK_FILE"; then echo 'QUESTION: Which tea?'
 else echo '{json.dumps(PLAN)}' > "$SWOOSH_PLAN_FILE"; cat README.md; fi"""
 EDITOR = """\
-if grep -q nothing "$1"; then sed 's/nothing/cart/' "$1"; else sed 's/Cart/Basket/; /#pay/s/cart/nothing/' "$1"; fi > "$1.new"
+if grep -q nothing "$1"; then sed 's/nothing/cart/' "$1"
+else sed 's/Cart/Basket/; /#pay/s/cart/nothing/' "$1"; fi > "$1.new"
 mv "$1.new" "$1"
 """
 """It first renames a task and breaks a dependency, and the next time mends that."""

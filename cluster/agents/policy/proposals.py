@@ -14,13 +14,14 @@ from typing import Any, NamedTuple
 import msgspec
 
 from cluster.agents.policy.goals import for_the_board, has_secret
+from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.rules import is_inside_repository
 from cluster.agents.policy.text import listed, one_line, short_line
 from swoosh import limits, text
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.merkle import MerkleMap
 from swoosh.regions import plans
-from swoosh.state import PRIORITY_NORMAL, AttemptRole, BoardTask, ProposedTask, Tasks
+from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 FILE = "swoosh-plan.json"
 """Where in its workspace the agent writes the proposal."""
@@ -122,8 +123,7 @@ def as_written(tasks: Iterable[ProposedTask]) -> str:
 
 def label_sets(snapshot: Snapshot, now_ms: int) -> list[tuple[str, ...]]:
     """The labels of each pool of workers that is there, as far as it has any."""
-    present = (pool for pool in snapshot.pools.values() if pool.role == AttemptRole.WORK and pool.until_ms > now_ms)
-    return sorted({pool.labels for pool in present if pool.labels})
+    return sorted({pool.labels for pool in Workers.of(snapshot.pools, now_ms).pools if pool.labels})
 
 
 # --- any proposal, also an edited one ---------------------------------------------------------------------------------

@@ -211,9 +211,11 @@ export class Plan {
       const id = values.id.trim() || old.id;
       if (id !== old.id && tasks.some((each) => each.id === id))
         throw new Failed(409, { error: `The plan already has a task ${id}. Choose another id.` });
-      const task = { id, title: values.title, text: values.text, after, files: listIn(values.files), ...hintsIn(values) };
+      const { title, text, files } = values;
+      const task = { id, title, text, after, files: listIn(files), ...hintsIn(values) };
       const renamed = (other) => ({ ...other, after: other.after.map((each) => (each === old.id ? id : each)) });
-      await this.#store(old.id ? tasks.map((each) => (each.id === old.id ? task : renamed(each))) : [...tasks, task], reviewed);
+      const edited = old.id ? tasks.map((each) => (each.id === old.id ? task : renamed(each))) : [...tasks, task];
+      await this.#store(edited, reviewed);
     };
     formDialog({
       title: old.id ? `Edit ${old.id}` : "Add a task to the plan",

@@ -9,6 +9,7 @@ import msgspec
 
 from cluster.agents.policy import status
 from cluster.agents.policy.goals import PRIORITIES, awaited_proposal, is_planned
+from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.scheduling import merges
 from cluster.agents.policy.text import short_line
@@ -140,6 +141,9 @@ def _status(name: str, source: Source) -> Badge:
 
 def _line(name: str, source: Source) -> str | None:
     task = source.board.tasks[name]
+    if task.goal and is_planned(task):
+        added = [source.board.tasks[each] for each in task.goal.added]
+        return f"{sum(each.is_finished for each in added)} of {counted(len(added), 'task')} finished"
     if why := why_waiting(name, source):
         return why
     for agent in source.agents:
