@@ -212,3 +212,15 @@ def test_any_written_plan_is_read_back_unchanged(drawn):
 
     read = parse_plan(f"<!-- Edit this plan. -->\n\n{write_checklist(plan)}", "plan.md")
     assert ([*map(said, read.items)], read.notes) == ([*map(said, plan)], ())
+
+
+def test_an_item_that_is_struck_through_is_left_out():
+    text = "- [ ] ~~Use Redis~~ (too big)\n- [ ] ~~Cache it~~ {#cache}\n- [ ] ~~Red~~ Blue paint\n"
+    assert list(waits(text)) == ["red-blue-paint"]
+    assert notes(text)[1] == "PLAN.md:2: cache is left out, because it is struck through"
+    assert items(write_checklist([PlanItem("a", "~~a~~")]))["a"].is_open
+
+
+def test_items_behind_the_last_phase_are_named():
+    text = "## Phase 1\n- [ ] a\n## Phase 2\n- [ ] b\n## Final checks\n- [ ] c\n- [ ] d\n"
+    assert waits(text)["c"] == set() and notes(text)[1].startswith("PLAN.md:6: items outside of the phases")

@@ -33,11 +33,11 @@ class Run:
         world.busy = False
         self.board, self.agent = (Board(sdk(world, who, SystemEntropy()), PROJECT) for who in ("op", "alice"))
 
-    async def start(self, base=None, path=None):
+    async def start(self, base=None, path=None, **how):
         home = await home_of(self.repository.path)
         home.folder.mkdir(exist_ok=True)
         self.plans = await PlanSync.read(home, [path or self.file], base, self.clock)
-        await self.plans.start(self.board, self.said.append)
+        await self.plans.start(self.board, self.said.append, **how)
 
     async def look(self, seconds=LOOK_SECONDS):
         """What is said after the files have been at rest for so long."""
@@ -205,3 +205,11 @@ async def test_a_plan_without_open_items_is_refused_only_at_the_first_start(run)
     run.plans.checkout.home.file.touch()
     await run.start()
     assert not await run.unfinished()
+
+
+async def test_a_run_that_ends_by_itself_does_not_start_without_the_new_items(run):
+    run.git("bisect", "start")
+    await run.start(can_wait=False)
+    run.file.write_text(f"{PLAN}- [ ] Otter\n")
+    with pytest.raises(ValueError, match=r"a bisection is in progress\. .* leave out --until-done"):
+        await run.start(can_wait=False)

@@ -26,6 +26,7 @@ def plan_of(*items):
         ("- [ ] T001 a (depends on T002)\n- [ ] T002 b (depends on T001)", 1, "in a circle"),
         (PARENT % ("a", "b") + PARENT % ("b", "a"), 1, "the parents of a form a circle"),
         ("# A\n- [ ] Test\n# B\n- [ ] test!", 4, "two open items are called test (the other is at plan:2)"),
+        ("- [ ] a\n- [ ] b\n- [ ] a\n- [ ] b", 3, "The same holds for b"),
         ("- [ ] T001 a\n- [ ] T001 b", 2, "two open items are called plan-t001"),
         (ISSUE + '{"id": "a", "title": "Two", "status": "closed"}', 2, "the id a is also used at plan:1"),
         ("- [ ] a\n- [ ] b {after=c}", 2, "b waits for c, which is neither in the plan nor on the board"),

@@ -9,7 +9,16 @@ from cluster.agents.interfaces import Change, Resumed, Shell
 from cluster.agents.policy.replies import Approval, signal_in, verdict_in
 from cluster.agents.runner import prompts
 from swoosh.client.tasks import Seen
-from swoosh.state import AnsweredQuestion, Attempt, BoardTask, LineComment, PastVerdict, TaskMessage, TaskRules
+from swoosh.state import (
+    AnsweredQuestion,
+    Attempt,
+    BoardTask,
+    LineComment,
+    PastVerdict,
+    PlanOrigin,
+    TaskMessage,
+    TaskRules,
+)
 
 TASK = BoardTask("Write the parser", text="It reads `a: b`.\n", agent="ada", commit="c" * 40)
 CHANGE = Change("abc", ("parser.py",), "-the old line\n+the new line\n")
@@ -178,6 +187,11 @@ def test_a_worker_gets_its_goal_its_files_and_the_summaries_of_its_dependencies(
     assert "do only yours.\n> A TOML reader\n" in told and "you may change others: parser.py, tests/" in told
     assert told.index("lexer:\n> Its title\n> Call lex()") < told.index("tokens:\n> Its title\n> See tokens.py")
     assert "not needed" not in told and "from a stranger" not in told and signal_in(told) is None
+
+
+def test_a_worker_is_told_to_leave_its_plan_alone():
+    assert "Do not tick items" not in work(TASK)
+    assert "the plan PLAN.md, whose" in work(replace(TASK, origin=PlanOrigin("PLAN.md", "")))
 
 
 def test_workers_and_reviewers_get_the_answers_for_the_project_once():

@@ -73,6 +73,10 @@ def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
     assert any(line.startswith("Go on:     swoosh up --agent 'claude --model opus'") for line in lines)
 
 
+def test_the_command_to_go_on_follows_the_same_plans():
+    assert report(state=RunState.STOPPED, plans=("my plan.md",)).start_first.endswith(" --tasks 'my plan.md'")
+
+
 def test_what_the_agents_of_this_run_say_themselves_is_not_said_twice():
     before = {"mine": BoardTask(""), "theirs": BoardTask(""), "last-try": BoardTask("", state="CLAIMED", agent="ada")}
     after = {

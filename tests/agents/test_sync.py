@@ -207,6 +207,12 @@ def test_another_plan_takes_nothing_from_the_first(desk):
     assert (desk.tasks["t1"].title, desk.tasks["t1-2"].title, desk.tasks["posts"].after) == ("Cart", "Blog", ("t1-2",))
 
 
+def test_an_item_that_is_reworded_while_its_file_is_renamed_stays_its_task(desk):
+    desk.sync("Otter", "Heron", item("Paint it red", id="paint"))
+    sync = desk.sync("Otter", "Heron", item("Use blue", id="paint"), file="NEXT.md")
+    assert not sync.changes[Change.ADDED] and desk.tasks["paint"].title == "Use blue"
+
+
 def test_a_file_that_has_lost_its_end_drops_nothing_until_it_is_confirmed(desk):
     desk.sync("A", "B", "C", "D")
     (notice,) = desk.sync("A", "B", unconfirmed=["PLAN.md"]).notices

@@ -131,12 +131,15 @@ def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, h
     scripted_claude.install(user.bin, work=f"echo half > half.txt; touch {tmp_path}/begun; sleep 600")
     running = user.starts(*user.up)
     until(lambda: (tmp_path / "begun").exists() or running.exit_code is not None)
+    (user.top / "PLAN.md").unlink()
+    until(lambda: "does not follow" in running.said() or running.exit_code is not None)
     os.killpg(running.pid, how)
     assert running.wait(SECONDS) == 0, running.said()
     task = user.stored()["tasks"]["parser"]
     assert (task["State"], task["Failures"], task["Attempts"][-1]["Cause"]) == ("OPEN", 0, "stopped")
     assert user.atlas.git("show", "swoosh/tasks/parser:half.txt") == "half"
-    assert "Go on:     swoosh up --agent claude" in running.said()
+    assert "Go on:     swoosh up --agent claude --tasks PLAN.md" in running.said()
+    assert "does not follow the plan" in user.report()["warnings"][-1]
 
 
 def test_it_can_be_stopped_during_the_trial_run(user, tmp_path):
@@ -199,7 +202,7 @@ def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
     assert done.returncode == 0 and "sandbox: off" in done.stderr
     assert done.stderr.count("No permissions to create new namespace") == 1
     assert done.stderr.count("cannot keep this machine awake (systemd-inhibit: Failed to connect to bus)") == 1
-    assert "Warnings at the start:\n  There is no sandbox" in done.stdout
+    assert "Warnings:\n  There is no sandbox" in done.stdout
     assert "There is no sandbox" in (user.top / ".git" / "swoosh" / "up.log").read_text()
 
 

@@ -111,11 +111,11 @@ class Monitor:
             self._store()
             await self._clock.sleep(REFRESH_SECONDS)
 
-    async def finish(self, state: RunState, error: str | None) -> RunRecord:
-        """Record the end of the run, with the board as the agents have left it."""
+    async def finish(self, state: RunState, error: str | None, warnings: Sequence[str] = ()) -> RunRecord:
+        """Record the end of the run, with the board as the agents have left it, and with further ``warnings``."""
         with suppress(ClientError, TimeoutError):
             self._update(await within(self._clock, records.ASK_SECONDS, self._board.snapshot()))
-        self._record = replace(self._record, state=state, error=error)
+        self._record = replace(self._record, state=state, error=error, warnings=(*self._record.warnings, *warnings))
         self._store()
         return self._record
 

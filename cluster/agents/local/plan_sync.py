@@ -104,6 +104,11 @@ class PlanSync:
                 )
         return sync
 
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The paths of the plans from the top of the repository."""
+        return tuple(self._reading.copies)
+
     def how_read(self, *, all_notes: bool = False) -> list[str]:
         """What the user is told about the reading."""
         return [line for plan in self._reading.plans for line in plan_summary.how_read(plan, all_notes=all_notes)]
@@ -119,15 +124,18 @@ class PlanSync:
         outcome = plan_summary.preview(sync, board) if reading.only_adds or not reading.wait else ()
         return [*plan_summary.outline(sync.items), *outcome, *([reading.wait.text] if reading.wait else ())]
 
-    async def start(self, board: Board, say: Callable[[str], None]) -> None:
-        """The first sync.
+    async def start(self, board: Board, say: Callable[[str], None], *, can_wait: bool = True) -> None:
+        """The first sync. A run that ends by itself cannot wait for new items: it would report that all is finished.
 
         Raises:
-            ValueError: the plans are not valid for the board, or the cluster has refused a step.
+            ValueError: the plans are not valid for the board, their new items must wait but cannot, or the cluster has
+                refused a step.
         """
         reading = self._reading
         if reading.wait:
             remarks = (await add_items(board, reading.plans)).remarks if reading.only_adds else []
+            if not can_wait and only_add(reading.plans, (await board.read()).tasks).steps:
+                raise ValueError(f"{reading.wait} Start again when that is settled, or leave out --until-done.")
             self._tell(say, [reading.wait], remarks)
         elif reading.plans:
             await self._sync(board, say, tells_changes=bool((await board.read()).tasks))
@@ -254,7 +262,7 @@ class PlanSync:
                     await board.reopen(name, _OUTDATED)
         self._waiting, self._outdated = {name: tasks[name] for name in sync.waiting}, sync.outdated
         if tells_changes and (changes := plan_summary.changes_text(sync)):
-            say(f"The board follows {', '.join(self._reading.copies)}: {changes}.")
+            say(f"The board follows {', '.join(self.names)}: {changes}.")
         self._tell(say, sync.notices, sync.remarks)
         self._store(sync)
 

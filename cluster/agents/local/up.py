@@ -27,7 +27,7 @@ from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, joi
 from cluster.agents.local.monitor import Display, Log, Monitor
 from cluster.agents.local.nodes import LocalNodes, NodeFailed
 from cluster.agents.local.plan_sync import PlanSync
-from cluster.agents.local.records import report_on
+from cluster.agents.local.records import load, report_on
 from cluster.agents.local.server import Server
 from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import TriedRules, first_commit, missing_commit, try_rules
@@ -185,7 +185,7 @@ class _Run:
         if options.check == "":
             no_check_file(home).touch()
         await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
-        await self.plans.start(board, say)
+        await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := self.request.goal:
             say(standing(goal.id, await add_goal(board, goal)))
         seen = await board.read()
@@ -194,12 +194,14 @@ class _Run:
         lines = await greeting(home, seen, agents, self.sandbox, url, detached=self.request.detached)
         for line in () if self.request.plan_only else lines:
             say(line, shown=line.replace(url, with_token))
+        last_run = load(home) if self.request.plan_only else None
         return RunRecord(
             project=board.project,
             as_of_ms=self.clock.wall_us() // 1000,
             rules=seen.rules,
             tasks=seen.tasks,
             options=agents.options(self.request.sandbox) if agents else (),
+            plans=last_run.plans if last_run else self.plans.names,
             warnings=(*warnings, *tried.warnings),
         )
 
@@ -228,7 +230,8 @@ class _Run:
             await end_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
             return await monitor.finish(RunState.FAILED, self._explain(error))
-        return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
+        not_followed = [notice.text for notice in self.plans.notices if notice.task is None]
+        return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None, not_followed)
 
     async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
         """Send the last notification, unless the user has stopped the run or does so meanwhile."""

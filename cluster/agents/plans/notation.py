@@ -33,8 +33,9 @@ STATES = {**dict.fromkeys(" \t", ItemState.OPEN), **dict.fromkeys("xX✓✔✅",
 _PHASE = re.compile(r"\W*(?:Phase|Fase)\s+(?:\d|[A-Z]\b)", re.IGNORECASE)
 _ANY_MARK = re.compile(r" ?\{(?:#|\w+=)[^{}`]*\}(?!`)")
 _DEPENDENCY_IN_WORDS = re.compile(r"\((?:depends on|blocked by|after:)[^()]*\)", re.IGNORECASE)
+_STRUCK = re.compile(r"~~[^~]+~~\s*(?:\(.*\))?")
 _FENCED_TEXT = re.compile(r"(?P<fence>`{3,}+)markdown\n(?P<text>(?:(?!(?P=fence)).*\n)*)(?P=fence)")
-_ESCAPED = re.compile(r"(?<=<)\\(\\*!--)|\\(\{)")
+_ESCAPED = re.compile(r"(?<=<)\\(\\*!--)|\\(\{)|\A\\(\\*~~)")
 
 
 class Parsed(NamedTuple):
@@ -62,6 +63,10 @@ def read_checklist(document: Document) -> Plan:
     if len(phases) > 1:
         follow_in_groups([drafts[box] for box in phase] for phase in phases)
         notes.append(Note(document.name, phases[1][0].line, "each phase waits for the phase before it"))
+        later = [box for box in boxes if box.line > phases[0][0].line and items[box].is_open and not items[box].after]
+        for box in [box for box in later if not phase_of(box)][:1]:
+            text = "items outside of the phases, such as this one, can begin at once; to delay them, give them a phase"
+            notes.append(Note(document.name, box.line, text))
     return ordered_plan(document.name, PlanFormat.CHECKLIST, list(drafts.values()), notes)
 
 
@@ -92,6 +97,8 @@ def read_item(
     item_id = task_id(name)
     if box.symbol not in states:
         doubts = [f"{item_id} is left out, because {f'[{box.symbol}]'!r} is neither open, [ ], nor done, [x]"]
+    elif state is ItemState.OPEN and _STRUCK.fullmatch(title.strip()):
+        state, doubts = ItemState.CANCELLED, [f"{item_id} is left out, because it is struck through"]
     if state is not ItemState.DONE:
         notes += (Note(document.name, box.line, doubt) for doubt in doubts)
     own = "\n".join([*map(str.strip, rest.split("\n")), document.text_below(box, parts)]).strip("\n")
@@ -102,7 +109,7 @@ def read_item(
     former_id = item_id if former_name == name else task_id(former_name)
     item = PlanItem(
         item_id,
-        _ESCAPED.sub(r"\1\2", title.strip()),
+        _ESCAPED.sub(r"\1\2\3", title.strip()),
         "\n\n".join(filter(None, [*context, fenced["text"][:-1] if fenced else own])),
         mark.after,
         PRIORITY_NORMAL if mark.priority is None else mark.priority,
@@ -134,7 +141,7 @@ def write_checklist(items: Iterable[PlanItem]) -> str:
 
 def _written(item: PlanItem) -> str:
     """A text that would be read as something else, such as one with checkboxes, is put into a code block."""
-    title = re.sub(r"(?<=<)(?=\\*!--)|(?=\{)", r"\\", " ".join(item.title.split()))
+    title = re.sub(r"(?<=<)(?=\\*!--)|(?=\{)|\A(?=\\*~~)", r"\\", " ".join(item.title.split()))
     line, text = f"- [{' ' if item.is_open else 'x'}] {title} {write_mark(item)}\n", normalized(item.text).strip("\n")
     if not text.strip():
         return line

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
 from cluster.agents.policy.plan import Plan, PlanError, PlanItem, place
+from cluster.agents.policy.text import listed
 from swoosh import limits
 from swoosh.state import PRIORITY_LOWEST
 
@@ -61,7 +63,7 @@ def _with_former_ids(items: list[PlanItem], known: Collection[str]) -> list[Plan
     ]
 
 
-def _by_id(items: Iterable[PlanItem]) -> dict[str, PlanItem]:
+def _by_id(items: Sequence[PlanItem]) -> dict[str, PlanItem]:
     """An open item replaces a finished one with its id, since lists often repeat what was done once."""
     found: dict[str, PlanItem] = {}
     for item in items:
@@ -71,6 +73,9 @@ def _by_id(items: Iterable[PlanItem]) -> dict[str, PlanItem]:
         if first.is_open:
             other = f" (the other is at {place(first.file, first.line)})" if first.line else ""
             cause = f"two open items are called {item.id}{other}; give one another id, in a checklist with {{#name}}"
+            uses = Counter(each.id for each in items if each.is_open and each.id != item.id)
+            if more := [name for name, count in uses.items() if count > 1]:
+                cause += f". The same holds for {listed(more)}"
             raise PlanError(item.file, item.line, cause)
         del found[item.id]
         found[item.id] = item

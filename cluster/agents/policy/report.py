@@ -65,7 +65,8 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         error: why it has failed.
         options: the options that start the same agents again.
-        warnings: what was wrong at the start, such as a missing sandbox or a failing check.
+        plans: the plans that the board has followed, by their paths from the top of the repository.
+        warnings: what was wrong at the start, such as a missing sandbox, and why a plan was not followed at the end.
         halted: why an agent has paused or has stopped by itself, by its name.
     """
 
@@ -79,6 +80,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     state: RunState = RunState.RUNNING
     error: str | None = None
     options: tuple[str, ...] = ()
+    plans: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     halted: dict[str, str] = {}
 
@@ -86,6 +88,11 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     def board(self) -> Seen:
         """The rules and tasks."""
         return Seen(self.rules, self.tasks)
+
+    @property
+    def command(self) -> str:
+        """What starts the same agents again, and follows the same plans."""
+        return shlex.join(("swoosh", "up", *self.options, *(word for plan in self.plans for word in ("--tasks", plan))))
 
     @property
     def workers(self) -> Workers:
@@ -179,7 +186,7 @@ def report_of(
         today=today_text(record.board, record.usage, now_ms),
         commits=commits,
         take_over=take_over,
-        start_first=None if cluster_answers or is_running else shlex.join(("swoosh", "up", *record.options)),
+        start_first=None if cluster_answers or is_running else record.command,
         log=log,
     )
 
@@ -270,7 +277,7 @@ def report_lines(report: Report) -> Iterator[str]:
         yield from (f"  {name}: {why}" for name, why in list(report.waiting.items())[:LISTED_MAX])
     yield from _queue_lines(report)
     if report.warnings:
-        yield "\nWarnings at the start:"
+        yield "\nWarnings:"
         yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
     yield ""
     if report.usage.tokens is not None or report.usage.cost_micros is not None:

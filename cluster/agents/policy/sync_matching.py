@@ -113,10 +113,10 @@ def task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapp
     If a different task has its id, a new task gets a number appended.
     """
     items, found, own = _items_by_id(plans), recorded_ids(plans, board), items_of_tasks(plans, board)
-    taken = set(found.values())
+    taken, ours = set(found.values()), {*own, *_of_moved_plans(items, board)}
     for item in items.values():
         for name in () if item.id in found else filter(None, (item.id, item.former_id)):
-            if name in board and name not in taken and _is_task_of(item, board[name], is_own=name in own):
+            if name in board and name not in taken and _is_task_of(item, board[name], is_own=name in ours):
                 found[item.id] = name
                 taken.add(name)
                 break
@@ -132,6 +132,17 @@ def task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapp
             found[name] = _unused(name, used) if name in board else name
             used.add(found[name])
     return found
+
+
+def _of_moved_plans(items: Mapping[str, PlanItem], board: Mapping[str, BoardTask]) -> Iterator[str]:
+    """The tasks of each plan that has got another path, as it seems: most of them have an item's id and title."""
+    of_plan: dict[str, list[str]] = {}
+    for name, task in board.items():
+        if task.origin and not task.origin.withdrawn:
+            of_plan.setdefault(task.origin.file, []).append(name)
+    for names in of_plan.values():
+        if 2 * sum(name in items and items[name].title == board[name].title for name in names) > len(names):
+            yield from names
 
 
 def _is_task_of(item: PlanItem, task: BoardTask, *, is_own: bool) -> bool:

@@ -24,7 +24,7 @@ _EXAMINED_MAX = 200
 
 def for_worker(task: BoardTask, tasks: Mapping[str, BoardTask], rules: TaskRules) -> list[str]:
     """The paragraphs for an agent that does the task."""
-    return [*_goal(task, tasks), *_files(task), *_summaries(task, tasks), *answers(rules, task)]
+    return [*_goal(task, tasks), *_plan(task), *_files(task), *_summaries(task, tasks), *answers(rules, task)]
 
 
 def answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
@@ -47,6 +47,15 @@ def _goal(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     if goal is not None and not goal.outside:
         (text,) = _shortened([f"{goal.title}\n{goal.text}".strip()], GOAL_CHARS_MAX)
         yield f"This task is one part of the following goal. Other tasks do the other parts, so do only yours.\n{text}"
+
+
+def _plan(task: BoardTask) -> Iterator[str]:
+    """Agents like to tick their items, and ticks on neighbouring lines conflict when they are merged."""
+    if task.origin:
+        yield (
+            f"This task comes from the plan {short_line(task.origin.file, _TITLE_CHARS)}, whose other tasks are done"
+            " separately. Do not tick items or change their status there: that would conflict with the others' work."
+        )
 
 
 def _files(task: BoardTask) -> Iterator[str]:

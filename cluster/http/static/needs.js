@@ -82,6 +82,7 @@ function needItem(need, project) {
   const [iconName, tone] = LOOKS[need.kind] ?? TROUBLE;
   const title = need.task ? element("a", { href: taskHref(project, need.task) }, need.title) : need.title;
   const isQuestion = need.kind === "question";
+  const isForTerminal = ["labels", "plan_file"].includes(need.kind); // no button does what their commands do
   const asked = isQuestion ? need.detail : need.request?.text; // word for word, since the user answers it
   const output = need.request?.detail || (!isQuestion && need.detail);
   return element(
@@ -105,7 +106,7 @@ function needItem(need, project) {
     element(
       "div",
       { class: "row need-actions" },
-      canAct(project) ? buttons(need, project) : need.command && command(need.command),
+      canAct(project) && !isForTerminal ? buttons(need, project) : need.command && command(need.command),
     ),
     output &&
       element(

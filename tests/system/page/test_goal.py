@@ -92,3 +92,12 @@ async def test_a_goal_is_entered_and_its_plan_is_edited_and_accepted(up, page, w
     await page.get_by_role("link", name="Basket").click()
     await expect(page.locator(".task-facts").first).to_contain_text("GoalBuild a shop")
     await expect(page.locator(".task-facts").first).to_contain_text("Expected filescart.py")
+
+
+async def test_a_task_that_nobody_can_take_shows_the_command_that_starts_an_agent(up, page):
+    async with up.board() as board:
+        accepted(await board.add([{"id": "render", "title": "Render", "labels": ["gpu"]}]))
+    async with up.board("ada") as board:
+        accepted(await board.announce("claude", "work", seconds=600))
+    await visit(page, up)
+    await expect(page.locator("#needs .command")).to_contain_text("swoosh agent --label gpu")
