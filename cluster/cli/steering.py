@@ -13,16 +13,17 @@ from cluster.cli.board import accepted, ask, task_argument, your_key
 from cluster.cli.shared import Command, Connection, connected, fail, project_option, say
 from swoosh import limits
 from swoosh.client import Board, Client, Key
-from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
+from swoosh.state import PRIORITY_LOWEST, AnsweredQuestion, BoardTask, RequestKind, TaskState
 
 
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
 @task_argument
 @click.argument("text")
+@click.option("--for-all", is_flag=True, help="The agents of every task get it. `swoosh task answers` lists those.")
 @project_option
 @your_key
 @connected
-def answer(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+def answer(connection: Connection, project: str, key: Key, task: str, text: str, for_all: bool) -> None:
     """Answer an agent's question, or its request for a permission.
 
     If the agent is still running, it goes on with your answer. If it offers choices, give the id or the label of one;
@@ -35,16 +36,24 @@ def answer(connection: Connection, project: str, key: Key, task: str, text: str)
         board = Board(client, project)
         found = await steering.find(board, task)
         if found is None or (request := found.open_request) is None:
-            accepted(await board.answer(task, text))
+            accepted(await board.answer(task, text, for_all=for_all))
             return f"{task} is open again; the next attempt gets your answer."
+        if for_all and request.kind == RequestKind.PERMISSION:
+            fail("a permission holds for one attempt only; leave out --for-all")
         try:
             chosen = steering.answer_to(request, text)
         except ValueError as error:
             fail(str(error))
         accepted(await board.answer_request(task, found.claims, request.number, chosen))
+        if for_all:
+            label = next((choice.label for choice in request.choices if choice.id == chosen), chosen)
+            shared = (*((await board.excerpt()).board.rules.answers or ()), AnsweredQuestion(request.text, label))
+            accepted(await board.share_answers(shared[-limits.ANSWERS_KEPT :]))
         return f"{one_line(found.agent)} goes on with your answer."
 
     say(ask(connection, send, key))
+    if for_all:
+        say(f"Later attempts at all tasks get it too. The project keeps the latest {limits.ANSWERS_KEPT} such answers.")
 
 
 @click.command(epilog="Example: swoosh task message parser 'Keep the old file format'")
