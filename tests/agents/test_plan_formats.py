@@ -109,6 +109,42 @@ def test_a_nested_checkbox_is_text_unless_it_has_a_mark(number):
     assert (waits(plan), noted(plan)) == (["part"], [3])
 
 
+@pytest.mark.parametrize(
+    "sentence",
+    [
+        "Shelves (T001-T002) before the catalogue (T003)",
+        "T001, T002 (shelves) must be completed before T003",
+        "The catalogue (T003) depends on both shelves (T001, T002)",
+        "T001-T002 block T003 (T004 is free)",
+    ],
+)
+def test_a_sentence_below_the_list_may_give_its_numbers_names(sentence):
+    text = "".join(f"- [ ] T00{number} [P] a\n" for number in range(1, 5)) + f"## Dependencies\n- {sentence}\n"
+    plan = parse_plan(text, "tasks.md")
+    assert (waits(plan), noted(plan)) == (["t001", "t002", "t003 t001 t002", "t004"], [])
+
+
+def test_the_priority_of_a_phase_may_stand_below_its_heading():
+    assert parse_plan("## Phase 3: Loans\n\n**Priority**: P1\n\n- [ ] T001 a", "tasks.md").items[0].priority == 1
+
+
+@pytest.mark.parametrize("number", ["T001", "1."])
+@pytest.mark.parametrize(
+    ("lines", "title", "text"),
+    [
+        (["Count the overdue", "loans in", "Python", "Use a query."], "Count the overdue loans in Python", "Use a"),
+        (["Count loans in src/", "Loans.kt"], "Count loans in src/Loans.kt", "This is"),
+        (["Count loans", "**File**: a.py"], "Count loans", "**File**"),
+        (["Count loans", "file: a.py"], "Count loans", "file:"),
+        (["Count loans.", "pytest must pass"], "Count loans.", "pytest"),
+    ],
+)
+def test_a_wrapped_title_of_a_numbered_item_stays_whole(number, lines, title, text):
+    (item,) = parse_plan(f"- [ ] {number} " + "\n  ".join(lines), ".kiro/tasks.md").items
+    assert item.title == title
+    assert item.text.startswith(text)
+
+
 def test_a_phase_may_have_hundreds_of_tasks():
     text = "## Phase 1\n" + "".join(f"- [ ] T{number:03} [P] a\n" for number in range(1, 201))
     assert len(items(parse_plan(f"{text}## Phase 2\n- [ ] T201 [P] b", "tasks.md"))["t201"].after) == 200
@@ -125,7 +161,12 @@ def test_kiro_loses_no_item_and_runs_parts_before_their_parent():
     assert "_Requirements: 2.1, 2.2_" in found["2-1"].text
     assert (found["2-1"].files, found["2-2"].priority) == (("src/overdue.py",), 3)
     assert found["3"].former_id == "3-write-the-reminder"
-    assert noted(plan) == [6, 7, 10, 13, 15]
+    assert noted(plan) == [6, 7, 10, 13]
+
+
+def test_kiro_says_each_of_its_rules_once():
+    text = "".join(f"- [ ] {number}. a\n  - A step\n- [ ]* {number}.1 Test it\n" for number in range(1, 9))
+    assert noted(parse_plan(text, "tasks.md")) == [1, 3]
 
 
 def test_kiro_follows_its_waves():
@@ -213,7 +254,7 @@ def test_task_master_without_tags_has_the_ids_that_it_gets_with_them():
         {"id": 8, "title": "e\u0301\ud800"},
         {"id": 9, "title": "d", "dependencies": [7], "subtasks": [{"id": "9.1", "title": "e", "dependencies": [8]}]},
     ]
-    for top in ({"meta": {}, "tasks": tasks}, {"master": {"tasks": tasks}}):
+    for top in ({"meta": {}, "tasks": tasks}, {"master": {"tasks": tasks}}, {"tags": {"master": {"tasks": tasks}}}):
         plan = parse_plan(json.dumps(top), "tasks.json")
         assert waits(plan, "master-") == ["8", "9 9-1", "9-1 8"]
         assert plan.items[2].title == "é?"

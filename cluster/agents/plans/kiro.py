@@ -22,6 +22,8 @@ from swoosh.state import PRIORITY_NORMAL
 _HEAD = re.compile(r"\**(?P<number>\d{1,5}(?:\.\d{1,5})*[a-z]?)\\?[.):]?\**\s+")
 _SIGNS = re.compile(r"#+ +(?:Implementation Plan|Task Dependency Graph)|[\s*-]*+_Requirements:", re.IGNORECASE)
 _STATES = {**STATES, "-": ItemState.OPEN, "~": ItemState.OPEN}
+_OPTIONAL = "optional items, such as this one, are added too; tick them off to leave them out"
+_BEFORE_ITS_PARTS = "an item with steps of its own and only optional parts, such as this one, comes before its parts"
 
 
 def is_kiro(document: Document) -> bool:
@@ -56,7 +58,7 @@ def read_kiro(document: Document) -> Plan:
 
 
 def _draft(document: Document, box: Checkbox, numbers: Mapping[Checkbox, str | None], notes: list[Note]) -> Draft:
-    parsed = read_item(document, box, parts_of(box, numbers), notes, _STATES)
+    parsed = read_item(document, box, parts_of(box, numbers), notes, _STATES, may_wrap=True)
     name, title, source = parsed.item.id, parsed.item.title, f"This is a task of {document.name}."
     if head := _HEAD.match(title):
         name, title = f"{feature_of(document.name) or 'task'} {head['number']}", title[head.end() :]
@@ -66,10 +68,16 @@ def _draft(document: Document, box: Checkbox, numbers: Mapping[Checkbox, str | N
     if box.starred and item.priority == PRIORITY_NORMAL:
         item = replace(item, priority=PRIORITY_NORMAL + 1)
     if item.is_open and box.starred:
-        notes.append(Note(item.file, item.line, f"{item.id} is optional, and is added; tick it off to leave it out"))
+        _note_once(notes, Note(item.file, item.line, _OPTIONAL))
     if box.symbol == "-":
         notes.append(Note(item.file, item.line, f"{item.id} was begun in Kiro, and is added as an open task"))
     return Draft(item)
+
+
+def _note_once(notes: list[Note], note: Note) -> None:
+    """Name only the first item to which a rule applies, since a list often has dozens."""
+    if all(each.text != note.text for each in notes):
+        notes.append(note)
 
 
 def _in_order(
@@ -93,8 +101,7 @@ def _in_order(
             else:
                 part.parent = draft.item.id
         if is_first and draft.item.is_open:
-            text = f"{draft.item.id} has steps of its own and only optional parts, so it comes before them"
-            notes.append(Note(document.name, box.line, text))
+            _note_once(notes, Note(document.name, box.line, _BEFORE_ITS_PARTS))
         yield from [draft, *below] if is_first else [*below, draft]
 
 

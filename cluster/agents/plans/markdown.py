@@ -23,6 +23,10 @@ _CODE_OR_COMMENT = re.compile(rf"{CODE}|(?P<comment><!--.*?-->)|<!--.*", re.DOTA
 _BOX = re.compile(r"\[(?P<symbol>[xX]|[^\w\]\n])\](?P<star>\\?\*)?\s+(?=\S)")
 _LIKE_A_BOX = re.compile(r"[>\s#|]*+(?:[-+*•–—]|\d++[.)])?[\s*_]*+(?:\\?\[\s*+[xX]?\s*+\\?\](?![(:\[])|[☐□])")
 _QUOTED = re.compile(r"\s*>(?: ?>)*")
+_UNFINISHED = re.compile(r"(?:,|\b(?:a|an|and|as|at|by|for|from|in|into|of|on|or|the|to|with))\Z")
+_FILE_NAME = re.compile(r"[\w./-]+\.[A-Za-z]")
+_FIELD = re.compile(r"\w+:(?:\s|\Z)")
+_WRAPPED_CHARS_MAX = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +128,19 @@ class Document:
 def normalized(text: str) -> str:
     """A text with Unix line ends, without a byte order mark, and in the Unicode form that the board requires."""
     return unicodedata.normalize("NFC", text).removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def split_wrapped(paragraph: str) -> tuple[str, str]:
+    """A paragraph's first line, joined with the lines that plainly continue its sentence, and the other lines."""
+    first, *rest = map(str.strip, paragraph.split("\n"))
+    while rest and len(first) + len(rest[0]) < _WRAPPED_CHARS_MAX and not first.endswith((".", "!", "?")):
+        if first.endswith("/") and _FILE_NAME.match(rest[0]):
+            first += rest.pop(0)
+        elif _UNFINISHED.search(first) or (rest[0].lstrip("`(")[:1].islower() and not _FIELD.match(rest[0])):
+            first += f" {rest.pop(0)}"
+        else:
+            break
+    return first, "\n".join(rest)
 
 
 def _is_closed_block(token: Token) -> bool:

@@ -19,7 +19,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from cluster.agents.plans import first_notation
-from cluster.agents.plans.markdown import Checkbox, Document, Heading, normalized
+from cluster.agents.plans.markdown import Checkbox, Document, Heading, normalized, split_wrapped
 from cluster.agents.plans.marks import split_mark, write_mark
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
 from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
@@ -76,8 +76,12 @@ def read_item(
     parts: Iterable[Checkbox],
     notes: list[Note],
     states: Mapping[str, ItemState] = STATES,
+    *,
+    may_wrap: bool = False,
 ) -> Parsed:
     """The item of a checkbox, with all that is nested in it as its text, except for these ``parts``.
+
+    Its title is its first line. With ``may_wrap``, the lines that continue that sentence belong to the title too.
 
     Raises:
         PlanError: the item is open and its mark cannot be read.
@@ -92,7 +96,7 @@ def read_item(
         return Parsed(
             PlanItem(task_id(former_name), former_name, state=state, file=document.name, line=box.line), False
         )
-    title, _, rest = paragraph.partition("\n")
+    title, rest = split_wrapped(paragraph) if may_wrap else paragraph.partition("\n")[::2]
     name = mark.name or title.strip()
     item_id = task_id(name)
     if box.symbol not in states:

@@ -33,11 +33,13 @@ _STATED = re.compile(rf"\b{_DEPENDS}({_NUMBERS})")
 _HINTED = re.compile(rf"\b(?i:after|requires|needs)[*:]*+({_NUMBERS})")
 _IN_WORDS = re.compile(r"\((?i:depends on)[^()]*\)")
 _RELATION = re.compile(
-    rf"(?P<left>{_NUMBERS})[\s*`):]*+"
-    rf"(?=(?:(?P<first>blocks?|before|must complete before|→|->)|{_DEPENDS}|requires?|after)(?P<right>{_NUMBERS}))"
+    rf"(?P<left>{_NUMBERS})[\s*`):]*+(?:\([\w /&-]{{1,40}}\)[\s*:]*+)?"
+    rf"(?=(?:(?P<first>blocks?|(?:must (?:be )?completed? )?before|→|->)|{_DEPENDS}|requires?|after)"
+    rf"(?:(?!{_NUMBERS}) [\w /&*-]{{1,40}}(?=\())?(?P<right>{_NUMBERS}))"
     r"|" + _NUMBERS
 )
-_PRIORITY = re.compile(r"Priority:? *(P\d)", re.IGNORECASE)
+"""Either side may have a name: "Models (T010-T011) before services (T012)", "T010 (models) blocks T012"."""
+_PRIORITY = re.compile(r"Priority[*: ]*+(P\d)", re.IGNORECASE)
 _INTRODUCTION_CHARS = 1_000
 
 
@@ -101,7 +103,7 @@ def _tasks(document: Document, notes: list[Note]) -> dict[Checkbox, re.Match[str
 
 
 def _draft(document: Document, box: Checkbox, tasks: Mapping[Checkbox, object], notes: list[Note]) -> Draft:
-    parsed = read_item(document, box, parts_of(box, tasks), notes)
+    parsed = read_item(document, box, parts_of(box, tasks), notes, may_wrap=True)
     phase = phase_of(box) or (box.headings[-1] if box.headings and box.headings[-1].level > 1 else None)
     name, title, source = parsed.item.id, parsed.item.title, f"This is a task of {document.name}."
     if head := _HEAD.match(title):
@@ -112,7 +114,7 @@ def _draft(document: Document, box: Checkbox, tasks: Mapping[Checkbox, object], 
     introduction = "\n\n".join(phase.paragraphs)[:_INTRODUCTION_CHARS] if phase else ""
     item = numbered_item(parsed, name, title, source, introduction and f"About its phase:\n\n{introduction}")
     if phase:
-        stated = _PRIORITY.search(phase.title) if item.priority == PRIORITY_NORMAL else None
+        stated = _PRIORITY.search(f"{phase.title}\n{introduction}") if item.priority == PRIORITY_NORMAL else None
         priority = PRIORITIES.get(stated[1].lower(), PRIORITIES["lowest"]) if stated else item.priority
         item = replace(item, phase=phase_name(phase.title), priority=priority)
     return Draft(item)

@@ -18,8 +18,10 @@ _IGNORED = "parentId parentTaskId complexity recommendedSubtasks expansionPrompt
 
 
 def tags_of(top: Record) -> dict[str, Record]:
-    """The tags of a file, the default one first. There are none if it is not Task Master's."""
-    tags = {name: each for name, each in top.fields.items() if isinstance(each, Record) and "tasks" in each.fields}
+    """The tags of a file, at its top or below ``tags``, the default one first. None if it is not Task Master's."""
+    nested = top.fields.get("tags")
+    fields = top.fields | (nested.fields if isinstance(nested, Record) else {})
+    tags = {name: each for name, each in fields.items() if isinstance(each, Record) and "tasks" in each.fields}
     if isinstance(top.fields.get("tasks"), list):
         tags.setdefault(_DEFAULT_TAG, top)
     return dict(sorted(tags.items(), key=lambda tag: tag[0] != _DEFAULT_TAG))
