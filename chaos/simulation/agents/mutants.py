@@ -256,12 +256,12 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.NOTHING_LOST,
-        ("delete-what-is-not-saved", 2403, "a workspace is deleted although saving failed", _delete_what_is_not_saved),
+        ("delete-what-is-not-saved", 177, "a workspace is deleted although saving failed", _delete_what_is_not_saved),
         ("save-only-finished-work", 18, "an agent that lost its task deletes its work", _save_only_finished_work),
     ),
     **_of(
         Guarantee.USERS_THINGS,
-        ("let-links-out", 402, "the gate passes a link out of the repository", _always(submission, "_leaves", False)),
+        ("let-links-out", 920, "the gate passes a link out of the repository", _always(submission, "_leaves", False)),
         ("replace-ignored-files", 282, "the gate lets a link replace data/", _always(submission, "_replacing", ())),
     ),
     **_of(
@@ -316,7 +316,7 @@ MUTANTS = {
         Guarantee.BUDGETS,
         ("claim-while-paused", 8, "a pause does not keep agents from claiming", _claim_while_paused),
         ("claim-over-budget", 32, "a spent day does not keep agents from claiming", _claim_over_budget),
-        ("review-regardless", 86, "reviewers ignore the pause and the day's budget", _ignore_holds),
+        ("review-regardless", 950, "reviewers ignore the pause and the day's budget", _ignore_holds),
         ("charge-heartbeats-again", 8, "an attempt's usage is added again at its end", _charge_heartbeats_again),
         ("forget-the-day", 2, "usage is added to no day", _forget_the_day),
         ("forget-the-last-usage", 32, "a stopped attempt reports nothing", _answers(Attempt, "report_late", None)),
