@@ -124,6 +124,27 @@ def test_a_sentence_below_the_list_may_give_its_numbers_names(sentence):
     assert (waits(plan), noted(plan)) == (["t001", "t002", "t003 t001 t002", "t004"], [])
 
 
+def test_a_remark_does_not_end_a_list_of_dependencies():
+    text = "".join(f"- [ ] T00{number} [P] a\n" for number in range(1, 6))
+    text += "  - **Dependencies**: T001 (the table exists), T002-T003 (tests fail)\n  - T004 is not needed\n"
+    assert waits(parse_plan(text, "tasks.md"))[-1] == "t005 t001 t002 t003"
+
+
+def test_numbered_headings_are_tasks_and_their_checkboxes_are_criteria():
+    text = (
+        "# Tasks\n## Phase 3.1: Setup\n### T001 - Make folders ✅\n### T002: Lint\n- [x] It passes\n"
+        "### T003 Build\n**Status**: Done\n## Phase 3.2: Core\n### T004 [P] - Lend\n**File**: `src/lend.py`\n"
+        "#### Criteria\n- [x] A loan ends\n- [ ] T002 still passes\n### [ ] T005 [P] Return\n### T006 [P] Remind\n"
+        "**Dependencies**: T004\n## Phase 3.3: Polish\n### T007 Describe it\n## Validation\n- [x] All is tested\n"
+    )
+    plan = parse_plan(text, "tasks.md")
+    assert (waits(plan), noted(plan)) == (["t004", "t005", "t006 t004", "t007 t004 t005 t006"], [3])
+    lend = items(plan)["t004"]
+    assert (lend.title, lend.phase, lend.files) == ("Lend", "Phase 3.2: Core", ("src/lend.py",))
+    assert "- [ ] T002 still passes\n\nThis is T004" in lend.text
+    assert parse_plan(text, "PLAN.md").format is PlanFormat.CHECKLIST
+
+
 def test_the_priority_of_a_phase_may_stand_below_its_heading():
     assert parse_plan("## Phase 3: Loans\n\n**Priority**: P1\n\n- [ ] T001 a", "tasks.md").items[0].priority == 1
 

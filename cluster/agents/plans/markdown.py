@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass, field
+from itertools import pairwise
 from textwrap import dedent
 
 from markdown_it import MarkdownIt
@@ -78,12 +80,28 @@ class Document:
         text = normalized(text).replace("\N{NO-BREAK SPACE}", " ")
         self.name, self.lines = name, text.split("\n")
         self._tokens = MarkdownIt("commonmark", {"maxNesting": 100}).disable(["inline", "text_join"]).parse(text)
-        self.checkboxes = list(_checkboxes(self._tokens))
+        self._headings: list[tuple[Heading, ...]] = []
+        self.checkboxes = list(_checkboxes(self._tokens, self._headings))
+        self._box_lines = {box.line - 1 for box in self.checkboxes}
         self.code_blocks = [
             CodeBlock(token.map[0] + 1, token.info.strip(), token.content)
             for token in self._tokens
             if token.type == "fence" and token.map
         ]
+
+    def sections(self) -> list[tuple[tuple[Heading, ...], range]]:
+        """Each heading, after those that it stands under, with the indexes of the lines that stand under it."""
+        ends = {each.line: len(self.lines) for each in (self._headings[-1] if self._headings else ())}
+        for before, headings in pairwise(self._headings):
+            ends.update((each.line, headings[-1].line - 1) for each in before[len(headings) - 1 :])
+        return [(headings, range(headings[-1].line, ends[headings[-1].line])) for headings in self._headings]
+
+    def with_items(self, items: Sequence[Checkbox]) -> Document:
+        """This document with more items. The checkboxes that stand in them become their text."""
+        inside, document = {number for item in items for number in item.body}, copy(self)
+        outside = (box for box in self.checkboxes if box.line - 1 not in inside)
+        document.checkboxes = sorted([*items, *outside], key=lambda box: box.line)
+        return document
 
     def text_below(self, box: Checkbox, without: Iterable[Checkbox]) -> str:
         """What an item has after its first paragraph, without these nested items and without its indentation."""
@@ -111,7 +129,7 @@ class Document:
 
     def missed_checkboxes(self) -> Iterator[Note]:
         """Notes on the lines that look like an item and are none, except in closed code blocks and comments."""
-        explained = {box.line - 1 for box in self.checkboxes}
+        explained = self._box_lines | {box.line - 1 for box in self.checkboxes}
         for token in self._tokens:
             if token.map and _is_closed_block(token):
                 explained.update(range(*token.map))
@@ -149,7 +167,8 @@ def _is_closed_block(token: Token) -> bool:
     return token.type == "html_block" and token.content.lstrip().startswith("<!--") and "-->" in token.content
 
 
-def _checkboxes(tokens: list[Token]) -> Iterator[Checkbox]:
+def _checkboxes(tokens: list[Token], all_headings: list[tuple[Heading, ...]]) -> Iterator[Checkbox]:
+    """Also appends each heading to ``all_headings``, after those that it stands under."""
     headings: tuple[Heading, ...] = ()
     introduced: Heading | None = None
     items: list[tuple[str, Checkbox | None]] = []  # of each list item around here: its title, its nearest checkbox
@@ -176,6 +195,7 @@ def _checkboxes(tokens: list[Token]) -> Iterator[Checkbox]:
             elif block.type == "heading_open" and not block.level:
                 introduced = Heading(int(block.tag[1:]), _without_comments(token.content), token.map[0] + 1)
                 headings = (*(each for each in headings if each.level < introduced.level), introduced)
+                all_headings.append(headings)
             elif introduced:
                 introduced.paragraphs.append(token.content)
 

@@ -78,6 +78,8 @@ def parse_plan(text: str, name: str) -> Plan:
     if text.count("\n") > MARKDOWN_LINES_MAX:
         raise PlanError(name, MARKDOWN_LINES_MAX + 1, f"a list may have {MARKDOWN_LINES_MAX:,} lines; split it")
     document = Document(text, name)
+    if sections := spec_kit.items_in_headings(document):
+        return spec_kit.read_sections(document, sections)
     if not document.checkboxes:
         for note in document.missed_checkboxes():
             raise PlanError(name, note.line, note.text)

@@ -27,13 +27,15 @@ _HEAD = re.compile(
     rf"(?P<before>{_TAGS})[\s*`\[]*+(?P<number>{_NUMBER})[*`\]:.]*+(?P<tags>{_TAGS})(?:\s*+[—–:-]\s)?\s*"
 )
 _RANGE = re.compile(rf"({_NUMBER})(?:\s*(?:[-–—]|\.\.+|to|through)\s*({_NUMBER}))?")
-_NUMBERS = rf"[\s*`(\[]{{0,8}}(?:tasks? )?{_NUMBER}(?>(?:(?:[\s*`,&+/–—-]|\.\.|and\b|to\b|through\b)+{_NUMBER})*)"
+_REMARK = r"\((?:(?!T\d{3})[^()\n]){1,80}\)"
+_BETWEEN = rf"(?:[\s*`]*+{_REMARK}(?=,| and\b))?(?:[\s*`,&+/–—-]|\.\.|and\b|to\b|through\b)+"
+_NUMBERS = rf"[\s*`(\[]{{0,8}}(?:tasks? )?{_NUMBER}(?>(?:{_BETWEEN}{_NUMBER})*)"
 _DEPENDS = r"(?i:depends(?: on| upon)?|dependent on|dependenc(?:y|ies)|deps|blocked by)[*:]*+"
 _STATED = re.compile(rf"\b{_DEPENDS}({_NUMBERS})")
 _HINTED = re.compile(rf"\b(?i:after|requires|needs)[*:]*+({_NUMBERS})")
 _IN_WORDS = re.compile(r"\((?i:depends on)[^()]*\)")
 _RELATION = re.compile(
-    rf"(?P<left>{_NUMBERS})[\s*`):]*+(?:\([\w /&-]{{1,40}}\)[\s*:]*+)?"
+    rf"(?P<left>{_NUMBERS})[\s*`):]*+(?:{_REMARK}[\s*:]*+)?"
     rf"(?=(?:(?P<first>blocks?|(?:must (?:be )?completed? )?before|→|->)|{_DEPENDS}|requires?|after)"
     rf"(?:(?!{_NUMBERS}) [\w /&*-]{{1,40}}(?=\())?(?P<right>{_NUMBERS}))"
     r"|" + _NUMBERS
@@ -41,6 +43,36 @@ _RELATION = re.compile(
 """Either side may have a name: "Models (T010-T011) before services (T012)", "T010 (models) blocks T012"."""
 _PRIORITY = re.compile(r"Priority[*: ]*+(P\d)", re.IGNORECASE)
 _INTRODUCTION_CHARS = 1_000
+_BOX_IN_HEADING = re.compile(r"\[[ xX]\]|[✅✓✔]\ufe0f?")
+_DONE_IN_HEADING = re.compile(r"\[[xX]\]|[✅✓✔]|\b(?:DONE|COMPLETED?)\W*\Z")
+_DONE_STATUS = re.compile(r"[\s*-]*+Status[*:\s]++(?:\[x\]|[✅✓✔]|\W*+(?:done|completed?)\b)", re.IGNORECASE)
+
+
+def items_in_headings(document: Document) -> list[Checkbox]:
+    """The items of a ``tasks.md`` that has a section for each, ``### T001 Title``, with checkboxes as mere criteria."""
+    if document.name.rpartition("/")[2] != "tasks.md" or any("{#" in box.paragraph for box in document.checkboxes):
+        return []
+    symbols = {box.line - 1: box.symbol for box in document.checkboxes}
+    items, end = list[Checkbox](), 0
+    for (*above, heading), body in document.sections():
+        title = _BOX_IN_HEADING.sub("", heading.title).strip()
+        if heading.line > end and _HEAD.match(title):
+            criteria, end = {symbols[line].lower() for line in body if line in symbols}, body.stop
+            is_done = _DONE_IN_HEADING.search(heading.title) or any(_DONE_STATUS.match(document.lines[n]) for n in body)
+            symbol = "x" if is_done or criteria == {"x"} else " "
+            items.append(Checkbox(heading.line, symbol, False, title, tuple(above), (), body, None))
+    numbered = sum(_HEAD.match(box.paragraph) is not None for box in document.checkboxes)
+    return items if len(items) > max(numbered, 1) else []
+
+
+def read_sections(document: Document, items: Sequence[Checkbox]) -> Plan:
+    """Read a list whose items are these headings. Raises PlanError like ``read_spec_kit``."""
+    plan = read_spec_kit(document.with_items(items))
+    text = (
+        "each heading with a number is a task; it counts as done if it has [X] or ✅, if its status is done, "
+        "or if all its checkboxes are ticked"
+    )
+    return replace(plan, notes=(Note(document.name, items[0].line, text), *plan.notes))
 
 
 def is_spec_kit(document: Document) -> bool:
