@@ -20,7 +20,7 @@ help: ## Show this list
 
 .PHONY: install
 install: $(BIN)/uv ## Install the command swoosh for you, or for everybody if you are root (PREFIX=)
-	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(BIN)/uv sync --quiet --locked --python $(PYTHON) --no-default-groups --extra otel --no-editable \
+	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(BIN)/uv sync --quiet --locked --python $(PYTHON) --no-default-groups --extra otel --extra notify --no-editable \
 	  --compile-bytecode --reinstall-package swoosh
 	@mkdir -p $(PREFIX)/bin && ln -sfn ../lib/swoosh/bin/swoosh $(PREFIX)/bin/swoosh
 	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'

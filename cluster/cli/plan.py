@@ -59,7 +59,7 @@ _NEED_A_PERSON = (AttemptCause.LOGIN, AttemptCause.MACHINE, AttemptCause.UNKNOWN
 @click.command(epilog='Example: swoosh plan "Let readers search the notes" --agent claude')
 @click.argument("goal", required=False)
 @click.option("--from", "path", type=FILE, help="Read the goal from this file.")
-@click.option("--yes", is_flag=True, help="Accept the plan unseen.")
+@click.option("--yes", is_flag=True, help="Accept the plan without asking.")
 @click.option(
     "--agent",
     metavar="NAME",

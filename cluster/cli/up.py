@@ -47,7 +47,7 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
     "docs/plans.md. May be repeated.",
 )
 @click.option("--goal", metavar="TEXT", help="What you want. An agent plans tasks for it, which you then accept.")
-@click.option("--yes", is_flag=True, help="Accept the plan for --goal unseen.")
+@click.option("--yes", is_flag=True, help="Accept the plan for --goal without asking.")
 @click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
 @click.option("--dry-run", is_flag=True, help="Only show how the plans are read, and what would change on the board.")
 @click.option(

@@ -215,10 +215,10 @@ def follow_ups_allowed(c: Context) -> Verdict:
     added, most = board.follow_ups or 0, board.rules.follow_ups
     if most is not UNSET and added + len(new) > most:
         return refused(
-            f"agents have added {added} tasks, and the project allows {most}; name further work in your summary. "
-            "A person can allow more with `swoosh up --follow-ups`"
+            f"the limit on tasks from agents is {most}, and they have added {added}; "
+            "name further work in your summary. A person can allow more with `swoosh up --follow-ups`"
         )
-    return passed(f"agents have added {added} tasks")
+    return passed(f"tasks from agents so far: {added}")
 
 
 def _is_agent(c: Context) -> bool:

@@ -426,5 +426,5 @@ async def test_a_session_takes_the_most_urgent_task_whose_labels_it_has(team: Te
 
 async def test_a_task_beyond_the_limit_is_refused_with_what_to_do_instead(team: Team) -> None:
     await team.board.limit_follow_ups(0)
-    with pytest.raises(NotAccepted, match=r"^agents have added 0 tasks, .* name further work in your summary"):
+    with pytest.raises(NotAccepted, match=r"^the limit on tasks from agents is 0, .* name further work in your summary"):
         await (await team.tools("alice")).add_task("more", "Do more")

@@ -32,7 +32,7 @@ async def check_urls(urls: Sequence[str], clock: Clock) -> None:
         ValueError: saying what to do.
     """
     if find_spec("apprise") is None:
-        raise ValueError("--notify needs the apprise library; install SWOOSH with its extra: swoosh[notify]")
+        raise ValueError("--notify needs the extra swoosh[notify]; in a clone, run: uv tool install '.[notify]'")
     try:
         await _run({"check": urls}, clock)
     except SendFailed as error:
