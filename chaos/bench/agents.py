@@ -78,7 +78,7 @@ async def _board(folder: Path) -> list[Row]:
 
 async def _plan(folder: Path) -> list[Row]:
     seconds = await measure.cost_of_plan(folder, 10_000)
-    return [Row("CPU seconds to read and add a plan of 10,000 tasks in one chain", seconds, 5, 3)]
+    return [Row("CPU seconds to read and add a plan of 10,000 tasks in one chain", seconds, 5, 5)]
 
 
 async def _busy(folder: Path) -> list[Row]:

@@ -163,6 +163,7 @@ def is_other_user(server: tuple[Any, ...], client: tuple[Any, ...]) -> bool:
     here, there = _end(*server[:2]), _end(*client[:2])
     if not IS_LINUX:
         return not _has_own_connection(there, here)
+    rows: dict[tuple[_End, _End], _TcpRow] = {}
     for _ in range(_TABLE_READS):  # the table can miss a row if it changes while it is read
         rows = _tcp_rows(here[1])
         if row := rows.get((there, here)):

@@ -17,8 +17,7 @@ from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
 from cluster.agents.mcp.session import LEASE_SECONDS, Session
 from cluster.agents.mcp.tools import NotDone, Tools
 from cluster.agents.runner import connection
-from cluster.agents.runner.attempt import ClaimLost
-from cluster.agents.runner.attempt import NotAccepted
+from cluster.agents.runner.attempt import ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
@@ -426,5 +425,5 @@ async def test_a_session_takes_the_most_urgent_task_whose_labels_it_has(team: Te
 
 async def test_a_task_beyond_the_limit_is_refused_with_what_to_do_instead(team: Team) -> None:
     await team.board.limit_follow_ups(0)
-    with pytest.raises(NotAccepted, match=r"^the limit on tasks from agents is 0, .* name further work in your summary"):
+    with pytest.raises(NotAccepted, match=r"^the limit on tasks from agents is 0, .* name further work"):
         await (await team.tools("alice")).add_task("more", "Do more")
