@@ -56,7 +56,7 @@ demo-dashboards: $(STAMP) ## Three busy nodes with alerts in Prometheus and dash
 	@$(BIN)/python -m chaos dashboards
 
 .PHONY: test
-test: $(STAMP) ## The fast suite, under five minutes on two cores
+test: $(STAMP) ## The fast suite, about five minutes on two cores
 	@$(BIN)/python -m pytest -n 2
 
 .PHONY: test-system
