@@ -43,14 +43,9 @@ export function showShortcuts() {
 
 addEventListener("keydown", (event) => {
   const isCombined = (event.ctrlKey || event.metaKey || event.altKey) && !event.getModifierState("AltGraph");
-  if (
-    event.defaultPrevented ||
-    isCombined ||
-    event.key === "Shift" ||
-    event.target.matches?.(TYPING) ||
-    find("dialog[open]")
-  )
-    return;
+  // For a moment, the focus can stay in a field of a dialog that has been closed.
+  const isTyping = event.target.matches?.(TYPING) && !event.target.closest("dialog");
+  if (event.defaultPrevented || isCombined || event.key === "Shift" || isTyping || find("dialog[open]")) return;
   const entries = groups.flatMap((group) => group.entries).filter(([, , run]) => run);
   const typed = begun.key && event.timeStamp - begun.at < SEQUENCE_MS ? `${begun.key} ${event.key}` : event.key;
   begun = { key: entries.some(([keys]) => keys.startsWith(`${typed} `)) ? typed : null, at: event.timeStamp };

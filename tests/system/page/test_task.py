@@ -283,6 +283,13 @@ async def test_two_submissions_are_reviewed_by_keyboard_alone(up, page):
     await expect(page.get_by_role("listitem").filter(has_text="first.py:1")).to_contain_text("answer = 41It is 42")
 
 
+CLOSE_AND_PRESS_AT_ONCE = """(key) => {
+  document.querySelector("dialog").close();
+  document.activeElement.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true }));
+}"""
+"""A key that follows Escape so quickly that the focus is still in the closed dialog."""
+
+
 async def test_a_verdict_names_the_commit_on_the_screen(up, page, watch):
     watch.expect("409")
     await up.add("moving")
@@ -303,8 +310,7 @@ async def test_a_verdict_names_the_commit_on_the_screen(up, page, watch):
     task = await up.task("moving")
     assert task.state == "DONE" and not task.past_verdicts
 
-    await page.keyboard.press("Escape")
-    await page.keyboard.press("a")
+    await page.evaluate(CLOSE_AND_PRESS_AT_ONCE, "a")
     await expect(page.get_by_text("Load the new submission first.")).to_be_visible()
     await expect(page.get_by_text("what was read")).to_be_visible()
     await page.keyboard.press("L")
