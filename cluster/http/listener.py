@@ -2,7 +2,7 @@
 
 aiohttp waits without limit for the end of a request's headers. So a `GuardedConnection` wraps each connection and
 closes it if it is idle or takes too long to send its headers. After the headers, `request` limits the body. Ordinary
-proposals and reads are answered without aiohttp (short_way.py).
+proposals and reads are answered without aiohttp (fast_path.py).
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from aiohttp.abc import AbstractAccessLogger
 
 from cluster.http import responses
 from cluster.http.connections import Handler, handlers
-from cluster.http.door import Door
+from cluster.http.fast_path import FastPath, run
 from cluster.http.request import Limits
-from cluster.http.short_way import ShortWay, run
+from cluster.http.request_admission import RequestAdmission
 from cluster.network.closing import close_port
 from cluster.network.opening import open_port
 from cluster.runtime.clock import Clock, Handle
@@ -43,7 +43,7 @@ class Listener:
         self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=FAREWELL_SECONDS)
         self._server: asyncio.Server | None = None
         self._connections: set[GuardedConnection] = set()
-        self._short_way, self._door = ShortWay(app), Door(clock)
+        self._fast_path, self._admission = FastPath(app), RequestAdmission(clock)
 
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
@@ -87,7 +87,9 @@ class Listener:
         await self._runner.cleanup()
 
     def _admit(self, handler: Handler) -> asyncio.BaseProtocol:
-        return GuardedConnection(handler, self._clock, self._limits, self._connections, self._short_way, self._door)
+        return GuardedConnection(
+            handler, self._clock, self._limits, self._connections, self._fast_path, self._admission
+        )
 
 
 class GuardedConnection(asyncio.Protocol):
@@ -99,8 +101,8 @@ class GuardedConnection(asyncio.Protocol):
         clock: Clock,
         limits: Limits,
         connections: set[GuardedConnection],
-        short_way: ShortWay,
-        door: Door,
+        fast_path: FastPath,
+        admission: RequestAdmission,
     ) -> None:
         self._handler = handler
         self._clock = clock
@@ -113,12 +115,12 @@ class GuardedConnection(asyncio.Protocol):
         self._idle: Handle | None = None
         self._unread: Handle | None = None
         self._busy = False
-        self._short_way, self._door = short_way, door
+        self._fast_path, self._admission = fast_path, admission
         self._address = ""
         self._answering = False
-        """Whether a request waits at the door, or is answered without aiohttp."""
+        """Whether a request waits for admission, or is answered without aiohttp."""
         self._next = bytearray()
-        """Data received while that answer is in progress, or while the request waits at the door."""
+        """Data received while that answer is in progress, or while the request waits for admission."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         if len(self._connections) >= self._limits.connections and not self._replace_idle():
@@ -154,7 +156,7 @@ class GuardedConnection(asyncio.Protocol):
             return
         self._stop_idle_timer()
         self._answering = True
-        self._door.enter(self._address, data, partial(self._read, data))
+        self._admission.enter(self._address, data, partial(self._read, data))
 
     def _read(self, data: bytes) -> None:
         """Read a new request, or its beginning."""
@@ -163,7 +165,7 @@ class GuardedConnection(asyncio.Protocol):
         if self._next:  # it came meanwhile
             data, self._next = data + self._next, bytearray()
             self._transport.resume_reading()  # first, because aiohttp pauses it when it has enough
-        answer = self._short_way.read(self._address, data)
+        answer = self._fast_path.read(self._address, data)
         if answer is not None:
             self._busy = True
             run(answer(), self._send)
@@ -179,7 +181,7 @@ class GuardedConnection(asyncio.Protocol):
         if self._transport is None or self._transport.is_closing():
             return
         self._transport.write(response)
-        if self._short_way.stopping:
+        if self._fast_path.stopping:
             self._transport.close()
             return
         self.answered()

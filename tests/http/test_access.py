@@ -63,7 +63,7 @@ def whoosh(**more: Any) -> Whoosh:
     return Whoosh(**{"access": ACCESS, "origins": (BOARD,), **more})
 
 
-async def door(serve: Serve, whoosh: Whoosh, routes: Iterable[web.RouteDef] = PROBES, **desk: Any) -> Caller:
+async def serve_probes(serve: Serve, whoosh: Whoosh, routes: Iterable[web.RouteDef] = PROBES, **desk: Any) -> Caller:
     return await serve(Desk(whoosh=whoosh, **desk), routes=routes)
 
 
@@ -84,7 +84,7 @@ def issued(clock: ManualClock, seconds: int = 60, **more: Any) -> str:
 
 async def test_a_token_gives_its_caller_a_name_and_roles(serve: Serve) -> None:
     clock = ManualClock()
-    ask = await door(serve, whoosh(), clock=clock)
+    ask = await serve_probes(serve, whoosh(), clock=clock)
     ci = await asked(ask, CI, roles="developer,service")
     assert (ci.status, ci.body) == (200, {"name": "ci", "roles": ["service"], "agent": ""})
     assert (await asked(ask, ADMIN, roles="agent")).body["name"] == "root"
@@ -95,7 +95,7 @@ async def test_a_token_gives_its_caller_a_name_and_roles(serve: Serve) -> None:
 
 
 async def test_a_request_without_a_token_is_refused_with_help(serve: Serve) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     with capture_logs() as logged:
         reply = await asked(ask, roles="agent")
     assert (reply.status, reply.body["code"], reply.headers["WWW-Authenticate"]) == (401, "UNSIGNED", "Bearer")
@@ -106,21 +106,21 @@ async def test_a_request_without_a_token_is_refused_with_help(serve: Serve) -> N
 
 
 async def test_anonymous_callers_have_only_the_anonymous_roles(serve: Serve) -> None:
-    ask = await door(serve, whoosh(access=OPEN))
+    ask = await serve_probes(serve, whoosh(access=OPEN))
     assert (await asked(ask, roles="agent")).body == {"name": "anonymous", "roles": ["agent"], "agent": ""}
     assert (await asked(ask, roles="developer")).status == 401
     assert (await asked(ask, "wrong", roles="agent")).status == 401, "a token that proves nothing is not none"
 
 
 async def test_a_missing_role_gives_403_without_a_challenge(serve: Serve) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     with capture_logs() as logged:
         reply = await asked(ask, CI, roles="developer,agent")
     assert (reply.status, reply.body["code"]) == (403, "NOT_AUTHORISED")
     assert reply.body["reasons"] == ["ci needs one of the roles developer, agent; held: service"]
     assert "WWW-Authenticate" not in reply.headers and len(logged) == 1
     clock = ManualClock()
-    nothing = await asked(await door(serve, whoosh(), clock=clock), issued(clock, roles=["gardener"]))
+    nothing = await asked(await serve_probes(serve, whoosh(), clock=clock), issued(clock, roles=["gardener"]))
     assert nothing.status == 403 and "none that is known here" in nothing.text
 
 
@@ -128,7 +128,7 @@ async def test_a_missing_role_gives_403_without_a_challenge(serve: Serve) -> Non
     "shown", ["Basic YTpi", "Bearer", "Bearer \u00e9", "Bearer a.b.c", f"Bearer {CI}x", "Bearer " + "a" * 8_000]
 )
 async def test_invalid_credentials_are_refused_and_not_repeated_in_the_answer(serve: Serve, shown: str) -> None:
-    ask = await door(serve, whoosh(access=OPEN))
+    ask = await serve_probes(serve, whoosh(access=OPEN))
     with capture_logs() as logged:
         reply = await ask.get("/api/v1/probe", checked=False, headers={"Authorization": shown})
     assert reply.status == 401 and len(logged) == 1
@@ -141,7 +141,7 @@ async def test_invalid_credentials_are_refused_and_not_repeated_in_the_answer(se
 
 async def test_each_caller_has_its_own_rate_limit(serve: Serve) -> None:
     clock = ManualClock()
-    ask = await door(serve, whoosh(access=OPEN, rate_per_minute=3), clock=clock)
+    ask = await serve_probes(serve, whoosh(access=OPEN, rate_per_minute=3), clock=clock)
     assert [(await asked(ask, CI)).status for _ in range(4)] == [200, 200, 200, 429]
     refused = await asked(ask, CI)
     assert (refused.body["code"], refused.headers["Retry-After"]) == ("RATE_LIMITED", "20")
@@ -154,18 +154,18 @@ async def test_each_caller_has_its_own_rate_limit(serve: Serve) -> None:
 
 
 async def test_machines_that_share_a_token_have_separate_limits(serve: Serve) -> None:
-    ask = await door(serve, whoosh(rate_per_minute=1), clock=ManualClock(), trusted_proxies=("127.0.0.1",))
+    ask = await serve_probes(serve, whoosh(rate_per_minute=1), clock=ManualClock(), trusted_proxies=("127.0.0.1",))
     seen = [(await asked(ask, CI, **{"X-Forwarded-For": f"10.0.0.{host}"})).status for host in (1, 2, 1)]
     assert seen == [200, 200, 429]
 
 
 async def test_refused_callers_count_towards_the_rate_limit(serve: Serve) -> None:
-    ask = await door(serve, whoosh(rate_per_minute=2), clock=ManualClock())
+    ask = await serve_probes(serve, whoosh(rate_per_minute=2), clock=ManualClock())
     assert [(await asked(ask, CI, roles="agent")).status for _ in range(3)] == [403, 403, 429]
 
 
 async def test_the_rate_limit_of_an_address_slows_down_guessing_of_tokens(serve: Serve) -> None:
-    ask = await door(serve, whoosh(access=OPEN, rate_per_minute=2), clock=ManualClock())
+    ask = await serve_probes(serve, whoosh(access=OPEN, rate_per_minute=2), clock=ManualClock())
     with capture_logs() as logged:
         assert [(await asked(ask, f"guess-{number}")).status for number in range(5)] == [401, 401, 429, 429, 429]
     assert len(logged) == 2, "nor can the log be filled"
@@ -183,7 +183,7 @@ def signature(secret: str = "between us", body: bytes = BODY) -> str:
 
 
 async def test_a_webhook_needs_a_signature_over_its_exact_bytes(serve: Serve) -> None:
-    ask = await door(serve, whoosh(gitea_secret=Secret("between us")))
+    ask = await serve_probes(serve, whoosh(gitea_secret=Secret("between us")))
     known = {"X-Gitea-Signature": signature()}
     assert (await ask.post("/webhooks/gitea", BODY, checked=False, headers=known)).body["ignored"] is True
     with capture_logs() as logged:
@@ -207,14 +207,14 @@ async def test_a_webhook_needs_a_signature_over_its_exact_bytes(serve: Serve) ->
     ],
 )
 async def test_other_signature_headers_are_refused(serve: Serve, sent: dict[str, str], code: str) -> None:
-    ask = await door(serve, whoosh(gitea_secret=Secret("between us")))
+    ask = await serve_probes(serve, whoosh(gitea_secret=Secret("between us")))
     reply = await ask.post("/webhooks/gitea", BODY, checked=False, headers=sent)
     assert (reply.status, reply.body["code"]) == (401, code)
 
 
 async def test_only_forged_webhooks_have_a_rate_limit(serve: Serve) -> None:
     desk = {"gitea_secret": Secret("between us"), "rate_per_minute": 2}
-    ask = await door(serve, whoosh(**desk), clock=ManualClock())
+    ask = await serve_probes(serve, whoosh(**desk), clock=ManualClock())
     forged, true = ({"X-Gitea-Signature": signature(secret)} for secret in ("x", "between us"))
     sent = [forged, forged, forged, true, true, true]
     answers = [await ask.post("/webhooks/gitea", BODY, checked=False, headers=each) for each in sent]
@@ -225,7 +225,7 @@ async def test_only_forged_webhooks_have_a_rate_limit(serve: Serve) -> None:
 
 
 async def test_every_answer_has_the_security_headers_for_browsers(serve: Serve) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     for path, status in {"/health": 200, "/state?projection=x": 400, "/nothing": 404, "/api/v1/probe": 401}.items():
         reply = await ask.get(path, checked=False)
         assert reply.status == status
@@ -242,7 +242,7 @@ async def preflight(ask: Caller, path: str, *, origin: str = BOARD, method: str 
 
 
 async def test_pages_of_a_listed_origin_may_send_requests_and_read_answers(serve: Serve) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     reply = await preflight(ask, "/api/v1/probe")
     assert (reply.status, reply.text) == (204, "")
     assert reply.headers["Access-Control-Allow-Origin"] == BOARD and reply.headers["Vary"] == "Origin"
@@ -261,7 +261,7 @@ async def test_pages_of_a_listed_origin_may_send_requests_and_read_answers(serve
 
 @pytest.mark.parametrize("origin", ["https://evil.example", f"{BOARD}.evil.example", "null", "*", "", BOARD.upper()])
 async def test_pages_of_other_origins_cannot_read_answers(serve: Serve, origin: str) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     reply = await preflight(ask, "/api/v1/probe", origin=origin)
     assert reply.status == 403 and "whoosh.origins" in reply.body["help"]
     read = await asked(ask, CI, Origin=origin)
@@ -271,14 +271,14 @@ async def test_pages_of_other_origins_cannot_read_answers(serve: Serve, origin: 
 
 
 async def test_pages_of_other_origins_count_towards_the_rate_limit(serve: Serve) -> None:
-    ask = await door(serve, whoosh(rate_per_minute=2), clock=ManualClock())
+    ask = await serve_probes(serve, whoosh(rate_per_minute=2), clock=ManualClock())
     with capture_logs() as logged:
         replies = [await preflight(ask, "/api/v1/probe", origin="https://evil.example") for _ in range(4)]
     assert [reply.status for reply in replies] == [403, 403, 429, 429] and len(logged) == 2
 
 
 async def test_options_on_other_routes_work_as_before(serve: Serve) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     for path in ("/state", "/transition", "/apiary"):
         reply = await preflight(ask, path)
         assert reply.status == 405 and "Access-Control-Allow-Origin" not in reply.headers, path
@@ -289,13 +289,13 @@ async def test_options_on_other_routes_work_as_before(serve: Serve) -> None:
 
 
 async def test_a_cold_node_answers_preflight_requests(serve: Serve) -> None:
-    ask = await door(serve, whoosh(), caught_up=False, missing=["behind"])
+    ask = await serve_probes(serve, whoosh(), caught_up=False, missing=["behind"])
     assert (await preflight(ask, "/api/v1/probe")).status == 204
     assert (await asked(ask, CI)).status == 503
 
 
 async def test_only_pages_of_listed_origins_may_open_a_websocket(serve: Serve) -> None:
-    ask = await door(serve, whoosh(access=OPEN))
+    ask = await serve_probes(serve, whoosh(access=OPEN))
     path = ask.base + "/api/v1/stream"
     for headers in ({}, {"Origin": BOARD}):
         async with ask.session.ws_connect(path, headers=headers) as socket:
@@ -315,7 +315,7 @@ async def test_only_pages_of_listed_origins_may_open_a_websocket(serve: Serve) -
 
 async def test_a_whoosh_token_also_allows_reads(serve: Serve) -> None:
     clock = ManualClock()
-    ask = await door(serve, whoosh(access=OPEN), read_tokens=("reader",), clock=clock)
+    ask = await serve_probes(serve, whoosh(access=OPEN), read_tokens=("reader",), clock=clock)
     for token in ("reader", CI, SEVEN, issued(clock)):
         assert (await ask.get("/state", headers={"Authorization": f"Bearer {token}"})).status == 200
     for token in ("wrong", issued(clock, -60), issued(clock, roles=["gardener"]), "a.b.c"):
@@ -324,7 +324,7 @@ async def test_a_whoosh_token_also_allows_reads(serve: Serve) -> None:
 
 
 async def test_whoosh_routes_keep_their_own_tokens_if_reads_need_one(serve: Serve) -> None:
-    ask = await door(serve, whoosh(access=OPEN), read_tokens=("reader-0123456789",))
+    ask = await serve_probes(serve, whoosh(access=OPEN), read_tokens=("reader-0123456789",))
     assert (await asked(ask, roles="agent")).body["name"] == "anonymous"
     assert (await asked(ask, "reader-0123456789", roles="agent")).status == 401
 
@@ -334,7 +334,7 @@ async def test_whoosh_routes_keep_their_own_tokens_if_reads_need_one(serve: Serv
     [("7f3a-1", True), ("x" * 128, True), ("x" * 129, False), ("two words", False), ("\u00e9", False), ("", False)],
 )
 async def test_an_answer_repeats_a_valid_request_id(serve: Serve, sent: str, echoed: bool) -> None:
-    ask = await door(serve, whoosh())
+    ask = await serve_probes(serve, whoosh())
     for path in ("/health", "/api/v1/probe", "/nothing"):
         reply = await ask.get(path, checked=False, headers={"X-Request-Id": sent})
         assert reply.headers.get("X-Request-Id") == (sent if echoed else None)

@@ -10,7 +10,7 @@ from cluster.providers.issue_settings import Issues
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRETS, delivery
 from tests.http.conftest import SPEC
-from tests.http.test_short_way import Line, request
+from tests.http.test_fast_path import Line, request
 
 HOSTS = frozenset({"localhost", "pat.example"})
 FOREIGN = {"Host": "site.example:8101"}
@@ -55,7 +55,7 @@ async def test_every_read_is_refused_and_the_refusal_names_the_option(ask):
     assert (await ask.get("/state?project=apollo", headers={"Host": "pat.example"})).status == 200
 
 
-async def test_the_short_way_is_only_for_admitted_names(ask, monkeypatch):
+async def test_the_fast_path_is_only_for_admitted_names(ask, monkeypatch):
     async with Line(ask, monkeypatch) as line:
         for host, status in ((b"site.example", "403"), (b"localhost:8101", "200")):
             headers, _ = await line.ask(b"GET /state?project=apollo HTTP/1.1\r\nHost: %b\r\n\r\n" % host)

@@ -223,21 +223,21 @@ async def test_a_caller_that_does_not_read_its_answers_is_disconnected(open_hous
             await asyncio.sleep(0)
 
 
-async def test_what_comes_while_a_request_waits_at_the_door_is_not_taken_faster_than_it_is_answered(
+async def test_what_comes_while_a_request_waits_for_admission_is_not_taken_faster_than_it_is_answered(
     open_house: Open,
 ) -> None:
     house = await open_house()
-    caller, door = await house.dial(), house.listener._door
-    door._turn_ends = house.clock.monotonic()
+    caller, admission = await house.dial(), house.listener._admission
+    admission._turn_ends = house.clock.monotonic()
     async with asyncio.timeout(DEADLINE):
         await caller.say(HEAD * 1_000)
-        while not door._waiting:
+        while not admission._waiting:
             await asyncio.sleep(0)
         [connection] = house.listener._connections
         await caller.say(HEAD)
         while not connection._next:
             await asyncio.sleep(0)
-    door._next()
+    admission._next()
     assert connection._transport is not None and not connection._transport.is_reading()
     for _ in range(1_001):
         assert (await caller.answer()).startswith(b"HTTP/1.1 200 ")

@@ -11,7 +11,7 @@ from swoosh.entry import ProposalItem
 from swoosh.hashing import PREFIX
 from tests.helpers.desk import KEYS, Desk
 from tests.http.conftest import Caller, Serve
-from tests.http.test_short_way import ORDINARY, Line, request
+from tests.http.test_fast_path import ORDINARY, Line, request
 
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 CALLER = {"traceparent": f"00-{TRACE}-{PARENT}-01", "tracestate": "vendor=1"}
@@ -62,7 +62,7 @@ async def test_a_span_has_the_guards_and_evidence_and_belongs_to_the_callers_tra
 async def test_each_transition_is_reported_once(
     desk: Desk, traced: Caller, spans: Spans, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Alone, in a batch, through the short way, and by the node itself."""
+    """Alone, in a batch, through the fast path, and by the node itself."""
     await traced.post("/transitions", [desk.created("a"), desk.created("b")], headers=CALLER)
     await traced.post("/transition?dry_run=true", desk.created("c"), headers=CALLER)
     async with Line(traced, monkeypatch) as line:
@@ -91,7 +91,7 @@ async def test_a_refused_proposal_that_another_node_gets_accepted_is_that_nodes_
     assert spans.sent() == ()
 
 
-async def test_without_a_collector_a_caller_with_a_trace_takes_the_short_way(
+async def test_without_a_collector_a_caller_with_a_trace_takes_the_fast_path(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with Line(ask, monkeypatch) as line:

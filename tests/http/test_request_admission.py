@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from cluster.http.door import TURN_SECONDS, Door, claimed
+from cluster.http.request_admission import TURN_SECONDS, RequestAdmission, claimed_caller
 from cluster.runtime.clock import Handle, ManualClock
 
 
@@ -25,14 +25,14 @@ class Busy(ManualClock):
 
 def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None:
     clock, read = Busy(), list[str]()
-    door = Door(clock)
+    admission = RequestAdmission(clock)
 
     def come(name: str, signer: str) -> None:
         def reading() -> None:
             read.append(name)
             clock.now += TURN_SECONDS / 2
 
-        door.enter("192.0.2.1", b'{"signer": "%s"}' % signer.encode(), reading)
+        admission.enter("192.0.2.1", b'{"signer": "%s"}' % signer.encode(), reading)
 
     for number in range(5):
         come(f"flood {number}", "pam")
@@ -48,4 +48,4 @@ def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None
 
 def test_only_a_name_that_a_signer_can_have_is_kept() -> None:
     requests = [b'{"signer": "%s"}' % (b"x" * length) for length in (200, 201)]
-    assert [claimed(request, "192.0.2.1") for request in requests] == ["x" * 200, "192.0.2.1"]
+    assert [claimed_caller(request, "192.0.2.1") for request in requests] == ["x" * 200, "192.0.2.1"]

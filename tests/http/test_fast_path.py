@@ -1,4 +1,4 @@
-"""The short way gives the same answers as the application, which handles all requests that are not ordinary."""
+"""The fast path gives the same answers as the application, which handles all requests that are not ordinary."""
 
 import asyncio
 import json
@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from cluster.http import rate
+from cluster.http.fast_path import PROPOSAL
 from cluster.http.listener import GuardedConnection
 from cluster.http.request import Limits
-from cluster.http.short_way import PROPOSAL
 from cluster.runtime.clock import ManualClock
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical
@@ -22,7 +22,7 @@ from tests.http.conftest import Caller, Serve
 
 ORDINARY = b"Host: n1:8101\r\nContent-Type: application/json\r\nAccept: */*\r\nConnection: keep-alive\r\n"
 SLOW = ORDINARY + b"Cache-Control: no-cache\r\n"
-"""The application ignores this header, but the short way must leave that decision to it."""
+"""The application ignores this header, but the fast path must leave that decision to it."""
 READ = b"GET /state?project=apollo HTTP/1.1\r\nHost: n1:8101\r\n"
 
 
@@ -32,11 +32,11 @@ def request(document: dict[str, Any], headers: bytes = ORDINARY) -> bytes:
 
 
 class Line:
-    """A bare connection to a listener. It counts the requests that took the short way."""
+    """A bare connection to a listener. It counts the requests that took the fast path."""
 
     def __init__(self, caller: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
         self.port, self.quick = caller.listener.port, 0
-        way = caller.listener._short_way
+        way = caller.listener._fast_path
         monkeypatch.setattr(way, "read", partial(self._counted, way.read))
 
     def _counted(self, read: Callable[[str, bytes], Any], address: str, data: bytes) -> Any:
@@ -64,8 +64,8 @@ class Line:
         return await self.answer()
 
 
-async def both_ways(line: Line, ordinary: bytes, slow: bytes) -> tuple[dict[str, str], bytes]:
-    """The answer to a request, which must be the same on the short way and from the application."""
+async def both_paths(line: Line, ordinary: bytes, slow: bytes) -> tuple[dict[str, str], bytes]:
+    """The answer to a request, which must be the same on the fast path and from the application."""
     before = line.quick
     short = await line.ask(ordinary)
     assert line.quick == before + 1
@@ -74,7 +74,7 @@ async def both_ways(line: Line, ordinary: bytes, slow: bytes) -> tuple[dict[str,
     return short
 
 
-async def test_proposals_get_the_same_answers_on_both_ways(
+async def test_proposals_get_the_same_answers_on_both_paths(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     created = desk.created("apollo")
@@ -90,7 +90,7 @@ async def test_proposals_get_the_same_answers_on_both_ways(
             (desk.created("gemini", by="admin"), 403),
             ({"neither": "signed", "nor": "a proposal"}, 400),
         ):
-            headers, _ = await both_ways(line, request(document), request(document, SLOW))
+            headers, _ = await both_paths(line, request(document), request(document, SLOW))
             assert headers["status"].startswith(f"HTTP/1.1 {status} ")
 
 
@@ -103,7 +103,7 @@ async def test_an_overloaded_node_refuses_without_reading(
     async with Line(ask, monkeypatch) as line:
         unreadable, readable = {"neither": "signed", "nor": "a proposal"}, desk.created("apollo")
         began = time.monotonic()
-        headers, body = await both_ways(line, request(unreadable), request(readable, SLOW))
+        headers, body = await both_paths(line, request(unreadable), request(readable, SLOW))
         assert time.monotonic() - began >= 2 * rate.OVERLOAD_PAUSE_SECONDS
         assert headers["status"] == "HTTP/1.1 503 Service Unavailable"
         assert headers["retry-after"] == "1" and b'"admitted":false' in body
@@ -115,11 +115,11 @@ async def test_an_address_over_its_limit_is_refused_without_reading(
     desk = Desk(clock=ManualClock(), rate_per_ip=1)
     async with Line(await serve(desk), monkeypatch) as line:
         await line.ask(request(desk.created("apollo")))
-        headers, _ = await both_ways(line, request({"no": "proposal"}), request(desk.created("gemini"), SLOW))
+        headers, _ = await both_paths(line, request({"no": "proposal"}), request(desk.created("gemini"), SLOW))
         assert headers["status"] == "HTTP/1.1 429 Too Many Requests"
 
 
-async def test_both_ways_share_the_limits(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_both_paths_share_the_limits(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     desk = Desk(rate_per_signer=2)
     async with Line(await serve(desk), monkeypatch) as line:
         sent = [request(desk.created(f"p{number}"), SLOW if number % 2 else ORDINARY) for number in range(4)]
@@ -127,14 +127,14 @@ async def test_both_ways_share_the_limits(serve: Serve, monkeypatch: pytest.Monk
         assert statuses[0] == "HTTP/1.1 200 OK" and statuses[-1].startswith("HTTP/1.1 429") and line.quick == 2
 
 
-async def test_states_are_the_same_on_both_ways(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_states_are_the_same_on_both_paths(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
     async with Line(ask, monkeypatch) as line:
         await line.ask(request(desk.created("apollo")))
         slow = READ + b"Cache-Control: no-cache\r\n\r\n"
-        _, body = await both_ways(line, READ + b"\r\n", slow)
+        _, body = await both_paths(line, READ + b"\r\n", slow)
         assert json.loads(body)["state_hash"] == desk.head("apollo")
         desk.unreadable = not_admitted(Code.NO_QUORUM, "two of three are gone")
-        headers, _ = await both_ways(line, READ + b"\r\n", slow)
+        headers, _ = await both_paths(line, READ + b"\r\n", slow)
         assert headers["status"].startswith("HTTP/1.1 503")
 
 
@@ -148,7 +148,7 @@ async def test_a_bug_is_answered_as_by_the_application(
     async with Line(ask, monkeypatch) as line:
         await line.ask(request(created))
         monkeypatch.setattr(Metrics, "on_answer", broken)
-        headers, body = await both_ways(line, request(created), request(created, SLOW))
+        headers, body = await both_paths(line, request(created), request(created, SLOW))
         assert headers["status"].startswith("HTTP/1.1 500") and json.loads(body)["admitted"] is True
         assert b"OUTCOME_UNKNOWN" in body and b"secret detail" not in body
 
@@ -231,9 +231,9 @@ MEDIA = b"Content-Type: application/json\r\n"
     ],
 )
 async def test_other_requests_are_left_to_the_application(ask: Caller, asked: bytes) -> None:
-    short_way = ask.listener._short_way
-    assert short_way.read("192.0.2.1", asked) is None
-    answering = short_way.read(
+    fast_path = ask.listener._fast_path
+    assert fast_path.read("192.0.2.1", asked) is None
+    answering = fast_path.read(
         "192.0.2.1", POST + b"content-type:application/json; charset=UTF-8\r\n" + LENGTH + b"\r\n{}"
     )
     assert answering is not None
@@ -243,7 +243,7 @@ async def test_reads_with_tokens_and_large_states_are_left_to_the_application(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     read = READ.replace(b"apollo", b"default") + b"\r\n"
-    assert (await serve(Desk())).listener._short_way.read("192.0.2.1", read) is not None
-    assert (await serve(Desk(read_tokens=("secret",)))).listener._short_way.read("192.0.2.1", read) is None
+    assert (await serve(Desk())).listener._fast_path.read("192.0.2.1", read) is not None
+    assert (await serve(Desk(read_tokens=("secret",)))).listener._fast_path.read("192.0.2.1", read) is None
     monkeypatch.setattr("cluster.http.state.ENTRIES_A_SLICE", -1)
-    assert (await serve(Desk())).listener._short_way.read("192.0.2.1", read) is None
+    assert (await serve(Desk())).listener._fast_path.read("192.0.2.1", read) is None

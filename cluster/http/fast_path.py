@@ -1,10 +1,10 @@
-"""The short way: the two most frequent requests are answered without aiohttp.
+"""The fast path: the two most frequent requests are answered without aiohttp.
 
 For such a request, aiohttp and the layers of the application cost more than everything else on this node. So each
 connection offers its requests to this module first. It takes one proposal, or the question for the whole state of a
 project, if every header is ordinary. `checks`, the node, `state` and `responses` do the same for it as for the
 application, which gets everything else, from an unknown header to a body that cannot be parsed, as if this module did
-not exist. Tests check that both ways give the same answers.
+not exist. Tests check that both paths give the same answers.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ import structlog
 from aiohttp import web
 
 from cluster.http import access, checks, hosts, responses, state, transition
-from cluster.http.door import claimed
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.rate import METERS, network
 from cluster.http.request import LIMITS, METRICS, NODE, TRACES, Asked, head_of, node_headers
+from cluster.http.request_admission import claimed_caller
 from swoosh import canonical, limits, proposal
 from swoosh.entry import ProposalItem
 from swoosh.errors import Corrupt
@@ -80,8 +80,8 @@ def quickly(ask: Callable[[Callable[[T], None]], bool], otherwise: T) -> Found[T
     return Found(begin)
 
 
-class ShortWay:
-    """The short way of one listener."""
+class FastPath:
+    """The fast path of one listener."""
 
     def __init__(self, app: web.Application) -> None:
         self._app, self._node, self._metrics, self._traces = app, app[NODE], app[METRICS], app[TRACES]
@@ -115,7 +115,7 @@ class ShortWay:
             return None  # only the application reads in the headers who the caller is, and whose trace it is
         asked = Asked(received + self._seconds)
         caller = network(address)
-        refusal = node.overload(claimed(body, address))
+        refusal = node.overload(claimed_caller(body, address))
         if refusal is None:
             asked.project, refusal = proposal.DEFAULT_PROJECT, meters.address.charge(caller, 1)
         if refusal is not None:  # it must not spend its time on reading

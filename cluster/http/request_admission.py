@@ -1,4 +1,4 @@
-"""Lets requests in by turns, so that a flood waits at the door while others are served.
+"""Lets requests in by turns, so that a flood waits for admission while others are served.
 
 A request takes some tenths of a millisecond of the node's time before it waits for anything. Hundreds that come at once
 would keep the node from all else for so long: from other callers, and from consensus. So requests are read for a few
@@ -20,14 +20,14 @@ TURN_SECONDS = 0.003
 _SIGNER = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' % limits.SIGNER_CHARS_MAX)
 
 
-def claimed(request: bytes, address: str) -> str:
+def claimed_caller(request: bytes, address: str) -> str:
     """Whose an unread request says it is. Only how long it waits may rest on that."""
     signer = _SIGNER.search(request)
     return address if signer is None else signer[1].decode()
 
 
-class Door:
-    """The door of one listener."""
+class RequestAdmission:
+    """The admission queue of one listener."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -42,7 +42,7 @@ class Door:
         if self._turn_ends is None:
             self._begin_turn()
         elif self._waiting or self._clock.monotonic() >= self._turn_ends:
-            caller = claimed(request, address)
+            caller = claimed_caller(request, address)
             heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, read))
             return
         read()
