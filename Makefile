@@ -126,8 +126,9 @@ api-fuzz: $(STAMP) ## Requests generated from the API description, sent to three
 HOURS ?= 2
 
 .PHONY: soak
-soak: $(STAMP) ## Hours of mixed load while everything breaks, one after the other and in pairs (HOURS= SEED= CALM=1)
-	@$(BIN)/python -m chaos soak --hours $(HOURS) $(if $(SEED),--seed $(SEED)) $(if $(CALM),--calm)
+soak: $(STAMP) ## Hours of mixed load while everything breaks, one after the other and in pairs (HOURS= or MINUTES=, SEED= RELEASE= CALM=1)
+	@$(BIN)/python -m chaos soak $(if $(filter file,$(origin MINUTES)),--hours $(HOURS),--minutes $(MINUTES)) \
+	  $(if $(SEED),--seed $(SEED)) $(if $(RELEASE),--release $(RELEASE)) $(if $(CALM),--calm)
 
 SECONDS ?= 60
 

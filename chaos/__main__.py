@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import gc
+import math
 import os
 import random
 import shutil
@@ -33,6 +34,7 @@ from chaos.output import Ending, append
 from chaos.power import scenario as power
 from chaos.power.disk import KINDS
 from chaos.soak import scenario as soak
+from chaos.soak.acts import DEFAULT_RELEASE
 
 Options = argparse.Namespace
 MEASURED = ("bench", "floods", "pages", "steady")
@@ -116,7 +118,12 @@ async def _judge(options: Options, directory: Path) -> Ending:
 
 async def _soak(options: Options, directory: Path) -> Ending:
     try:
-        ending = await soak.conduct(options.hours, options.seed, directory, proxies=options.proxies, calm=options.calm)
+        hours = options.hours if options.minutes is None else options.minutes / 60
+        ending = await soak.conduct(
+            hours, options.seed, directory, proxies=options.proxies, calm=options.calm, release=options.release
+        )
+    except Unfit:
+        raise
     except Exception:
         options.keep = True
         raise
@@ -140,6 +147,13 @@ def at_least_one(text: str) -> int:
     return count
 
 
+def positive(text: str) -> float:
+    """A duration above zero."""
+    if not 0 < (duration := float(text)) < math.inf:
+        raise ValueError
+    return duration
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m chaos", description=__doc__)
     parser.set_defaults(keep=False)
@@ -157,7 +171,9 @@ def _parser() -> argparse.ArgumentParser:
     option("--proxies", action="store_true", help="loopback proxies even where namespaces would do")
     option("--keep", action="store_true", help="keep the directory with logs, stores and history.jsonl")
     option = add("soak", _soak, "hours of mixed load while everything breaks")
-    option("--hours", type=float, default=2.0)
+    option("--hours", type=positive, default=2.0)
+    option("--minutes", type=positive, help="instead of --hours")
+    option("--release", default=DEFAULT_RELEASE, help="the commit that nodes are downgraded to; default: %(default)s")
     option("--calm", action="store_true", help="nothing breaks, so that processes live long: does anything grow?")
     option("--seed", type=int, default=0)
     option("--proxies", action="store_true", help="loopback proxies even where namespaces would do")

@@ -1,7 +1,6 @@
 """What happens to the nodes during a soak: every fault of chaos/plans, and what operators do meanwhile.
 
-All of it is shuffled like a deck of cards and dealt to the last one before it is shuffled again, so after three rounds
-each has happened three times.
+Each of them happens once in a round, in random order.
 """
 
 from __future__ import annotations
@@ -23,8 +22,10 @@ from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Key
 
 NODES = 3
-RELEASED = "c39c37d"
-"""An earlier release, 0.5.0. The cluster begins with its statechart; with a newer one its nodes would judge nothing."""
+DEFAULT_RELEASE = "77dc4105"
+RELEASE_FOLDER = "older-release"
+"""Where a run unpacks the older release. The cluster is created by that release, since its nodes could not apply steps
+of a newer statechart."""
 BACKUP_SECONDS = 1_800.0
 """A backup takes only the time that busy nodes leave it, and the longer the history, the more."""
 BESIDE = (
@@ -125,11 +126,11 @@ async def _restore_a_backup(nemesis: Nemesis) -> None:
 async def _change_versions(nemesis: Nemesis) -> None:
     """Every node goes back to an earlier release, one after the other, and then all return."""
     cluster = nemesis.cluster
-    folder, todays = cluster.directory.parent / RELEASED, dict(cluster.commands)
+    folder, todays = cluster.directory.parent / RELEASE_FOLDER, dict(cluster.commands)
     if not folder.exists():
-        raise Unfit(f"the repository has no commit {RELEASED}")
+        raise Unfit(f"the repository has no commit {DEFAULT_RELEASE}")
     earlier = {node: [*command, "env", f"--chdir={folder}"] for node, command in todays.items()}
-    for version, commands in ((RELEASED, earlier), ("today's version", todays)):
+    for version, commands in (("the older release", earlier), ("today's version", todays)):
         for number, node in enumerate(sorted(cluster.nodes)):
             cluster.commands[node] = commands[node]
             await nemesis.once(Step(do=Do.STOP, to=To.IN_TURN, hold=0.0), number)

@@ -1,7 +1,7 @@
-"""A soak from start to verdict: a plan without an end, its visitors, and what the nodes used.
+"""A soak from start to verdict: rounds of faults under mixed load, and the resources that the nodes use meanwhile.
 
-The run proves something only if each kind of fault had as many effects as there were rounds, all visitors were served
-throughout, and it was not thinner than a plan of minutes may be. A calm one must be long enough to show growth.
+The run is valid only if each planned kind of fault had as many effects as there were rounds, all visitors were served
+throughout, and there was as much traffic as any plan requires. A calm run must be long enough to show growth.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from contextlib import suppress
+from collections.abc import Sequence
 from math import ceil
 from pathlib import Path
 
@@ -23,13 +23,15 @@ from chaos.live.result import Result, elections_in, too_seldom
 from chaos.live.run import conduct as carry_out_plan
 from chaos.output import Ending
 from chaos.soak import own_pauses, picture, promises, visitors
-from chaos.soak.acts import OPERATORS, RELEASED, beside, carry_out, steps
+from chaos.soak.acts import DEFAULT_RELEASE, OPERATORS, RELEASE_FOLDER, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
 from cluster.runtime.together import until_one_ends
 
 NAME = "soak"
 ROUND_MINUTES = 40
-"""In so long, every fault happens once."""
+"""The time in which every fault happens once."""
+KINDS_PER_MINUTE = 2
+"""A run that is shorter than a round has one fault of each kind, and at most this many kinds for each minute."""
 REST_SECONDS_MIN = 5.0
 PAIR_SHARE = 0.3
 FURTHER_TRIES = 2
@@ -41,14 +43,23 @@ CALM_SECONDS, PATIENCE_SECONDS = 10.0, 600.0
 WHY = "Whatever breaks, one after the other or together: no accepted step is lost, and nothing grows."
 
 
-async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False) -> Ending:
-    """Let everything happen for so many hours, and judge it. If it is to be ``calm``, nothing breaks."""
-    found = () if calm else tuple(steps())
+async def conduct(
+    hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False, release: str = DEFAULT_RELEASE
+) -> Ending:
+    """Run the soak and judge it. A ``calm`` run has no faults. ``release`` is the commit that nodes are downgraded to.
+
+    Raises:
+        Unfit: the repository does not have ``release``. Without the default one, the run only skips the downgrade.
+    """
+    found = () if calm else planned_steps(hours, random.Random(seed))
     disk_mb, minimum = DISK_MB_AN_HOUR * ceil(hours), Minimum(effects=1 if calm else rounds(hours))
     plan = Plan(name=NAME, why=WHY, steps=found, callers=8, crowd=1, pause=0.1, disk_mb=disk_mb, minimum=minimum)
     progress, released = Progress(hours, directory / LOG), None
-    with suppress(Unfit):
-        released = await asyncio.to_thread(unpacked, RELEASED, directory / RELEASED)
+    try:
+        released = await asyncio.to_thread(unpacked, release, directory / RELEASE_FOLDER)
+    except Unfit as reason:
+        if release != DEFAULT_RELEASE:
+            raise Unfit(f"{reason}; fetch it, or name another release") from None
 
     async def drive(nemesis: Nemesis, journal: Journal) -> None:
         nemesis.teller, nemesis.cluster.patience = progress, PATIENCE_SECONDS
@@ -66,7 +77,7 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
             own_pauses.keep_short(progress.warn),
         )
 
-    command = f"make soak HOURS={hours:g} {'CALM=1' if calm else f'SEED={seed}'}"
+    command = f"make soak MINUTES={hours * 60:g} RELEASE={release} {'CALM=1' if calm else f'SEED={seed}'}"
     return tell(
         await carry_out_plan(
             plan, directory, seed=seed, proxies=proxies, drive=drive, command=command, version=released
@@ -76,7 +87,7 @@ async def conduct(hours: float, seed: int, directory: Path, *, proxies: bool, ca
 
 
 def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
-    """Judge also what only a soak promises, and tell the result, perhaps once more."""
+    """Add the checks that only a soak has, and print the result. ``again`` is for a run that was kept."""
     uses, served, elections = usage.read(directory), visitors.read(directory), elections_in(result.samples)
     accepted_at = result.acknowledged_at
     result.wrong += promises.broken(result.steps, result.faults, result.started, result.ended)
@@ -98,6 +109,21 @@ def rounds(hours: float) -> int:
     return max(1, int(hours * 60 // ROUND_MINUTES))
 
 
+def planned_steps(hours: float, chance: random.Random) -> tuple[Step, ...]:
+    """The faults that a run may use: all, or those of as many random kinds as fit into a very short run."""
+    every = steps()
+    kinds = sorted({step.do for step in every})
+    chosen = chance.sample(kinds, min(len(kinds), ceil(hours * 60 * KINDS_PER_MINUTE)))
+    return tuple(step for step in every if step.do in chosen)
+
+
+def _steps_of_round(planned: Sequence[Step], hours: float, chance: random.Random) -> Sequence[Step]:
+    """All planned faults, or a random one of each kind if the run is shorter than a round."""
+    if hours * 60 >= ROUND_MINUTES:
+        return planned
+    return list({step.do: step for step in chance.sample(planned, len(planned))}.values())
+
+
 async def _open_to_visitors(nemesis: Nemesis) -> None:
     """Restart the nodes in turn, with the settings that visitors need."""
     cluster = nemesis.cluster
@@ -109,10 +135,10 @@ async def _open_to_visitors(nemesis: Nemesis) -> None:
 
 
 async def _deal(nemesis: Nemesis, plan: Plan, chance: random.Random, hours: float, progress: Progress) -> None:
-    """Deal faults and operators' work evenly over the time, in whole rounds."""
+    """Spread faults and operators' work evenly over the time, in whole rounds."""
     began, total = time.monotonic(), rounds(hours)
     for number in range(total):
-        cards: list[Step | str] = [*plan.steps, *OPERATORS]
+        cards: list[Step | str] = [*_steps_of_round(plan.steps, hours, chance), *OPERATORS]
         chance.shuffle(cards)
         for place, card in enumerate(cards):
             if isinstance(card, str):

@@ -24,7 +24,7 @@ from chaos.live import disk, servers, usage
 from chaos.live.cluster import LiveCluster
 from chaos.live.nemesis import Fault, Nemesis
 from chaos.live.plan import Do, Minimum, Plan, Step, To
-from chaos.live.programs import LOOPBACK, Trouble
+from chaos.live.programs import LOOPBACK, Trouble, Unfit
 from chaos.live.result import Sample, elections_in
 from chaos.soak import acts, own_pauses, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
@@ -172,7 +172,7 @@ def test_the_deck_has_every_fault_of_the_plans() -> None:
             assert other is None or other.do is not Do.KILL, "more than the group can bear"
 
 
-@pytest.mark.parametrize(("hours", "times"), [(0.25, 1), (2, 3), (10, 15)])
+@pytest.mark.parametrize(("hours", "times"), [(1, 1), (2, 3), (10, 15)])
 async def test_everything_happens_once_in_forty_minutes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hours: float, times: int
 ) -> None:
@@ -185,6 +185,26 @@ async def test_everything_happens_once_in_forty_minutes(
     await scenario._deal(Mock(faults=[]), plan, random.Random(0), hours, told)
     assert Counter(call.args[1] for call in carry_out.await_args_list) == dict.fromkeys(plan.steps, times)
     assert {each.await_count for each in operators.values()} == {times}
+
+
+@pytest.mark.parametrize(("minutes", "kinds"), [(2, 4), (15, len({step.do for step in acts.steps()}))])
+async def test_a_short_soak_has_one_fault_of_each_kind_that_fits(tmp_path, monkeypatch, minutes, kinds):
+    carry_out, operators = AsyncMock(), {name: AsyncMock() for name in acts.OPERATORS}
+    monkeypatch.setattr(scenario, "carry_out", carry_out)
+    monkeypatch.setattr(scenario, "OPERATORS", operators)
+    monkeypatch.setattr(scenario, "asyncio", SimpleNamespace(sleep=AsyncMock()))
+    hours = minutes / 60
+    plan = Plan(why="", steps=scenario.planned_steps(hours, random.Random(0)))
+    told = Progress(hours, tmp_path / "log", io.StringIO())
+    await scenario._deal(Mock(faults=[]), plan, random.Random(0), hours, told)
+    assert len(plan.faults) == kinds
+    assert Counter(call.args[1].do for call in carry_out.await_args_list) == dict.fromkeys(plan.faults, 1)
+    assert {each.await_count for each in operators.values()} == {1}
+
+
+async def test_a_soak_does_not_start_without_the_release_that_was_named(tmp_path):
+    with pytest.raises(Unfit, match="no commit v0-missing; fetch it, or name another release"):
+        await scenario.conduct(1, 0, tmp_path, proxies=True, release="v0-missing")
 
 
 @pytest.mark.parametrize(("effects", "tries"), [([False, True, True], 2), ([False] * 9, 6)])
