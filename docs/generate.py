@@ -24,7 +24,7 @@ from msgspec import inspect as types
 from prometheus_client.parser import text_string_to_metric_families
 
 import swoosh.regions  # noqa: F401  (registers what the chart names)
-from cluster.cli import guests
+from cluster.cli import plugins
 from cluster.cli.graphviz import NoGraphviz, svg
 from cluster.config import Key, packaged_chart, tables
 from cluster.http.responses import STATUS
@@ -396,8 +396,8 @@ def metrics_page(chart: Chart) -> str:
     values |= {"providers_well": {"name": True}, "providers_counts": {"name": {"what": 1}}}
     metrics = Metrics(chart)
     metrics.observe(lambda: Gauges(**values))
-    for guest in guests.modules():
-        metrics.add(guest.example_metrics)
+    for plugin in plugins.modules():
+        metrics.add(plugin.example_metrics)
     rows: dict[str, str] = {}
     for family in text_string_to_metric_families(metrics.exposition(EXAMPLE_BOARDS).decode()):
         name = family.name + ("_total" if any(sample.name.endswith("_total") for sample in family.samples) else "")

@@ -158,8 +158,8 @@ class Place:
     advice: str
 
 
-METRICS = ("cluster/telemetry/metrics.py", "cluster/from_whoosh/guest.py")
-"""The second is a guest, which the first does not know."""
+METRICS = ("cluster/telemetry/metrics.py", "cluster/from_whoosh/plugin.py")
+"""The second is a plugin, which the first does not know."""
 WALL_CLOCK = r"(?:\w+\.)?date(?:time)?\.(?:now|utcnow|today)"
 LOOP = r"(?:.*\.)?(?:_?loop|get_(?:running|event)_loop\(\))"
 PLACES = (
@@ -278,7 +278,7 @@ PLACES = (
         thing="metrics",
         names="prometheus_client",
         homes=METRICS,
-        advice="declare it in telemetry/metrics.py; only a guest has its own",
+        advice="declare it in telemetry/metrics.py; only a plugin has its own",
     ),
     Place(
         thing="locks",

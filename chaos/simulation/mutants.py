@@ -24,7 +24,7 @@ from cluster.integrity import restore
 from cluster.integrity.scrubber import Scrubber
 from cluster.network import opening
 from cluster.node.forwarder import Call
-from cluster.node.node import Node
+from cluster.node.reader import Reader
 from cluster.proposals import chart_support
 from cluster.proposals.queue import Proposals
 from cluster.providers import environment, kaching, sinks
@@ -167,7 +167,7 @@ def _serve_a_local_read_as_linearizable() -> None:
     async def read(self: Any, consistency: str, deadline: float, *, min_index: int = 0) -> None:
         return None
 
-    Node.read = read  # type: ignore[method-assign]
+    Reader.read = read  # type: ignore[method-assign]
 
 
 def _refuse_without_a_round() -> None:

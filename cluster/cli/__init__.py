@@ -17,7 +17,7 @@ from importlib.util import find_spec
 import click
 from click.shell_completion import CompletionItem
 
-from cluster.cli import guests, listing
+from cluster.cli import listing, plugins
 
 _GROUPS = {
     "Let agents work on a repository": {
@@ -88,9 +88,9 @@ _GROUPS = {
 }
 """{what for: {command: the module of this package that defines it under the same name, with _ for -}}."""
 _COMMANDS = {name: f"{__name__}.{module}" for group in _GROUPS.values() for name, module in group.items()}
-for _guest in guests.packages():
-    _its_own = {name: f"{_guest.__name__}.commands.{name}" for name in _guest.COMMANDS}
-    _GROUPS.setdefault(_guest.TITLE, {}).update(_its_own)
+for _plugin in plugins.packages():
+    _its_own = {name: f"{_plugin.__name__}.commands.{name}" for name in _plugin.COMMANDS}
+    _GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)
     _COMMANDS |= _its_own
 
 

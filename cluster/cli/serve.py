@@ -23,7 +23,7 @@ import structlog
 from aiohttp import web
 
 from cluster import config
-from cluster.cli import guests, single_node
+from cluster.cli import plugins, single_node
 from cluster.cli.shared import say
 from cluster.config import Config, Misconfigured
 from cluster.http.app import public_app
@@ -37,7 +37,8 @@ from cluster.integrity.background import check_in_background, examine_in_backgro
 from cluster.network.outbound import PeerHttp
 from cluster.network.peer_port import PeerPort
 from cluster.node import integrations_setup, reload
-from cluster.node.node import Node, installer, members_of
+from cluster.node.identity import members_of
+from cluster.node.node import Node, installer
 from cluster.node.parts import Parts
 from cluster.raft.install import finish
 from cluster.raft.journal import RUNBOOK, Journal
@@ -249,7 +250,7 @@ async def run(
         node.follow(_signing_key(settings, node, clock))
         roll = Roll(node, peers)
         _ = node.spawn(roll.run())
-        node.guests = [each.Guest(node, roll, sockets, peers) for each in guests.modules()]
+        node.plugins = [each.Plugin(node, roll, sockets, peers) for each in plugins.modules()]
         metrics = Metrics(node.machine.build)
         syncer.on_synced = metrics.on_synced
         make_app = partial(public_app, node, metrics, roll=roll, traces=traces)

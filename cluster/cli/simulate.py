@@ -1,6 +1,6 @@
 """``swoosh simulate``: small servers that replace outside systems, to try a cluster without them.
 
-They are the programs in ``cluster/standins``, and those of guests. The first three can also be started as
+They are the programs in ``cluster/standins``, and those of plugins. The first three can also be started as
 ``swoosh-kaching-sim``, ``swoosh-backbeat-sim`` and ``swoosh-agent-sim``.
 """
 
@@ -10,7 +10,7 @@ from importlib import import_module
 
 import click
 
-from cluster.cli import guests
+from cluster.cli import plugins
 from cluster.standins import agent, backbeat, kaching
 
 
@@ -22,5 +22,5 @@ def simulate() -> None:
 simulate.add_command(kaching.main, "kaching")
 simulate.add_command(backbeat.main, "backbeat")
 simulate.add_command(agent.main, "agent")
-for _guest in guests.packages():
-    simulate.add_command(import_module(f"{_guest.__name__}.simulated").main)
+for _plugin in plugins.packages():
+    simulate.add_command(import_module(f"{_plugin.__name__}.simulated").main)

@@ -5,7 +5,7 @@ and compares the result with what WHOOSH holds. A part that agrees for long enou
 their answers from SWOOSH, and WHOOSH is told of each change. The flags `route.*` and `bypass`, the plan and the last
 stop sign are part of the replicated state (`@cluster`), so all nodes agree on them.
 
-This package is a guest (cluster/cli/guests.py): no other one knows it, so it can be deleted once nobody moves any more.
+This package is a plugin (cluster/cli/plugins.py): no other imports it, so it can be deleted once nobody moves any more.
 WHOOSH's own routes outlive it, in cluster/http/whoosh/. Nothing here may change a real project, reach an agent, or
 delay a caller of WHOOSH.
 """

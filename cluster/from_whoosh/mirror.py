@@ -114,7 +114,7 @@ class Mirror:
     async def round(self) -> None:
         """Compare once if this node leads, else exchange what is new with the leader."""
         node, heard = self._node, await self.translated()
-        if node.raft.leader == node.config.node_id and node.caught_up:
+        if node.raft.leader == node.config.node_id and node.health.caught_up:
             self.take(heard)
             assert self._comparison is not None
             await self._comparison.round(self._read, node.signer.now_ms)

@@ -86,7 +86,7 @@ routes check tokens themselves."""
 SIGNED = frozenset({"/transition", "/transitions", *_WEBHOOKS})
 """What is posted to these routes proves its sender, so it may come for any host name, such as that of a tunnel."""
 UNCHECKED: web.AppKey[list[str]] = web.AppKey("unchecked")
-"""How the paths begin that `_check_access` leaves to the guest that serves them."""
+"""How the paths begin that `_check_access` leaves to the plugin that serves them."""
 READ_ADVICE = "Send Authorization: Bearer and a read token of this node, or a valid service token or JWT with a role."
 
 _log = structlog.get_logger(__name__)
@@ -126,8 +126,8 @@ def public_app(
     for module in MODULES:
         app.router.add_routes(module.routes)
     app.router.add_routes([*routes, *whoosh.routes()])
-    for guest in node.guests:
-        guest.join(app)
+    for plugin in node.plugins:
+        plugin.add_to(app)
     return app
 
 
@@ -217,10 +217,10 @@ async def _check_access(request: web.Request, handler: Handler) -> web.StreamRes
     node = request.app[NODE]
     if any(request.path.startswith(begins) for begins in request.app[UNCHECKED]):
         return await handler(request)
-    if not node.caught_up and request.path not in SERVED_COLD:
+    if not node.health.caught_up and request.path not in SERVED_COLD:
         if request.path in health.PROBES:
-            return responses.probe(False, node.ready or "cold")
-        return responses.cold(node.missing)
+            return responses.probe(False, node.health.ready or "cold")
+        return responses.cold(node.health.missing)
     parameters.check(request, lenient=request.path in OPEN_TO_ALL)
     if request.method in ("GET", "HEAD") and not _may_read(request):
         raise access.Denied(Code.UNSIGNED, _why_not_read(request), do=READ_ADVICE)
@@ -265,7 +265,7 @@ async def _add_node_headers(request: web.Request, response: web.StreamResponse) 
         project = head_of(node, asked(request).project or DEFAULT_PROJECT)
     except Corrupt as error:
         exits.fatal(ExitCode.DAMAGED, str(error), path=_path(request))
-    if node.stopping:
+    if node.health.stopping:
         response.force_close()  # so that the next request goes to another node
         response.headers["Connection"] = "close"
     shown = "" if project is None or asked(request).is_foreign else project.state_hash

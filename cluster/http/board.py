@@ -86,7 +86,7 @@ async def snapshot_of(app: web.Application, project: state.Project, *, keep: boo
 
 async def projects_with_boards(app: web.Application) -> ProjectsWithBoards:
     """The projects that have a board, after some more were examined. A cold node examines none."""
-    if app[NODE].caught_up:
+    if app[NODE].health.caught_up:
         await in_slices(app[WITH_BOARDS].examine(app[NODE].machine), app[NODE].clock.sleep)
     return app[WITH_BOARDS]
 

@@ -86,7 +86,7 @@ def check(app: web.Application, asked: Asked, judge: Judge[T], document: Any) ->
 
 async def _check_again(app: web.Application, asked: Asked, judge: Judge[T], document: Any) -> Verdict[T]:
     """Check a document once this node has applied what was committed."""
-    missing = await app[NODE].read("linearizable", asked.due)
+    missing = await app[NODE].reader.read("linearizable", asked.due)
     if missing is not None:
         return missing
     asked.is_current = True

@@ -91,11 +91,11 @@ class FastPath:
     @property
     def stopping(self) -> bool:
         """Whether connections end with the answer, so that the next request goes to a node that stays."""
-        return self._node.stopping
+        return self._node.health.stopping
 
     def read(self, address: str, request: bytes) -> Answering | None:
         """What answers a request; None leaves it to the application, and has changed nothing."""
-        if not request.startswith((b"POST /transition ", b"GET /state?")) or not self._node.caught_up:
+        if not request.startswith((b"POST /transition ", b"GET /state?")) or not self._node.health.caught_up:
             return None
         head, end, body = request.partition(END)
         line, _, rest = head.partition(b"\r\n")
@@ -115,7 +115,7 @@ class FastPath:
             return None  # only the application reads in the headers who the caller is, and whose trace it is
         asked = Asked(received + self._seconds)
         caller = network(address)
-        refusal = node.overload(claimed_caller(body, address))
+        refusal = node.submitter.overload(claimed_caller(body, address))
         if refusal is None:
             asked.project, refusal = proposal.DEFAULT_PROJECT, meters.address.charge(caller, 1)
         if refusal is not None:  # it must not spend its time on reading
@@ -160,20 +160,20 @@ class FastPath:
         node, traces = self._node, self._traces
         if traces is not None:
             traces.on_received([item], {})
-        first: Answer | None = await quickly(partial(node.submit_quickly, item, due), None)
+        first: Answer | None = await quickly(partial(node.submitter.submit_quickly, item, due), None)
         if first is None or isinstance(first, Unavailable):
-            [first] = await self._in_task(node.submit([item], due, first=[] if first is None else [first]))
+            [first] = await self._in_task(node.submitter.submit([item], due, first=[] if first is None else [first]))
         return first
 
     async def _show(self, name: str) -> bytes:
         """The state once this node has applied everything committed before the request. A leader knows that within a
         tick of consensus."""
         node, due = self._node, self._node.clock.monotonic() + self._seconds
-        is_current = await quickly(partial(node.read_quickly, due), False)
-        missing = None if is_current else await self._in_task(node.read("linearizable", due))
+        is_current = await quickly(partial(node.reader.read_quickly, due), False)
+        missing = None if is_current else await self._in_task(node.reader.read("linearizable", due))
         project = head_of(node, name)
         if missing is not None or project is None:
-            return self._told(missing or not_admitted(Code.COLD, "; ".join(node.missing)), name)
+            return self._told(missing or not_admitted(Code.COLD, "; ".join(node.health.missing)), name)
         text = b"".join(state.written(node, project, node.machine.position.index))
         return self._written(HTTPStatus.OK, text, state.headers(project))
 
@@ -227,7 +227,7 @@ class FastPath:
             "Content-Length": len(body),
             "Date": _date(node.clock.wall_us() // 1_000_000),
         }
-        if node.stopping:
+        if node.health.stopping:
             every["Connection"] = "close"
         lines = "".join([f"{name}: {value}\r\n" for name, value in every.items()])
         return f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n{lines}{_TO_BROWSERS}\r\n".encode() + body

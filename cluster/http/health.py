@@ -55,8 +55,8 @@ async def get_health(request: web.Request) -> web.Response:
     return responses.ok(
         {
             "status": status_of(node, quorum),
-            "reason": node.reason,
-            "missing": node.missing,
+            "reason": node.health.reason,
+            "missing": node.health.missing,
             "node": node.config.node_id,
             "consensus": {
                 "role": raft.role.name.lower(),
@@ -77,7 +77,7 @@ async def get_health(request: web.Request) -> web.Response:
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,
             **_of_project(head_of(node, project_of(request))),
-            "cluster_hash": node.machine.cluster_hash if node.caught_up else None,
+            "cluster_hash": node.machine.cluster_hash if node.health.caught_up else None,
             **node.checkpoints.document(),
             "scrub": node.scrubber.document(),
             "suspended": raft.suspended,
@@ -148,8 +148,8 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         quorum=quorum.heard,
         faults_left=quorum.faults_left,
         clock_ok=raft.clock_ok,
-        ready=not node.missing,
-        recovery_s=node.recovery_s,
+        ready=not node.health.missing,
+        recovery_s=node.health.recovery_s,
         checkpoint_index=0 if node.store.checkpoint is None else node.store.checkpoint.at,
         halted=node.checkpoints.halted is not None,
         scrub_passes=node.scrubber.passes,
@@ -189,11 +189,11 @@ def status_of(node: Node, quorum: Quorum) -> str:
     """
     if node.checkpoints.halted is not None:
         return "diverged"
-    if not node.caught_up:
+    if not node.health.caught_up:
         return "cold"
     if node.raft.leader is None or not quorum.heard:
         return "no_leader"
-    return "healthy" if quorum.all_here and node.raft.clock_ok and node.reason is None else "degraded"
+    return "healthy" if quorum.all_here and node.raft.clock_ok and node.health.reason is None else "degraded"
 
 
 def _of_project(project: Project | None) -> dict[str, Any]:
@@ -226,7 +226,7 @@ async def get_ready(request: web.Request) -> web.Response:
     lag = node.raft.commit_index - node.raft.applied_index
     if "max_lag" in request.query and lag > number(request, "max_lag", 0):
         return responses.probe(False, f"{lag} entries behind")
-    return responses.probe(not node.missing, "; ".join(node.missing) or "ready")
+    return responses.probe(not node.health.missing, "; ".join(node.health.missing) or "ready")
 
 
 @routes.get("/leader")
@@ -243,8 +243,8 @@ async def get_follower(request: web.Request) -> web.Response:
 
 def _role(node: Node, wanted: Role) -> web.Response:
     role, leader = node.raft.role, node.raft.leader
-    holds = role is wanted and leader is not None and not node.missing
-    return responses.probe(holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.ready or 'ready'}")
+    holds = role is wanted and leader is not None and not node.health.missing
+    return responses.probe(holds, f"{role.name.lower()}, leader {leader or 'unknown'}, {node.health.ready or 'ready'}")
 
 
 async def options(request: web.Request) -> web.Response:

@@ -39,7 +39,7 @@ _log = structlog.get_logger(__name__)
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What a member says about itself. `certificate_until` is in seconds since 1970, and `told` what a guest tells its
+    """What a member says about itself. `certificate_until` is in seconds since 1970, and `told` what a plugin tells its
     like on the other members."""
 
     role: str
@@ -86,7 +86,7 @@ class Roll:
         self.faults: dict[str, str] = {}
         """Why there is no report of a member."""
         self.told: Callable[[], bytes] = lambda: NOTHING
-        """What this node's guest tells."""
+        """What this node's plugin tells."""
 
     def own(self) -> Report:
         """This node's report."""
@@ -96,10 +96,10 @@ class Roll:
             term=node.raft.term,
             commit_index=node.raft.commit_index,
             applied_index=node.machine.position.index,
-            cluster_hash=node.machine.cluster_hash if node.caught_up else None,
+            cluster_hash=node.machine.cluster_hash if node.health.caught_up else None,
             certificate_until=None if node.certificate is None else node.certificate.expires_at,
             version=health.VERSION,
-            trouble="; ".join(filter(None, (node.reason, *_troubles_outside(node)))) or None,
+            trouble="; ".join(filter(None, (node.health.reason, *_troubles_outside(node)))) or None,
             told=msgspec.Raw(self.told()),
         )
 
@@ -206,7 +206,7 @@ def summary(node: Node, status: str, faults_left: int) -> str:
     if status == "diverged":
         return f"Nothing is accepted: {node.checkpoints.halted}"
     if status == "cold":
-        return f"This node is catching up: {node.reason}"
+        return f"This node is catching up: {node.health.reason}"
     if status == "no_leader":
         return f"Nothing can be written until a majority is connected{missing and f'; {missing}'}"
     spare = (
@@ -214,7 +214,7 @@ def summary(node: Node, status: str, faults_left: int) -> str:
     )
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"
-    trouble = node.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
+    trouble = node.health.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
     return f"{trouble}; {node.raft.leader} leads, {spare}"
 
 

@@ -43,7 +43,7 @@ async def submit(request: web.Request, peer: str, groups: list[Group]) -> list[l
         asked = [(unpack_items(packed), left_ms, dry_run) for left_ms, dry_run, packed in groups]
     except (*UNREADABLE, Corrupt) as error:
         raise Malformed(f"message of {peer}: {error}") from None
-    judge = partial(node.submit_forwarded, in_turn="in_turn" in request.query)
+    judge = partial(node.submitter.submit_forwarded, in_turn="in_turn" in request.query)
     now = node.clock.monotonic()
     return await asyncio.gather(
         *(judge(items, now + left_ms / 1000, dry_run=dry_run) for items, left_ms, dry_run in asked)
@@ -53,7 +53,7 @@ async def submit(request: web.Request, peer: str, groups: list[Group]) -> list[l
 async def votes(request: web.Request, peer: str, ballot: Ballot) -> Polled:
     """Take a vote that another member received, if there is one, and tell the votes that this node has as leader."""
     node, (project, vote, left_ms) = request.app[NODE], ballot
-    return await node.poll_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
+    return await node.submitter.poll_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
 
 
 async def newest(request: web.Request, peer: str, question: None) -> Manifest | None:
@@ -94,7 +94,7 @@ def peer_app(node: Node, roll: members.Roll | None = None) -> web.Application:
     app = web.Application()
     app[NODE], app[LIMITS], app[members.ROLL] = node, Limits(), roll or members.Roll(node)
     app.on_response_prepare.append(_close_when_stopping)
-    for call, handler in (*CALLS, *(each for guest in node.guests for each in guest.peer_calls)):
+    for call, handler in (*CALLS, *(each for plugin in node.plugins for each in plugin.peer_calls)):
         app.router.add_route("POST" if call.question else "GET", call.path, partial(_answer, call, handler))
     return app
 
@@ -122,6 +122,6 @@ async def _close_when_stopping(request: web.Request, response: web.StreamRespons
     If an idle connection were closed instead, a new message might be on its way, and its sender could not tell whether
     it arrived.
     """
-    if request.app[NODE].stopping:
+    if request.app[NODE].health.stopping:
         response.force_close()
         response.headers["Connection"] = "close"

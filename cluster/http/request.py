@@ -256,9 +256,9 @@ async def consistent(request: web.Request) -> None:
         raise Malformed(f"consistency: expected linearizable or local, got {consistency[:40]!r}")
     least = number(request, "min_index", 0)
     staleness = number(request, "max_staleness", 5)
-    missing = await node.read(consistency, deadline(request), min_index=least)
-    if missing is None and consistency == "local" and node.age_s() > staleness:
-        reason = f"last in touch with a leader {node.age_s():.1f} s ago; max_staleness is {staleness} s"
+    missing = await node.reader.read(consistency, deadline(request), min_index=least)
+    if missing is None and consistency == "local" and node.health.age_s() > staleness:
+        reason = f"last in touch with a leader {node.health.age_s():.1f} s ago; max_staleness is {staleness} s"
         missing = not_admitted(Code.STALE_READ, reason)
     if missing is not None:
         raise Ended(missing)
@@ -300,7 +300,7 @@ async def in_turn(request: web.Request) -> None:
 
 def head_of(node: Node, project_id: str) -> state.Project | None:
     """The committed project. None if it does not exist or this node has not caught up."""
-    return node.machine.project(project_id) if node.caught_up else None
+    return node.machine.project(project_id) if node.health.caught_up else None
 
 
 def node_headers(node: Node) -> dict[str, str]:

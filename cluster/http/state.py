@@ -94,7 +94,7 @@ def written(
         "collections": state.collection_paths(project),
     }
     if consistency != LINEARIZABLE:
-        head["age_ms"] = int(node.age_s() * 1000)
+        head["age_ms"] = int(node.health.age_s() * 1000)
     return _pieces(head, project, names or _shown(project.regions))
 
 

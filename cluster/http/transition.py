@@ -86,7 +86,7 @@ async def submit(
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
     if traces is not None and not dry_run:
         traces.on_received(items, request.headers)
-    submitted = node.submit(items, deadline(request), dry_run=dry_run, in_turn=in_turn) if items else None
+    submitted = node.submitter.submit(items, deadline(request), dry_run=dry_run, in_turn=in_turn) if items else None
     judged = iter(await submitted if submitted else ())
     answers: list[Answer] = []
     for item in admitted:

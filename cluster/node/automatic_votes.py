@@ -38,7 +38,7 @@ POLL_SECONDS = 2.0
 _log = structlog.get_logger(__name__)
 
 Hand = Callable[[str, Vote | None, float], Awaitable[Polled]]
-"""`Node.poll`."""
+"""`Submitter.poll`."""
 
 
 def profiles(registry: Registry, roles: tuple[str, ...], formation: Formation) -> dict[str, Any]:

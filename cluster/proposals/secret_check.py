@@ -36,7 +36,7 @@ Submit = Callable[[Sequence[Item], float], Awaitable[list[Answer]]]
 
 
 class Read(Protocol):
-    """`Node.read`."""
+    """`Reader.read`."""
 
     async def __call__(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None: ...
 

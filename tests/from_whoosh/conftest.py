@@ -1,4 +1,4 @@
-"""The guest on a test node; and the simulated WHOOSH beside a comparison, on a clock that only the test moves."""
+"""The plugin on a test node; and the simulated WHOOSH beside a comparison, on a clock that only the test moves."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ import pytest
 from cluster.from_whoosh.comparison import Comparison
 from cluster.from_whoosh.copies import Mirrored, event_of
 from cluster.from_whoosh.fields import Difference
-from cluster.from_whoosh.guest import Guest
 from cluster.from_whoosh.legacy import document
+from cluster.from_whoosh.plugin import Plugin
 from cluster.from_whoosh.record import Record
 from cluster.from_whoosh.simulated import CHANGES, Behaviour, Whoosh
 from cluster.from_whoosh.simulated_records import Event, Records
@@ -101,12 +101,12 @@ class Pair:
 
 @pytest.fixture
 async def serve() -> AsyncIterator[Serve]:
-    """Serve a desk with the guest on it. ``peers`` answer for the other members."""
+    """Serve a desk with the plugin on it. ``peers`` answer for the other members."""
     sockets = Http()
     async with serving() as start:
 
         async def settled(desk: Any, peers: Any = None) -> Caller:
-            desk.guests = [Guest(desk, Roll(desk, peers), sockets, peers)]
+            desk.plugins = [Plugin(desk, Roll(desk, peers), sockets, peers)]
             return await start(desk)
 
         yield settled

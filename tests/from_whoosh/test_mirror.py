@@ -32,7 +32,7 @@ def desk() -> Desk:
 async def test_the_summary_is_served_by_part(desk: Desk, serve: Serve) -> None:
     part = Part(compared=3, differences=1, clean_since_ms=5, last_event_ms=7, incomplete=True)
     ask = await serve(desk)
-    desk.guests[0].mirror.record = Record(nothing_compared() | {"council": part})
+    desk.plugins[0].mirror.record = Record(nothing_compared() | {"council": part})
     body = (await ask.get("/shadow")).body
     assert body["council"] == {
         "compared": 3,
@@ -54,7 +54,7 @@ async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkey
 
     monkeypatch.setattr(legacy, "reads_of", lambda node, sockets: read)
     ask = await serve(desk)
-    made = desk.guests[0].mirror
+    made = desk.plugins[0].mirror
     assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     assert (await ask.post("/shadow/mirror/api/v1/agents/register", CLAIM)).status == 204, "it changes no project"
     assert (await ask.post("/shadow/mirror/api/v1/scaling", {})).status == 204
@@ -69,7 +69,7 @@ async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkey
 async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mirror, "QUEUE_MAX", 2)
     ask = await serve(desk)
-    made = desk.guests[0].mirror
+    made = desk.plugins[0].mirror
     for _ in range(5):
         assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     made.take(await made.translated())

@@ -42,7 +42,7 @@ async def served(serve: Serve, url: str, **others: Calls) -> Caller:
     desk.does("@cluster", "ROLLOUT_HALTED", HALT, by="node")
     ask = await serve(desk, Peers(**others))
     if url:
-        desk.guests[0].to_whoosh.calls = Calls(start="a", untold=3, left_to_whoosh=12)
+        desk.plugins[0].to_whoosh.calls = Calls(start="a", untold=3, left_to_whoosh=12)
     return ask
 
 

@@ -203,8 +203,8 @@ async def test_only_a_node_with_a_whoosh_watches_for_stop_signs_and_counts_each_
     for url, watches in (("", []), ("http://whoosh.example", ["rollout"]), ("http://whoosh.example", ["rollout"])):
         desk = Desk(clock=clock, whoosh=Whoosh(legacy_url=url))
         await serve(desk)
-        assert [provider.name for provider in desk.guests[0].providers] == watches
-        starts.add(desk.guests[0].to_whoosh.calls.start)
+        assert [provider.name for provider in desk.plugins[0].providers] == watches
+        starts.add(desk.plugins[0].to_whoosh.calls.start)
         clock.advance(1)
     assert len(starts) == 3
 

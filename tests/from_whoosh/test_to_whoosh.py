@@ -90,7 +90,7 @@ def replacing(url: str, **routes: str) -> Desk:
 
 async def copies(desk: Desk) -> list[Event]:
     """What was offered to the comparison since it was asked last."""
-    return list((await desk.guests[0].mirror.translated()).events)
+    return list((await desk.plugins[0].mirror.translated()).events)
 
 
 async def created(ask: Caller) -> str:

@@ -94,7 +94,7 @@ class Desk:
     first_index: int = 1
     policy: Policy = BUILT_IN
     settings: dict[str, Any] = field(default_factory=dict)
-    guests: Sequence[Any] = ()
+    plugins: Sequence[Any] = ()
     look_back: Any = None
     crowded: Unavailable | None = None
 
@@ -103,6 +103,7 @@ class Desk:
         self.genesis = Genesis("ab" * 32, ("n1", "n2", "n3"), people, self.settings, CHART.hash, self.insecure, 0)
         self.cluster_id = genesis.cluster_id(self.genesis)
         self.chart = CHART
+        self.submitter = self.reader = self.health = self
         rates = {name: getattr(self, name) for name in ("rate_per_signer", "rate_per_project", "rate_per_ip")}
         self.config = SimpleNamespace(
             node_id="n1",

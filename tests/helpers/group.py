@@ -206,7 +206,7 @@ class Group(Hosts[NodeHost]):
     def leading(self) -> NodeHost:
         """Wait until every live node is ready and knows the leader."""
         self.run_until(lambda: self.leader() is not None)
-        self.run_until(lambda: all(h.node.ready is None for h in self.live()))
+        self.run_until(lambda: all(h.node.health.ready is None for h in self.live()))
         leader = self.leader()
         assert leader is not None
         return leader
@@ -217,7 +217,7 @@ class Group(Hosts[NodeHost]):
     def ask(self, name: str, *items: Item, within: float = ANSWER_SECONDS) -> asyncio.Task[list[Answer]]:
         """Submit items at a node. The result of the task is the answers."""
         node = self.node(name)
-        return self.call(self.host(name), node.submit(items, node.clock.monotonic() + within))
+        return self.call(self.host(name), node.submitter.submit(items, node.clock.monotonic() + within))
 
     def answers(self, asked: asyncio.Task[list[Answer]], seconds: float = 2 * ANSWER_SECONDS) -> list[Answer]:
         self.run_until(asked.done, seconds)

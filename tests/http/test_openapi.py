@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from openapi_spec_validator import validate
 
-from cluster.cli import guests
+from cluster.cli import plugins
 from cluster.http.app import public_app
 from cluster.http.members import Roll
 from cluster.http.whoosh.tasks import STATUS
@@ -21,7 +21,7 @@ METHODS = {"get", "post", "head", "options"}
 
 async def served(desk: Desk) -> set[tuple[str, str]]:
     sockets = SimpleNamespace(send=None)
-    desk.guests = [module.Guest(desk, Roll(desk), sockets) for module in guests.modules()]  # type: ignore[arg-type]
+    desk.plugins = [module.Plugin(desk, Roll(desk), sockets) for module in plugins.modules()]  # type: ignore[arg-type]
     app = public_app(desk, Metrics(CHART))  # type: ignore[arg-type]
     found = set()
     for route in app.router.routes():

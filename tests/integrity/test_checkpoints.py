@@ -70,7 +70,7 @@ def test_the_hash_of_a_majority_is_in_the_log_and_survives_a_restart() -> None:
         restarted = others(group, leader)[0]
         restarted.kill()
         restarted.start()
-        group.run_until(lambda: restarted.node.caught_up)
+        group.run_until(lambda: restarted.node.health.caught_up)
         held = restarted.node.store.checkpoint
         assert held is not None and held.at >= last.at
         document = restarted.node.checkpoints.document()
@@ -125,7 +125,7 @@ def test_a_restarted_node_without_a_report_continues() -> None:
         leader.node.checkpoints._wanted = True
         group.run_until(lambda: leader.node.store.checkpoint is not None)
         follower.start()
-        group.run_until(lambda: follower.node.caught_up)
+        group.run_until(lambda: follower.node.health.caught_up)
         assert follower.node.store.checkpoint == leader.node.store.checkpoint
 
 
@@ -189,7 +189,7 @@ def test_a_leader_that_differs_hands_over_and_stops_without_an_answer() -> None:
             assert len(asked) < 1_000, "it does not notice"
             if odd.alive and odd.raft.suspended is not None:
                 suspended_at = suspended_at or group.now
-                assert odd.node.ready is not None and not odd.node.caught_up
+                assert odd.node.health.ready is not None and not odd.node.health.caught_up
                 answers = [task.result()[0] for task in asked if task.done()]
                 assert not isinstance(answers[-1], Accepted)
         assert suspended_at is not None and group.now - suspended_at < 1.0, "handed over"
@@ -276,9 +276,9 @@ def test_without_a_majority_hash_only_local_reads_work_until_there_is_one_again(
             refused = group.propose(host.name, group.create("atlas"))
             assert isinstance(refused, Unavailable) and (refused.code, refused.admitted) == (Code.HALTED, False)
             deadline = host.clock.monotonic() + 1.0
-            unread = group.wait(host.node.read("linearizable", deadline))
+            unread = group.wait(host.node.reader.read("linearizable", deadline))
             assert unread is not None and unread.code is Code.HALTED
-            assert group.wait(host.node.read("local", deadline)) is None
+            assert group.wait(host.node.reader.read("local", deadline)) is None
         end = leader.raft.last_index
         group.run(30.0)
         assert leader.raft.last_index - end <= 1, "no node asks again and again"

@@ -70,8 +70,8 @@ def test_a_starting_node_answers_correctly_or_says_that_it_is_cold() -> None:
         answers: list[tuple[int, Any]] = []
         while not answers or answers[-1][0] != 200:
             answers.append(caller.get("/state?project=atlas&consistency=local"))
-            if not victim.node.caught_up:
-                check_cold(caller, lambda: victim.node.caught_up)
+            if not victim.node.health.caught_up:
+                check_cold(caller, lambda: victim.node.health.caught_up)
             group.run(0.002)
             assert len(answers) < 10_000
         cold = [body for status, body in answers if status != 200]

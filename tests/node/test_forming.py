@@ -72,7 +72,7 @@ class Crowd:
             if not able:
                 return  # it is asked again
             item = claim(able[next(self._turn) % len(able)], project, role, name, told["election"])
-            (answer,) = await able[next(self._turn) % len(able)].node.submit([item], group.now + 5)
+            (answer,) = await able[next(self._turn) % len(able)].node.submitter.submit([item], group.now + 5)
             if isinstance(answer, Accepted) or (isinstance(answer, Refused) and answer.code is Code.WRONG_PHASE):
                 return
 

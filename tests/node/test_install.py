@@ -54,7 +54,7 @@ def leading(group: Group) -> NodeHost:
 
     def found() -> NodeHost | None:
         leader = group.leader()
-        return leader if isinstance(leader, NodeHost) and leader.node.ready is None else None
+        return leader if isinstance(leader, NodeHost) and leader.node.health.ready is None else None
 
     group.run_until(lambda: found() is not None)
     leader = found()
@@ -68,7 +68,7 @@ def rows(host: NodeHost) -> dict[Family, list[tuple[bytes, bytes]]]:
 
 def back(group: Group, follower: NodeHost, seconds: float = 60.0) -> None:
     """It has what the leader has, to the byte."""
-    group.run_until(lambda: follower.alive and follower.node.ready is None, seconds)
+    group.run_until(lambda: follower.alive and follower.node.health.ready is None, seconds)
     group.converge()
     leader = group.leading()
     assert rows(follower) == rows(leader)
@@ -213,7 +213,7 @@ def test_an_interrupted_transfer_resumes_when_the_link_returns() -> None:
         progress = follower.node.installer.progress
         assert progress is not None
         received = progress.received
-        assert "installing a snapshot" in follower.node.missing
+        assert "installing a snapshot" in follower.node.health.missing
         group.isolate(follower)
         group.run_until(lambda: follower.node.installer.progress is None)
         group.heal()

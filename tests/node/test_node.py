@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from chaos.workload.solo import next_build, next_chart
-from cluster.node.node import INDEX_WAITERS_MAX, READS_WAITING_MAX
+from cluster.node.reader import INDEX_WAITERS_MAX, READS_WAITING_MAX
 from cluster.providers.hmmm_votes import Polled
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Batch, Family
@@ -37,7 +37,9 @@ def test_a_caller_is_answered_before_the_leader_has_stored_the_new_state(group: 
     async def submit(host: NodeHost) -> bool:
         deadline = host.clock.monotonic() + 5
         store = host.node.store
-        return host.node.submit_quickly(item, deadline, lambda answer: told.append((answer, store.position().index)))
+        return host.node.submitter.submit_quickly(
+            item, deadline, lambda answer: told.append((answer, store.position().index))
+        )
 
     item = group.create("atlas")
     asked = [group.call(host, submit(host)) for host in (group.others(leader)[0], leader)]
@@ -53,7 +55,7 @@ def test_doubts_of_a_first_attempt_last(group: Group, leader: NodeHost) -> None:
     too_early = group.people.item(group.people.document("CONTROL_PAUSED", {"reason": "a story"}, project="later"))
     assert isinstance(group.propose(leader.name, too_early), Refused)
     first: list[Answer] = [unknown("leadership was lost while it was on its way")]
-    again = leader.node.submit([too_early], leader.clock.monotonic() + 5, first=first)
+    again = leader.node.submitter.submit([too_early], leader.clock.monotonic() + 5, first=first)
     [answer] = group.answers(group.call(leader, again))
     assert isinstance(answer, Unavailable) and answer.code is Code.OUTCOME_UNKNOWN
 
@@ -101,7 +103,7 @@ def test_an_isolated_leader_gives_no_final_refusal(group: Group) -> None:
 
 def test_votes_are_refused_only_because_of_committed_state(group: Group, leader: NodeHost, follower: NodeHost) -> None:
     def polled(host: NodeHost) -> Polled:
-        task = group.call(host, host.node.poll("nowhere", None, host.clock.monotonic() + 0.4))
+        task = group.call(host, host.node.submitter.poll("nowhere", None, host.clock.monotonic() + 0.4))
         group.run_until(task.done)
         return task.result()
 
@@ -156,7 +158,9 @@ def test_in_a_group_of_five_entries_in_flight_commit_before_a_hand_over() -> Non
 def test_waiting_reads_are_answered_when_the_node_stops() -> None:
     with Group(10, nodes=1) as group:
         leader = group.leading()
-        waiting = group.loop.create_task(leader.node.read("local", leader.clock.monotonic() + 60, min_index=10_000))
+        waiting = group.loop.create_task(
+            leader.node.reader.read("local", leader.clock.monotonic() + 60, min_index=10_000)
+        )
         group.run(0.1)
         group.wait(leader.node.stop())
         group.run_until(waiting.done, 0.1)
@@ -275,13 +279,13 @@ def test_a_leader_that_was_paused_for_three_seconds_gives_no_old_answers(seed: i
         answers: list[Answer] = []
 
         async def read() -> None:
-            if await old.node.read("linearizable", old.clock.monotonic() + 5.0) is None:
+            if await old.node.reader.read("linearizable", old.clock.monotonic() + 5.0) is None:
                 held = old.node.machine.project("atlas")
                 assert held is not None
                 heads.append(held.state_hash)
 
         async def propose() -> None:
-            answers.extend(await old.node.submit([on_old_head], old.clock.monotonic() + 5.0))
+            answers.extend(await old.node.submitter.submit([on_old_head], old.clock.monotonic() + 5.0))
 
         for work in (read, propose, read):
             group.spawn(work(), old)
@@ -306,15 +310,15 @@ def test_a_paused_node_does_not_take_old_messages_for_new_ones(
 ) -> None:
     """They waited in its sockets while it was paused. Only a new question to the leader shows that it is up to date."""
     group.run(2.0)
-    assert follower.node.age_s() < 1.0
+    assert follower.node.health.age_s() < 1.0
     follower.latest.freeze()
     group.run(1.0)
     accepted(group.propose(leader.name, group.create("atlas")))
     group.run(3.0)
     follower.clock.slept = slept
     follower.latest.thaw()
-    assert follower.node.age_s() >= 4.0
-    group.run_until(lambda: follower.node.age_s() < 1.0)
+    assert follower.node.health.age_s() >= 4.0
+    group.run_until(lambda: follower.node.health.age_s() < 1.0)
     assert follower.node.machine.project("atlas") is not None
 
 
@@ -327,7 +331,7 @@ def test_a_stopping_leader_accepts_nothing_more_and_waits_for_its_successor(grou
     group.run(0.005)
     handing = group.loop.create_task(old.node.hand_over())
     group.run(0.0)
-    assert old.node.ready is not None and "shutting down" in old.node.ready
+    assert old.node.health.ready is not None and "shutting down" in old.node.health.ready
     group.run_until(handing.done, 3.0)
     assert old.raft.leader not in (None, old.name), "callers are now sent to the new leader"
     late = group.ask(old.name, group.create("late"))
@@ -367,20 +371,20 @@ def test_the_number_of_reads_that_wait_for_an_index_is_limited(group: Group) -> 
     node = group.leading().node
     far, due = node.raft.applied_index + 1_000, node.clock.monotonic() + 3.0
     waiting = [
-        group.loop.create_task(node.read("local", due, min_index=far + number % 7))
+        group.loop.create_task(node.reader.read("local", due, min_index=far + number % 7))
         for number in range(INDEX_WAITERS_MAX)
     ]
     group.run(0.1)
-    refused = group.wait(node.read("local", due, min_index=far))
+    refused = group.wait(node.reader.read("local", due, min_index=far))
     assert refused is not None and not refused.admitted
     assert (refused.code, node.clock.monotonic() < due) == (Code.OVERLOADED, True), "told at once"
     assert str(INDEX_WAITERS_MAX) in refused.reason
-    assert group.wait(node.read("linearizable", due)) is None
-    assert group.wait(node.read("local", due, min_index=node.raft.applied_index)) is None
+    assert group.wait(node.reader.read("linearizable", due)) is None
+    assert group.wait(node.reader.read("local", due, min_index=node.raft.applied_index)) is None
     group.run_until(lambda: all(each.done() for each in waiting))
     assert {code_of(each.result()) for each in waiting} == {Code.STALE_READ}
     due = node.clock.monotonic() + 0.5
-    assert code_of(group.wait(node.read("local", due, min_index=far))) is Code.STALE_READ, "there is room again"
+    assert code_of(group.wait(node.reader.read("local", due, min_index=far))) is Code.STALE_READ, "there is room again"
 
 
 def test_the_number_of_reads_that_wait_for_a_leader_is_limited(group: Group) -> None:
@@ -388,11 +392,11 @@ def test_the_number_of_reads_that_wait_for_a_leader_is_limited(group: Group) -> 
     group.isolate(host)
     group.run(2.0)
     node, due = host.node, host.node.clock.monotonic() + 8.0
-    waiting = [group.loop.create_task(node.read("linearizable", due)) for _ in range(READS_WAITING_MAX)]
+    waiting = [group.loop.create_task(node.reader.read("linearizable", due)) for _ in range(READS_WAITING_MAX)]
     group.run(0.1)
-    assert code_of(group.wait(node.read("linearizable", due))) is Code.OVERLOADED
-    assert group.wait(node.read("local", due)) is None
+    assert code_of(group.wait(node.reader.read("linearizable", due))) is Code.OVERLOADED
+    assert group.wait(node.reader.read("local", due)) is None
     group.heal()
     group.run_until(lambda: all(each.done() for each in waiting))
     assert {code_of(each.result()) for each in waiting} == {None}
-    assert group.wait(node.read("linearizable", node.clock.monotonic() + 1.0)) is None
+    assert group.wait(node.reader.read("linearizable", node.clock.monotonic() + 1.0)) is None

@@ -64,10 +64,10 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         following = group.call(host, follow())
         group.run_until(following.done)
         file.write_text("htpp = 1")
-        group.run_until(lambda: "its changed configuration is not taken" in (node.reason or ""))
-        assert "htpp" in (node.reason or "")
+        group.run_until(lambda: "its changed configuration is not taken" in (node.health.reason or ""))
+        assert "htpp" in (node.health.reason or "")
         file.write_text(text)
-        group.run_until(lambda: node.reason is None)
+        group.run_until(lambda: node.health.reason is None)
 
 
 def test_a_directory_that_is_away_for_a_moment_changes_nothing(tmp_path: Path) -> None:
@@ -122,9 +122,9 @@ def test_a_node_signs_only_with_a_key_that_the_cluster_knows() -> None:
 def test_a_node_whose_key_was_revoked_asks_for_a_new_one() -> None:
     with Group(1, nodes=1) as group:
         host = group.leading()
-        group.run_until(lambda: host.node.ready is None)
-        assert host.node.reason is None
+        group.run_until(lambda: host.node.health.ready is None)
+        assert host.node.health.reason is None
         revoked = {"principal": host.node.signer.principal}
         accepted(group.propose(host.name, group.command(host.name, "IDENTITY_REVOKED", revoked)))
-        assert "its signing key was revoked: make one with `swoosh keys new" in (host.node.reason or "")
-        assert host.node.signer.principal not in (host.node.reason or ""), "the cluster never takes it again"
+        assert "its signing key was revoked: make one with `swoosh keys new" in (host.node.health.reason or "")
+        assert host.node.signer.principal not in (host.node.health.reason or ""), "the cluster never takes it again"

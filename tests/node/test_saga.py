@@ -85,7 +85,7 @@ class Town:
     def _ask(self, transition: str, inputs: dict[str, Any], key: str) -> Answer | None:
         """The answer of a follower; None if none is ready, or it dies meanwhile."""
         group, leader = self.group, self.group.leader()
-        ready = [host for host in group.live() if host is not leader and host.node.caught_up and host.links]
+        ready = [host for host in group.live() if host is not leader and host.node.health.caught_up and host.links]
         held = ready[0].node.machine.project(PROJECT) if leader and ready else None
         if held is None:
             return None
@@ -106,7 +106,7 @@ class Town:
         """Whether every node is up and has the step behind it."""
         hosts = self.group.live()
         return len(hosts) == len(self.group.names) and all(
-            host.node.ready is None and self.asset(host).state == DIRECTIONS[direction] for host in hosts
+            host.node.health.ready is None and self.asset(host).state == DIRECTIONS[direction] for host in hosts
         )
 
     def comes_to_rest(self, direction: str) -> None:

@@ -60,7 +60,7 @@ def test_a_chart_is_not_activated_while_a_member_is_unreachable(group: Group) ->
     refused = group.propose(leader.name, activation(group, leader, next_chart()))
     assert isinstance(refused, Refused) and f"{away.name} did not report" in refused.reasons[0]
     away.start()
-    group.run_until(lambda: away.node.ready is None)
+    group.run_until(lambda: away.node.health.ready is None)
     assert accepted(group.propose(leader.name, activation(group, leader, next_chart())))
 
 
@@ -97,17 +97,21 @@ def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_rep
         made = [accepted(group.propose(leader.name, group.create(f"p{number}"))) for number in range(3)]
         group.run_until(lambda: odd.raft.last_index == leader.raft.last_index)
         assert odd.node.machine.position == applied, "its copy counts, what it would compute does not"
-        assert odd.node.ready is not None and "this build has" in odd.node.ready and not odd.node.caught_up
+        assert (
+            odd.node.health.ready is not None
+            and "this build has" in odd.node.health.ready
+            and not odd.node.health.caught_up
+        )
         answer = group.propose(odd.name, group.create("atlas"))
         assert accepted(answer), "it forwards still"
         away.start()
-        group.run_until(lambda: away.node.ready is None)
+        group.run_until(lambda: away.node.health.ready is None)
         leader.kill()
         group.run_until(away.is_leader)
         group.run_until(lambda: away.raft.applied_index == away.raft.last_index)
         assert away.node.machine.project(made[0].project) is not None, "elected with its vote"
         restart(group, odd.name, the_chart())
-        group.run_until(lambda: odd.node.ready is None)
+        group.run_until(lambda: odd.node.health.ready is None)
         assert odd.node.machine.project("atlas") is not None
 
 
@@ -152,4 +156,4 @@ def test_no_node_answers_if_every_build_lacks_the_chart(group: Group, leader: No
     group.run(5.0)
     answer = group.propose("n0", group.create("atlas"))
     assert isinstance(answer, Unavailable) and not answer.admitted
-    assert all(host.node.ready is not None for host in group.live())
+    assert all(host.node.health.ready is not None for host in group.live())

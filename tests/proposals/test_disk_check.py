@@ -49,18 +49,18 @@ def test_a_leader_with_a_stalled_disk_answers_local_reads_and_refuses_proposals(
     in_flight = group.ask(old.name, group.create("in-flight"), within=3.0)
     group.run_until(lambda: old.raft.stalled_s is not None)
     group.run(0.1)
-    assert old.node.reason is not None and old.node.reason.startswith("stalled: disk")
-    assert old.node.ready is None, "a short stall sends nobody away"
+    assert old.node.health.reason is not None and old.node.health.reason.startswith("stalled: disk")
+    assert old.node.health.ready is None, "a short stall sends nobody away"
     waiting = group.ask(old.name, group.create("waiting"))
     asked_at = group.now
     (answer,) = group.answers(waiting)
     assert code_of(answer) is Code.DISK_SLOW
     assert group.now - asked_at < 1.0, "long before its deadline"
-    assert old.node.ready is not None and "stalled: disk" in old.node.ready
+    assert old.node.health.ready is not None and "stalled: disk" in old.node.health.ready
     assert code_of(group.propose(old.name, group.create("late"))) is Code.DISK_SLOW
     deadline = old.clock.monotonic() + 1.0
-    assert group.wait(old.node.read("local", deadline)) is None
-    refused = group.wait(old.node.read("linearizable", deadline))
+    assert group.wait(old.node.reader.read("local", deadline)) is None
+    refused = group.wait(old.node.reader.read("linearizable", deadline))
     assert refused is not None and code_of(refused) is Code.DISK_SLOW
     (lost,) = group.answers(in_flight)
     assert isinstance(lost, Unavailable) and lost.code is Code.OUTCOME_UNKNOWN
@@ -125,10 +125,10 @@ def test_a_node_with_little_space_left_forwards_and_says_so(group: Group, leader
     full.free_bytes = 200 << 20
     group.run(0.5)
     assert accepted(group.propose(full.name, group.create("atlas"))).project == "atlas", "the others have space"
-    assert full.node.reason == "low disk space: 200 MiB free, 256 MiB are needed"
+    assert full.node.health.reason == "low disk space: 200 MiB free, 256 MiB are needed"
     full.free_bytes = 300 << 20
     group.run(0.5)
-    assert full.node.reason is None
+    assert full.node.health.reason is None
 
 
 @pytest.mark.parametrize("roomy", [0, 1])

@@ -53,7 +53,7 @@ def send(group: Group, name: str, document: dict[str, Any]) -> Answer:
         deadline = node.clock.monotonic() + 10
         grave = quarantining(node.secret_check.look(document))
         if not grave:
-            return await node.submit([item], deadline)
+            return await node.submitter.submit([item], deadline)
         refused = await node.secret_check.refuse(document, grave, deadline, dry_run=False)
         if isinstance(refused, Refused):
             node.refusals.add(refused, group.people.principals["op"])
@@ -148,7 +148,12 @@ def _leadership(group: Group, host: NodeHost) -> Leadership:
     """A node's say, under a key that may sign facts; that of a node in this group may not."""
     node, key = host.node, NodeKey.of(group.people.keys["probe"])
     return Leadership(
-        node.raft.term, node.machine, node.clock, key, node._submit_here, scanner=node.secret_check.scanner
+        node.raft.term,
+        node.machine,
+        node.clock,
+        key,
+        node.submitter.submit_as_leader,
+        scanner=node.secret_check.scanner,
     )
 
 

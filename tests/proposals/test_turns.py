@@ -29,7 +29,7 @@ def test_callers_of_one_project_are_accepted_equally_often_through_all_nodes(gro
         node = group.node(group.names[agent % 3])
         until = node.clock.monotonic() + 4
         item = group.people.item(group._now(sent))
-        return group.call(group.host(group.names[agent % 3]), node.submit([item], until, in_turn=True))
+        return group.call(group.host(group.names[agent % 3]), node.submitter.submit([item], until, in_turn=True))
 
     asked = [ask(agent) for agent in range(AGENTS)]
     late = 0

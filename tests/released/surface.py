@@ -28,7 +28,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 import swoosh
 from cluster import config
-from cluster.cli import guests
+from cluster.cli import plugins
 from cluster.http.responses import STATUS
 from cluster.runtime.exits import ExitCode
 from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
@@ -315,8 +315,8 @@ def metrics() -> Part:
     values |= {"providers_well": {"name": True}, "providers_counts": {"name": {"what": 1}}}
     gauges = Gauges(**values)
     exposed.observe(lambda: gauges)
-    for guest in guests.modules():
-        exposed.add(guest.example_metrics)
+    for plugin in plugins.modules():
+        exposed.add(plugin.example_metrics)
     found: Part = defaultdict(list)
     for family in text_string_to_metric_families(exposed.exposition(EXAMPLE_BOARDS).decode()):
         for sample in family.samples:

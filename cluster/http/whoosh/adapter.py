@@ -141,7 +141,7 @@ async def propose(
     asked(request).project = project_id
     attempts = Attempts()
     for attempt in range(TRIES):
-        missing = None if is_current and not attempt else await node.read("linearizable", deadline(request))
+        missing = None if is_current and not attempt else await node.reader.read("linearizable", deadline(request))
         if missing is not None:
             return responses.respond(missing)
         intent = intent_for(node.machine.project(project_id) or state.absent(project_id))
@@ -209,7 +209,7 @@ async def _propose_once(
 
 async def _recorded_outcome(request: web.Request, project_id: str, key: str) -> Accepted | Unavailable | None:
     node = request.app[NODE]
-    missing = await node.read("linearizable", deadline(request))
+    missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return unknown(f"another node received the same request, and its outcome cannot be read: {missing.reason}")
     return transition.recorded(node, project_id, key)

@@ -82,7 +82,7 @@ async def _report(
     The fact is refused if another request of the agent came first. Then it is made anew, from what that one stored.
     """
     node = request.app[NODE]
-    missing = await node.read("linearizable", deadline(request))
+    missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return None, missing
     held, life_ms = _fact(node, call.principal), int(node.config.whoosh.agent_life * 1000)

@@ -32,7 +32,7 @@ def is_brief(event: Event) -> bool:
 async def begin(request: web.Request, call: Call, event: Event) -> web.Response:
     """PROJECT_CREATED for a Design Brief."""
     node = request.app[NODE]
-    missing = await node.read("linearizable", deadline(request))
+    missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return responses.respond(missing)
     project_id = _known_as(node, event) or project_of(event)

@@ -156,7 +156,7 @@ async def _roles_are_loaded(request: web.Request, project_id: str, role: str) ->
     """Wait a moment for the roles of a new council: agents may claim one as soon as the project is created."""
     node = request.app[NODE]
     until = min(deadline(request), node.clock.monotonic() + LOAD_SECONDS)
-    if await node.read("linearizable", until) is None:
+    if await node.reader.read("linearizable", until) is None:
         while node.clock.monotonic() < until and _is_planned(node.machine.project(project_id), role):
             await node.clock.sleep(LOOK_SECONDS)
 

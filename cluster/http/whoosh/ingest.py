@@ -34,7 +34,7 @@ async def post_ingest(request: web.Request) -> web.Response:
     a task. What is there already is not proposed again."""
     call = await adapter.read(request, "service")
     said, node = call.document, request.app[NODE]
-    missing = await node.read("linearizable", deadline(request))
+    missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return responses.respond(missing)
     wanted, task = sources(said), task_of(said)

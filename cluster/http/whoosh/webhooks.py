@@ -121,7 +121,7 @@ async def _follow(request: web.Request, call: Call, event: Event) -> web.Respons
     is_source = forge == "gitea" and TASK in event.labels and event.is_open
     if event.is_open and not (word.released or word.lifted or is_source):
         return responses.ignored(_unreleased(node.config.issues.label, event))
-    missing = await node.read("linearizable", deadline(request))
+    missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return responses.respond(missing)
     about = {"issue": event.issue, "repository": event.repository}

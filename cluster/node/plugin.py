@@ -1,4 +1,4 @@
-"""What a guest is to a node: something that the node asks, and knows nothing else of (cluster/cli/guests.py)."""
+"""What a plugin is to a node: something that the node asks, and knows nothing else of (cluster/cli/plugins.py)."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from cluster.providers.provider import Provider
 from swoosh.entry import Item
 
 
-class Guest(Protocol):
-    """One guest on one node."""
+class Plugin(Protocol):
+    """One plugin on one node."""
 
     @property
     def providers(self) -> Sequence[Provider]:
@@ -32,6 +32,6 @@ class Guest(Protocol):
         """Its work on every node, until cancelled."""
         ...
 
-    def join(self, app: Any) -> None:
+    def add_to(self, app: Any) -> None:
         """Add to the web application for callers, and to its metrics."""
         ...

@@ -1,4 +1,4 @@
-"""``Guest``: the move from WHOOSH on one node (cluster/node/guest.py), and `GET /rollout`, which tells how it stands.
+"""``Plugin``: the move from WHOOSH on one node (cluster/node/plugin.py), and `GET /rollout`, which tells how it stands.
 
 What it counts begins with the process; whatever must outlive that is in the log.
 """
@@ -30,7 +30,7 @@ from swoosh.entry import Item
 from swoosh.regions.registry import ROUTES
 
 
-class Guest:
+class Plugin:
     """Copies and compares WHOOSH's requests, and stands before WHOOSH.
 
     Without `whoosh.legacy_url` there is none, and only the routes that tell of the move do something.
@@ -47,12 +47,12 @@ class Guest:
         roll.told = lambda: msgspec.msgpack.encode(self.to_whoosh.calls)
 
     def objection(self, item: Item) -> Objection | None:
-        """As `cluster.node.guest.Guest.objection`: it switches a part too early."""
+        """As `cluster.node.plugin.Plugin.objection`: it switches a part too early."""
         now_ms = self._node.signer.now_ms
         return gate.objection(item, self._node.machine, self.mirror.summary, now_ms) if self.url else None
 
-    def join(self, app: web.Application) -> None:
-        """As `cluster.node.guest.Guest.join`."""
+    def add_to(self, app: web.Application) -> None:
+        """As `cluster.node.plugin.Plugin.add_to`."""
         app[METRICS].add(self._metrics)
         app[UNCHECKED].append(mirror.PREFIX)
         app.router.add_routes([*self.mirror.routes(), web.get("/rollout", self.get_rollout)])
@@ -95,7 +95,7 @@ class Guest:
                 },
                 "untold": everywhere.untold,
                 "left_to_whoosh": everywhere.left_to_whoosh,
-                "age_s": round(node.age_s(), 1) if node.caught_up else None,
+                "age_s": round(node.health.age_s(), 1) if node.health.caught_up else None,
             }
         )
 

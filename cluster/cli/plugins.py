@@ -1,0 +1,23 @@
+"""The plugins: packages that a node can do without, and that no other package knows.
+
+A plugin's package has its commands in ``commands/``, named in its `COMMANDS` under the `TITLE` of their group. In
+``plugin.py`` it has a class `Plugin` (cluster/node/plugin.py) and `example_metrics`, and in ``simulated.py`` the system
+that it deals with, for `swoosh simulate`. To delete a plugin, delete its package, its tests, and its name here.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from types import ModuleType
+
+NAMES = ("cluster.from_whoosh",)
+
+
+def packages() -> list[ModuleType]:
+    """The packages. Their commands and classes are not loaded yet."""
+    return [import_module(name) for name in NAMES]
+
+
+def modules() -> list[ModuleType]:
+    """What each of them does on a node."""
+    return [import_module(f"{name}.plugin") for name in NAMES]

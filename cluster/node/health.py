@@ -1,0 +1,118 @@
+"""Whether a node is ready to serve, what is wrong with it, and how old its state may be.
+
+The probes, `/health` and `swoosh status` all report what this module says.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import structlog
+
+from cluster.node.trouble_log import TroubleLog
+from cluster.proposals.disk_check import Disk
+from cluster.raft.driver import NoQuorum, NotLeader, Raft
+from cluster.raft.install import Installer
+from cluster.runtime.clock import Clock
+
+CHECK_SECONDS = 0.5
+"""How often the node calls `Health.check`."""
+CATCH_UP_SECONDS = 5.0
+
+_log = structlog.get_logger(__name__)
+
+
+class Health:
+    """The health of one node.
+
+    Args:
+        election_max: the longest election timeout, in seconds.
+    """
+
+    def __init__(self, raft: Raft, disk: Disk, installer: Installer, clock: Clock, *, election_max: float) -> None:
+        self._raft, self._disk, self._installer, self._clock = raft, disk, installer, clock
+        self._silence_max_s = 2 * election_max + CHECK_SECONDS
+        self._heard_at = self._current_at = float("-inf")
+        self._caught_up = False
+        self._trouble_log = TroubleLog(clock)
+        self.stopping = False
+        """Whether the node was told to stop and is shutting down."""
+        self.recovery_s: float | None = None
+        """Seconds from the start until the node was ready; None before that."""
+        self.warnings: list[Callable[[], str | None]] = []
+        """Each returns a problem that does not keep the node from serving, such as an expiring certificate, or None."""
+
+    async def catch_up(self, started_at: float) -> None:
+        """Wait until the node has applied everything that the leader has committed, and report it ready from then on.
+
+        ``started_at`` is when the node started, in monotonic seconds.
+        """
+        while not self._caught_up:
+            if self._raft.rejoining:
+                await self._clock.sleep(CHECK_SECONDS)
+                continue
+            asked_at = self._uptime()
+            try:
+                await self._raft.reads.catch_up(self._clock.monotonic() + CATCH_UP_SECONDS)
+                self._caught_up = True
+                self._heard_at = self._current_at = asked_at  # a leader has confirmed since then that it leads
+                self.recovery_s = self._clock.monotonic() - started_at
+                _log.info("ready", recovery_s=round(self.recovery_s, 3), index=self._raft.applied_index)
+            except (NotLeader, NoQuorum):
+                await self._clock.sleep(CHECK_SECONDS)
+
+    def check(self) -> None:
+        """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
+        self.age_s()
+        self._trouble_log.note(self.reason)
+
+    @property
+    def missing(self) -> list[str]:
+        """What keeps this node from serving; empty when it is ready."""
+        reasons = []
+        if self.stopping:
+            reasons.append("shutting down")
+        if self._raft.suspended is not None:
+            reasons.append(self._raft.suspended)
+        if self._installer.progress is not None:
+            reasons.append("installing a snapshot")
+        if self._raft.rejoining:
+            reasons.append("its new store is not accepted yet: swoosh member replace " + self._raft.me)
+        elif not self._caught_up:
+            reasons.append("catching up with the leader's commit index")
+        if self._disk.is_stalled:
+            reasons.append(self._disk.trouble or "")
+        if self._silent_s() > self._silence_max_s:
+            reasons.append("no majority heard")
+        return reasons
+
+    @property
+    def ready(self) -> str | None:
+        """None when the node may serve, else what is missing."""
+        return "; ".join(self.missing) or None
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether the node has caught up with the leader once since its start, and still applies entries."""
+        return self._caught_up and self._raft.suspended is None
+
+    @property
+    def reason(self) -> str | None:
+        """Everything that is wrong with this node or keeps it from serving, as text; None when it is healthy."""
+        troubles = (*self.missing, self._disk.trouble, *(warning() for warning in self.warnings))
+        return "; ".join(dict.fromkeys(filter(None, troubles))) or None
+
+    def age_s(self) -> float:
+        """How old a local read may be: seconds since this node was last known to have applied everything."""
+        if self._raft.is_current():
+            self._current_at = max(self._current_at, self._raft.current_at())
+        return self._uptime() - self._current_at
+
+    def _silent_s(self) -> float:
+        """Seconds since this node last had contact with a majority."""
+        self._heard_at = max(self._heard_at, self._raft.majority_at())
+        return self._uptime() - self._heard_at
+
+    def _uptime(self) -> float:
+        """Seconds on a clock that keeps running while the machine is suspended."""
+        return self._clock.uptime_us() / 1_000_000

@@ -1,0 +1,22 @@
+"""Checks that the cluster accepts what a node's key signs."""
+
+from __future__ import annotations
+
+from shlex import quote
+
+from cluster.config import Config
+from cluster.security.node_key import NODE_ROLES
+from swoosh.catalog import Registry
+
+
+def key_trouble(principal: str, registry: Registry, config: Config) -> str | None:
+    """Why the cluster would refuse what this node signs as ``principal``, and how to fix that; None if it would not."""
+    identity = registry.cluster.identities.entries.get(principal)
+    if identity is not None and not identity.revoked and "node" in identity.roles:
+        return None
+    roles = " ".join(f"--role {quote(role)}" for role in NODE_ROLES)
+    add = f"swoosh identity add {config.node_id} {{}} {roles}"
+    if identity is not None and identity.revoked:
+        new = f"make one with `swoosh keys new node.pem`, let it sign with `{add.format('PRINCIPAL')}`"
+        return f"its signing key was revoked: {new}, and seal it in place of {config.key_path}"
+    return f"its signing key has no role node yet: {add.format(principal)}"

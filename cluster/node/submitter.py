@@ -1,0 +1,217 @@
+"""Gets proposals and votes to the leader, from any node.
+
+The leader puts proposals into its own queue (proposals/queue.py). Any other node forwards them in one hop
+(forwarder.py). While no leader is known they are held for a short time, and sent to the next one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import islice
+
+from cluster.integrity.checkpoints import Checkpoints
+from cluster.node.forwarder import Forwarder
+from cluster.node.health import Health
+from cluster.node.reader import Reader
+from cluster.node.refusal_notes import RefusalNotes
+from cluster.proposals.admission import Admission
+from cluster.proposals.disk_check import Disk
+from cluster.proposals.queue import Proposals
+from cluster.proposals.turns import Turns
+from cluster.providers.hmmm_votes import Polled, Votes
+from cluster.raft.driver import Raft, Role
+from cluster.runtime.clock import Clock, done_by
+from swoosh.entry import Item, ProposalItem, answer_count
+from swoosh.errors import Malformed
+from swoosh.outcome import Answer, Code, Refused, Unavailable, not_admitted, of_repeat
+from swoosh.quorum import Vote
+
+LEADER_POLL_SECONDS = 0.1
+_LEADER_LOST = (Code.NO_LEADER, Code.OUTCOME_UNKNOWN, Code.DISK_SLOW, Code.DISK_LOW)
+"""After these answers another member probably leads soon, so the items are worth sending again."""
+
+
+class Submitter:
+    """Submits for one node.
+
+    Args:
+        forward_wait: how many seconds items are held while there is no leader.
+    """
+
+    def __init__(
+        self,
+        *,
+        raft: Raft,
+        proposals: Proposals,
+        turns: Turns,
+        forwarder: Forwarder,
+        admission: Admission,
+        votes: Votes,
+        refusals: RefusalNotes,
+        reader: Reader,
+        health: Health,
+        checkpoints: Checkpoints,
+        disk: Disk,
+        clock: Clock,
+        forward_wait: float,
+    ) -> None:
+        self._raft, self._proposals, self._turns, self._forwarder = raft, proposals, turns, forwarder
+        self._admission, self._votes, self._refusals, self._reader = admission, votes, refusals, reader
+        self._health, self._checkpoints, self._disk = health, checkpoints, disk
+        self._clock, self._forward_wait = clock, forward_wait
+        self._is_holding = True
+        self._leader_changed: asyncio.Future[None] | None = None
+
+    # --- proposals ----------------------------------------------------------------------------------------------------
+
+    def overload(self, caller: str) -> Unavailable | None:
+        """Why this node would refuse another proposal of this caller now, because too many wait already, or None."""
+        leader = self._raft.leader
+        if self._raft.role is Role.LEADER:
+            return self._proposals.overload(caller)
+        return None if leader in (None, self._raft.me) else self._forwarder.overload(leader, caller)
+
+    def submit_quickly(self, item: Item, deadline: float, told: Callable[[Answer], None]) -> bool:
+        """``submit`` for one proposal, without a task. False if this node cannot take it now, which says nothing about
+        the others.
+
+        ``told`` is called once, from within a tick of consensus: it must not raise. If it gets Unavailable, pass that
+        to ``submit``, which asks the next leader where that may help.
+        """
+
+        def tell(answers: Sequence[Answer]) -> None:
+            if not isinstance(answers[0], Unavailable):
+                self._refusals.add_all([item], answers)
+            told(answers[0])
+
+        return self._refusal_as_leader() is None and self._proposals.put([item], deadline, [tell]) is None
+
+    async def submit(
+        self,
+        items: Sequence[Item],
+        deadline: float,
+        *,
+        dry_run: bool = False,
+        in_turn: bool = False,
+        first: list[Answer] | None = None,
+    ) -> list[Answer]:
+        """Submit items on any node and wait for their answers, one per proposal or fact, batches flattened.
+
+        ``deadline`` is in monotonic seconds. Without a leader the items are held up to ``forward_wait``, so that a
+        client behind a load balancer sees a slow answer rather than an error. If a leader fails before it answers, they
+        are sent to the next one; their keys prevent that they are applied twice. ``in_turn`` is for single proposals;
+        see proposals/turns.py. ``first`` are the answers of an attempt that was made already.
+        """
+        held_until = min(deadline, self._clock.monotonic() + self._forward_wait)
+        in_doubt = False
+        while True:
+            answers = first or await self._submit_once(items, deadline, dry_run, in_turn)
+            first = None
+            if in_doubt:
+                answers = of_repeat(answers)
+            undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST for answer in answers)
+            in_doubt = in_doubt or any(isinstance(answer, Unavailable) and answer.admitted for answer in answers)
+            if self._disk.is_stalled:  # consensus stands still here, so this node would not learn of the next leader
+                undecided = False
+            if not undecided or self._clock.monotonic() >= held_until or not self._is_holding:
+                if not dry_run:
+                    self._refusals.add_all(items, answers)
+                return answers
+            await self.wait_for_leader_change(held_until)
+
+    async def _submit_once(self, items: Sequence[Item], deadline: float, dry_run: bool, in_turn: bool) -> list[Answer]:
+        leader = self._raft.leader
+        if self._raft.role is Role.LEADER:
+            return await self.submit_as_leader(items, deadline, dry_run=dry_run, in_turn=in_turn)
+        if leader is None or leader == self._raft.me:
+            return [not_admitted(Code.NO_LEADER, "no leader is known")] * sum(map(answer_count, items))
+        return await self._forwarder.submit(leader, items, deadline, dry_run=dry_run, in_turn=in_turn)
+
+    async def submit_as_leader(
+        self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
+    ) -> list[Answer]:
+        """Submit items if this node leads, else answer that it does not. Never forwards."""
+        refusal = self._refusal_as_leader()
+        if refusal is not None:
+            return [refusal] * sum(map(answer_count, items))
+        if in_turn and isinstance(items[0], ProposalItem):
+            return [await self._turns.submit(items[0], deadline)]
+        return await self._proposals.submit(items, deadline, dry_run=dry_run)
+
+    def _refusal_as_leader(self) -> Unavailable | None:
+        """Why this node may not queue proposals now, or None."""
+        if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
+            return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
+        if self._checkpoints.halted is not None:
+            return not_admitted(Code.HALTED, self._checkpoints.halted)
+        return self._disk.refusal()
+
+    async def submit_forwarded(
+        self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
+    ) -> list[Answer]:
+        """Recheck and submit what another member accepted. Items that fail the recheck are "not admitted", never
+        finally refused: a new leader may not have applied everything that the other member has."""
+        try:
+            doubts = [self._admission.recheck(item) for item in items]
+        except Malformed as error:
+            doubts = [error.reason] * len(items)
+        confirmed = [item for item, doubt in zip(items, doubts, strict=True) if doubt is None]
+        submit = partial(self.submit_as_leader, dry_run=dry_run, in_turn=in_turn)
+        judged = iter(await submit(confirmed, deadline) if confirmed else ())
+        answers: list[Answer] = []
+        for item, doubt in zip(items, doubts, strict=True):
+            if doubt is None:
+                answers.extend(islice(judged, answer_count(item)))
+            else:
+                answers.extend([not_admitted(Code.NO_LEADER, doubt)] * answer_count(item))
+        return answers
+
+    # --- votes --------------------------------------------------------------------------------------------------------
+
+    async def poll(self, project: str, vote: Vote | None, deadline: float) -> Polled:
+        """The votes that the leader has gathered on a project's council, including ``vote`` if it is given and
+        counts."""
+        leader = self._raft.leader
+        if self._raft.role is Role.LEADER:
+            return await self.poll_as_leader(project, vote, deadline)
+        if leader is None or leader == self._raft.me:
+            return not_admitted(Code.NO_LEADER, "no leader is known")
+        return await self._forwarder.poll(leader, project, vote, deadline)
+
+    async def poll_as_leader(self, project: str, vote: Vote | None, deadline: float) -> Polled:
+        """As ``poll``, on the leader. A refusal based on state is final, so it needs everything committed to be
+        applied."""
+        if self._raft.role is not Role.LEADER or self._health.stopping:
+            return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
+        found = self._votes.tally(project, vote)
+        if not isinstance(found, Refused) or found.code is Code.BAD_SIGNATURE:
+            return found
+        return await self._reader.read("linearizable", deadline) or self._votes.tally(project, vote)
+
+    # --- changes of leader --------------------------------------------------------------------------------------------
+
+    def on_role(self, role: Role, leader: str | None) -> None:
+        """React to a new role, term or leader: answer what the old leader had queued, and resend what is held."""
+        self._turns.end()
+        if role is not Role.LEADER:
+            self._proposals.refuse_queued(f"{self._raft.me} does not lead")
+        if leader is not None:
+            self._forwarder.on_leader(leader)
+        self._wake_held()
+
+    def stop_holding(self) -> None:
+        """Answer all requests that wait for a leader, because this node will not learn of one any more."""
+        self._is_holding = False
+        self._wake_held()
+
+    async def wait_for_leader_change(self, deadline: float) -> None:
+        """Wait until this node's role or the leader changes, but at most `LEADER_POLL_SECONDS`."""
+        if self._leader_changed is None or self._leader_changed.done():
+            self._leader_changed = asyncio.get_running_loop().create_future()
+        await done_by(self._clock, min(deadline, self._clock.monotonic() + LEADER_POLL_SECONDS), self._leader_changed)
+
+    def _wake_held(self) -> None:
+        if self._leader_changed is not None and not self._leader_changed.done():
+            self._leader_changed.set_result(None)
