@@ -23,7 +23,7 @@ from chaos.live.result import Result, elections_in, too_seldom
 from chaos.live.run import conduct as carry_out_plan
 from chaos.output import Ending
 from chaos.soak import own_pauses, picture, promises, visitors
-from chaos.soak.acts import DEFAULT_RELEASE, OPERATORS, RELEASE_FOLDER, beside, carry_out, steps
+from chaos.soak.acts import BESIDE, DEFAULT_RELEASE, OPERATORS, RELEASE_FOLDER, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
 from cluster.runtime.together import until_one_ends
 
@@ -31,7 +31,7 @@ NAME = "soak"
 ROUND_MINUTES = 40
 """The time in which every fault happens once."""
 KINDS_PER_MINUTE = 2
-"""A run that is shorter than a round has one fault of each kind, and at most this many kinds for each minute."""
+"""A run that is shorter than a round has one fault of each kind, and about this many kinds for each minute."""
 REST_SECONDS_MIN = 5.0
 PAIR_SHARE = 0.3
 FURTHER_TRIES = 2
@@ -114,6 +114,7 @@ def planned_steps(hours: float, chance: random.Random) -> tuple[Step, ...]:
     every = steps()
     kinds = sorted({step.do for step in every})
     chosen = chance.sample(kinds, min(len(kinds), ceil(hours * 60 * KINDS_PER_MINUTE)))
+    chosen += [step.do for step in BESIDE]  # these accompany other faults, so the cluster must be prepared for them
     return tuple(step for step in every if step.do in chosen)
 
 

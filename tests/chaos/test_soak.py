@@ -197,7 +197,8 @@ async def test_a_short_soak_has_one_fault_of_each_kind_that_fits(tmp_path, monke
     plan = Plan(why="", steps=scenario.planned_steps(hours, random.Random(0)))
     told = Progress(hours, tmp_path / "log", io.StringIO())
     await scenario._deal(Mock(faults=[]), plan, random.Random(0), hours, told)
-    assert len(plan.faults) == kinds
+    assert kinds <= len(plan.faults) <= kinds + len(acts.BESIDE)
+    assert plan.faults >= {step.do for step in acts.BESIDE}
     assert Counter(call.args[1].do for call in carry_out.await_args_list) == dict.fromkeys(plan.faults, 1)
     assert {each.await_count for each in operators.values()} == {1}
 
