@@ -205,12 +205,12 @@ bench-core: $(STAMP) ## How many transitions a second the pure core decides, wit
 	@$(BIN)/python -m chaos core
 
 .PHONY: bench
-bench: $(STAMP) ## Throughput, latency and CPU time of three real nodes, beside Restate and etcd if installed (QUICK=1)
-	@$(BIN)/python -m chaos bench $(if $(QUICK),--rounds 1 --seconds 1)
+bench: $(STAMP) ## Throughput, latency and CPU time of three real nodes, beside Restate and etcd if installed (ONLY=systems, headers or paths; QUICK=1)
+	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
 
-.PHONY: bench-page
-bench-page: $(STAMP) ## How soon the page shows a change, and a large board, diff or transcript; needs Chromium
-	@$(BIN)/python -m chaos page
+.PHONY: bench-browser
+bench-browser: $(STAMP) ## How soon the page shows a change, and a large board, diff or transcript; needs Chromium
+	@$(BIN)/python -m chaos browser
 
 .PHONY: bench-pages
 bench-pages: $(STAMP) ## What a node loses while 50 people look at its page
@@ -223,8 +223,8 @@ bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak and what grows meanwhi
 	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
 
 .PHONY: bench-floods
-bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit; needs HAProxy
-	@$(BIN)/python -m chaos floods
+bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
+	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-audit
 bench-audit: $(STAMP) ## How long `swoosh audit` takes to verify 10,000 merges

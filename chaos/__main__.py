@@ -23,7 +23,7 @@ import msgspec
 import uvloop
 
 from chaos import replay
-from chaos.bench import agents, audit, compare, core, floods, pages, steady, workspaces
+from chaos.bench import agents, audit, core, floods, pages, steady, throughput, workspaces
 from chaos.demo import book, dashboards, links
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
 from chaos.live.disk import RUN_PREFIX
@@ -38,8 +38,8 @@ from chaos.soak.acts import DEFAULT_RELEASE
 
 Options = argparse.Namespace
 MEASURED = ("bench", "floods", "pages", "steady")
-"""Here callers must stay small beside the servers. So they use a quicker loop, which fails on programs that end early.
-And the garbage collector skips the loaded modules: its pauses would count as those of the servers."""
+"""Scenarios whose load generator must use little processor time. They run on uvloop, which the others avoid because it
+fails on child processes that end early. Loaded modules are frozen, or garbage collection would count as latency."""
 
 
 def main() -> int:
@@ -103,7 +103,7 @@ async def _screenshots(options: Options, directory: Path) -> Ending:
     return await screenshots.conduct(options.into, directory)
 
 
-async def _page(options: Options, directory: Path) -> Ending:
+async def _browser(options: Options, directory: Path) -> Ending:
     from chaos.bench import page_speed  # it needs Playwright
 
     return await page_speed.conduct(options.rounds, directory)
@@ -206,10 +206,16 @@ def _parser() -> argparse.ArgumentParser:
     option("--each", type=at_least_one, default=10, help="generated requests for each operation and node")
     option("--seed", type=int, default=1)
     add("rehearsal", lambda o, d: rehearsal.conduct(d, say=print), "replace a simulated WHOOSH part by part")
-    option = add("bench", lambda o, d: compare.conduct(o.rounds, o.seconds, d), "speed beside Restate and etcd")
-    option("--rounds", type=int, default=3, help="the medians of so many rounds are reported")
-    option("--seconds", type=float, default=5.0, help="length of one measurement")
-    option = add("page", _page, "how soon does the page show a change, or something large?")
+    option = add(
+        "bench", lambda o, d: throughput.conduct(o.only, o.rounds, o.seconds, o.pairs, d),
+        "rates of the SDK's requests, beside Restate and etcd and on each path into a cluster",
+    )  # fmt: skip
+    parts = [part.value for part in throughput.Part]
+    option("--only", choices=parts, nargs="+", default=parts, help="measure only these parts; default: all")
+    option("--rounds", type=at_least_one, default=5, help="rounds in which the systems take turns")
+    option("--seconds", type=positive, default=1.5, help="length of one system's turn")
+    option("--pairs", type=at_least_one, default=150, help="pairs of turns of the SDK's and bare requests")
+    option = add("browser", _browser, "how soon does the page show a change, or something large?")
     option("--rounds", type=at_least_one, default=5, help="the medians of so many rounds are reported")
     option = add("pages", lambda o, d: pages.conduct(o.pages, o.rounds, o.seconds, d), "what do open pages cost?")
     option("--pages", type=int, default=50)
@@ -218,7 +224,11 @@ def _parser() -> argparse.ArgumentParser:
     option = add("steady", lambda o, d: steady.conduct(o.minutes * 60, d), "a load that comes at its own pace")
     option("--minutes", type=float, default=10.0)
     option("--keep", action="store_true", help="keep logs and stores")
-    add("floods", lambda o, d: floods.conduct(d), "what one flood costs all other callers")
+    option = add(
+        "floods", lambda o, d: floods.conduct(o.flood, o.rounds, d), "what one flood costs all other callers"
+    )  # fmt: skip
+    option("--flood", choices=floods.FLOODS, nargs="+", default=list(floods.FLOODS), help="only these; default: all")
+    option("--rounds", type=at_least_one, default=5, help="the median round is reported")
     option = add("workspaces", lambda o, d: workspaces.conduct(o.repository, o.rounds, d), "how soon do agents start?")
     option("--repository", type=Path, help="it is only read; default: a generated one with 5,000 files")
     option("--rounds", type=at_least_one, default=9, help="the medians of so many rounds are reported")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import sys
+from collections.abc import Sequence
 from enum import IntEnum
 from pathlib import Path
 
@@ -30,6 +31,17 @@ class Teller:
     def warn(self, text: str) -> None:
         """What went wrong."""
         print(f"  {text}", file=sys.stderr, flush=True)
+
+
+def markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]], *, text_columns: int = 1) -> list[str]:
+    """The lines of a table. The first columns hold text; the others hold numbers, which are aligned to the right."""
+    widths = [max(3, *map(len, column)) for column in zip(head, *rows, strict=True)]
+    aligned = [str.ljust if number < text_columns else str.rjust for number in range(len(head))]
+    rule = ["---" if align is str.ljust else "--:" for align in aligned]
+    return [
+        f"| {' | '.join(align(cell, width) for align, cell, width in zip(aligned, row, widths, strict=True))} |"
+        for row in (head, rule, *rows)
+    ]
 
 
 def append(kind: str, measured: object) -> None:

@@ -15,6 +15,7 @@ from typing import NamedTuple, cast
 _LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 _CLOSE = re.compile(rb"\r\nconnection: *close", re.IGNORECASE)
 _LAST_CHUNK = b"0\r\n\r\n"
+JSON_BODY = "Content-Type: application/json\r\n"
 
 
 class Answer(NamedTuple):
@@ -28,22 +29,22 @@ class Answer(NamedTuple):
 class Connection(asyncio.Protocol):
     """A connection to one server."""
 
-    def __init__(self, address: str, own: str) -> None:
-        self._address, self._own = address, own
-        self._received, self._is_spent = b"", False
+    def __init__(self, address: str, source: str) -> None:
+        self._address, self._source = address, source
+        self._received, self._must_reconnect = b"", False
         self._answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 
     @classmethod
-    async def open(cls, address: str, own: str = "") -> Connection:
-        """Connect to ``host:port``, from the address ``own`` of this machine if it is given."""
-        connection = cls(address, own)
+    async def open(cls, address: str, source: str = "") -> Connection:
+        """Connect to ``host:port``, from the local address ``source`` if it is given."""
+        connection = cls(address, source)
         await connection._connect()
         return connection
 
     async def _connect(self) -> None:
         host, _, port = self._address.rpartition(":")
-        own = (self._own, 0) if self._own else None
-        await asyncio.get_running_loop().create_connection(lambda: self, host, int(port), local_addr=own)
+        source = (self._source, 0) if self._source else None
+        await asyncio.get_running_loop().create_connection(lambda: self, host, int(port), local_addr=source)
 
     def close(self) -> None:
         """Close it at once."""
@@ -55,18 +56,20 @@ class Connection(asyncio.Protocol):
         Raises:
             ConnectionError: the server closed the connection without saying so.
         """
-        if self._is_spent:
+        if self._must_reconnect:
             self.close()
             await self._connect()
         if self._transport.is_closing():
             raise ConnectionResetError(f"{self._address} closed the connection")
         self._received, self._answer = b"", asyncio.get_running_loop().create_future()
         head = f"{method} {path} HTTP/1.1\r\nHost: {self._address}\r\n{headers}"
-        if body:
-            head += "Content-Type: application/json\r\n"
-        self._transport.write(f"{head}Content-Length: {len(body)}\r\n\r\n".encode() + body)
+        if body and JSON_BODY not in headers:
+            head += JSON_BODY
+        if body or method != "GET":
+            head += f"Content-Length: {len(body)}\r\n"
+        self._transport.write(f"{head}\r\n".encode() + body)
         answer = await self._answer
-        self._is_spent = answer.is_last
+        self._must_reconnect = answer.is_last
         return answer
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -84,9 +87,9 @@ class Connection(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def connected(addresses: Sequence[str], count: int, own: str = "") -> AsyncIterator[list[Connection]]:
-    """New connections, spread over the servers; ``own`` as for `Connection.open`."""
-    connections = [await Connection.open(addresses[number % len(addresses)], own) for number in range(count)]
+async def connected(addresses: Sequence[str], count: int, source: str = "") -> AsyncIterator[list[Connection]]:
+    """New connections, spread over the servers; ``source`` as for `Connection.open`."""
+    connections = [await Connection.open(addresses[number % len(addresses)], source) for number in range(count)]
     try:
         yield connections
     finally:

@@ -1,4 +1,4 @@
-"""A closed load and what it cost: each caller waits for its answer before it sends the next request."""
+"""A closed-loop load and what it cost: each caller waits for its answer before it sends the next request."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ async def measure(requests: Sequence[Request], servers: Collection[int], seconds
 
 
 def figures(answered: Sequence[Answered], used: Cpu, seconds: float) -> Figures:
-    """The figures of the requests that completed something within ``seconds``; NaN for what none can tell."""
+    """The figures of the requests that completed something within ``seconds``; NaN if there were none."""
     operations = sum(each.operations for each in answered)
     latencies = sorted(each.seconds * 1_000 for each in answered)
     return Figures(

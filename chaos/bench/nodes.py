@@ -1,49 +1,77 @@
-"""Three SWOOSH nodes to be measured. Proposals are signed as the client signs them; the nodes verify them."""
+"""Three SWOOSH nodes on this machine, for the benchmarks."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Collection, Mapping, Sequence
-from http import HTTPStatus
 from pathlib import Path
-from typing import Any
 
-import msgspec
-
-from chaos.bench.connection import Answer, Connection, connected
-from chaos.bench.load import Unavailable
+from chaos.bench.connection import connected
 from chaos.bench.peer import Project
-from chaos.bench.steps import Outcome, Steps, learn
+from chaos.bench.requests import Headers, Requests
 from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
-from swoosh import canonical
+from chaos.live.outside import Haproxy
+from chaos.live.programs import LOOPBACK
+from cluster.cli.keys import RECIPIENTS
+from cluster.security import secret_files
 from swoosh.client import Accepted, Key
-from swoosh.hashing import GENESIS
-from swoosh.proposal import CLUSTER, inputs_hash
+from swoosh.proposal import CLUSTER
 
 ENVIRONMENT = {
     "SWOOSH_PROJECTS_PER_SIGNER": "0",  # one key creates all projects
     "PYTHONDONTWRITEBYTECODE": "",  # modules are compiled once, as where SWOOSH is installed
 }
-CREATION = {"brief": "bench", "repository": "", "planned_roles": []}
 CREATED_AT_ONCE = 128
-LOOK_SECONDS, CHECKED_SECONDS = 0.1, 300.0
+CHECKED_SECONDS = 300.0
 
 
-class Outcomes(msgspec.Struct):
-    """The answer to many proposals."""
+class Nodes(Requests):
+    """A running cluster with the settings of ``swoosh init``, and the SDK's requests to it.
 
-    outcomes: list[Outcome]
+    Args:
+        apart: as for a `Program`.
+        read_token: if given, reads need it, and all requests carry it.
+        whoosh_token: if given, it may use WHOOSH's routes as a service and for any agent, without a rate limit.
+        trusts_proxy: whether the nodes believe `X-Forwarded-For` from this machine, as they should behind HAProxy.
+    """
 
+    def __init__(
+        self,
+        directory: Path,
+        *,
+        apart: bool = True,
+        read_token: str = "",
+        whoosh_token: str = "",
+        trusts_proxy: bool = False,
+    ) -> None:
+        self._cluster = cluster = LiveCluster.create(directory, "--windows", "always_open")
+        cluster.apart = apart
+        if read_token:
+            self._seal("read-tokens.age", read_token)
+            self._configure_http('read_tokens = "read-tokens.age"')
+        if whoosh_token:
+            self._seal("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
+            cluster.configure('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
+        if trusts_proxy:
+            self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')
+        cluster.start(environment=ENVIRONMENT)
+        headers = Headers.of_sdk(token=read_token)
+        super().__init__(cluster.key("operator"), cluster.key("policy"), cluster.cluster_id, headers)
 
-class Nodes(Steps):
-    """A cluster on this machine, with the settings of ``swoosh init``."""
+    def _seal(self, name: str, text: str) -> None:
+        for home in map(self._cluster.home, self._cluster.nodes):
+            (home / name).write_bytes(secret_files.seal(text.encode(), secret_files.recipients_in(home / RECIPIENTS)))
 
-    def __init__(self, directory: Path, *, apart: bool = True) -> None:
-        self._cluster = LiveCluster.create(directory, "--windows", "always_open")
-        self._cluster.apart = apart
-        self._cluster.start(environment=ENVIRONMENT)
-        super().__init__(self._cluster.key("operator"), self._cluster.key("policy"), self._cluster.cluster_id)
+    def _configure_http(self, line: str) -> None:
+        for home in map(self._cluster.home, self._cluster.nodes):
+            config = home / "swoosh.toml"
+            config.write_text(config.read_text().replace("[http]\n", f"[http]\n{line}\n"))
+
+    def start_haproxy(self, **variables: str) -> Haproxy:
+        """Start HAProxy in front of the nodes, with the shipped configuration. The caller closes it."""
+        balancer = Haproxy.of_nodes(self._cluster.directory, self._cluster.endpoints, **variables)
+        balancer.start()
+        return balancer
 
     def close(self) -> None:
         """Let the nodes end, and with them the processes they started."""
@@ -63,7 +91,7 @@ class Nodes(Steps):
         return [url.removeprefix("http://") for url in self._cluster.nodes.values()]
 
     async def sample(self, directory: Path, host: Host) -> None:
-        """Write down what the nodes use, until cancelled."""
+        """Record the nodes' memory, files and processor time, until cancelled."""
         await usage.sample(self._cluster, directory, host)
 
     async def leader(self) -> str:
@@ -75,8 +103,7 @@ class Nodes(Steps):
         return self._cluster.nodes[node].removeprefix("http://"), self._cluster.pid(node)
 
     async def restart(self, environment: Mapping[str, str]) -> None:
-        """Start all nodes anew, with these further variables. Wait until each has checked the snapshot that it takes
-        soon after a start."""
+        """Restart all nodes with these further variables, and wait until each has checked its first snapshot."""
         for node in self._cluster.running:
             self._cluster.stop(node)
         before = {node: self._checks(node) for node in self._cluster.nodes}
@@ -86,15 +113,15 @@ class Nodes(Steps):
         )
 
     def _checks(self, node: str) -> int:
-        said = self._cluster.log(node).read_text()
-        return said.count('"event": "replayed"') + said.count('"event": "snapshot checked"')
+        log = self._cluster.log(node).read_text()
+        return log.count('"event": "replayed"') + log.count('"event": "snapshot checked"')
 
     async def kill_leader(self) -> str:
         self._cluster.kill(await self._cluster.ready())
         return self._cluster.nodes[self._cluster.running[0]].removeprefix("http://")
 
-    async def sign_up(self, count: int) -> list[Key]:
-        """New keys that may do what ``policy`` may."""
+    async def add_keys(self, count: int) -> list[Key]:
+        """Register new keys with the role ``policy``."""
         keys = [Key.generate() for _ in range(count)]
         async with self._cluster.client("admin") as admin:
             for number, key in enumerate(keys):
@@ -111,48 +138,3 @@ class Nodes(Steps):
             while len(projects) < count:
                 projects += await self.create(connection, min(count - len(projects), CREATED_AT_ONCE))
         return projects
-
-    async def create(self, connection: Connection, count: int) -> list[Project]:
-        """New projects, once the cluster has made the transitions with which each project begins."""
-        projects = [Project(f"bench-{next(self.numbers)}", GENESIS) for _ in range(count)]
-        hashed = inputs_hash(CREATION)
-        proposals = [self.proposal(self.operator, each, "PROJECT_CREATED", CREATION, hashed) for each in projects]
-        await self._batch(connection, self.operator, proposals, projects)
-        for project in projects:
-            while b'"LICENSED"' not in (state := await self._state(connection, project.name)):
-                await asyncio.sleep(LOOK_SECONDS)
-            project.head = msgspec.json.decode(state, type=Outcome).state_hash
-        return projects
-
-    async def send(self, connection: Connection, signed: dict[str, Any]) -> bytes:
-        return (await connection.ask("POST", "/transition", canonical.encode(signed))).body
-
-    async def propose_all(self, connection: Connection, projects: Sequence[Project]) -> int:
-        """A policy update of each project, all under one signature."""
-        proposals = [self.update(project) for project in projects]
-        return await self._batch(connection, self.policy, proposals, projects)
-
-    async def read(self, connection: Connection, project: Project) -> int:
-        await self._state(connection, project.name)
-        return 1
-
-    async def _state(self, connection: Connection, project: str) -> bytes:
-        answer = await connection.ask("GET", f"/state?project={project}")
-        _check(answer)
-        return answer.body
-
-    async def _batch(
-        self, connection: Connection, key: Key, proposals: list[dict[str, Any]], projects: Sequence[Project]
-    ) -> int:
-        signed = canonical.encode(key.sign_batch(proposals, self.cluster_id))
-        answer = await connection.ask("POST", "/transitions", signed)
-        _check(answer)
-        outcomes = msgspec.json.decode(answer.body, type=Outcomes).outcomes
-        return sum(learn(project, outcome) for project, outcome in zip(projects, outcomes, strict=True))
-
-
-def _check(answer: Answer) -> None:
-    if answer.status == HTTPStatus.SERVICE_UNAVAILABLE:
-        raise Unavailable
-    if answer.status != HTTPStatus.OK:
-        raise RuntimeError(f"SWOOSH answered {answer.status}: {answer.body[:500]!r}")

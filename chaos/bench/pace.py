@@ -1,10 +1,10 @@
-"""A load that comes at its own pace, whether or not earlier answers are there, as long as a caller is free.
+"""An open-loop load: requests are sent at a fixed rate without waiting for earlier answers, while a caller is free.
 
 Times count from the moment at which a request was due, so a pause delays all requests that fall into it. So does a
 pause of this program. It keeps its times in arrays, because the garbage collector would walk through lists.
 
-While the host is slower than usual (live/host.py), the load shrinks with it. Else it would be above the peak, and what
-piles up would spoil the figures of the calm times, too.
+While the host is slower than usual (live/host.py), the load shrinks with it. Otherwise it would exceed the peak, and
+the backlog would also distort the figures of the time after.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from chaos.bench.load import Request, Unavailable, percentile
 from chaos.live.host import Host
 
 
-class Seen(msgspec.Struct, frozen=True):
+class PacedResult(msgspec.Struct, frozen=True):
     """What callers saw of one load.
 
     Attributes:
@@ -45,7 +45,7 @@ class Seen(msgspec.Struct, frozen=True):
     calm_ms: tuple[float, ...]
 
 
-async def paced(requests: Sequence[Request], rate: float, seconds: float, host: Host) -> Seen:
+async def paced(requests: Sequence[Request], rate: float, seconds: float, host: Host) -> PacedResult:
     """Send so many requests a second, each by the next caller that is free."""
     free: asyncio.Queue[Request] = asyncio.Queue()
     for request in requests:
@@ -80,7 +80,7 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float, host: 
     windows = range(first, host.window)
     count = sum(map(len, answers.values()))
     calm = [each for window in filter(host.was_calm, windows) for each in answers[window]]
-    return Seen(
+    return PacedResult(
         rate=completed / (ended - start),
         answers_ms=_percentiles(chain(*answers.values())),
         refusals_ms=_percentiles(refusals),
@@ -92,7 +92,7 @@ async def paced(requests: Sequence[Request], rate: float, seconds: float, host: 
     )
 
 
-def told(seen: Seen) -> str:
+def describe(seen: PacedResult) -> str:
     """What callers saw, and in a second line what the host had to do with it."""
     refused = f"{seen.refused} times 503 after {_joined(seen.refusals_ms)} ms" if seen.refused else "no 503"
     speeds = sorted(speed for speed, _ in seen.windows)

@@ -1,4 +1,4 @@
-"""``make bench-page``: how soon the page of `swoosh up` shows a change, and the first screen of something large.
+"""``make bench-browser``: how soon the page of `swoosh up` shows a change, and the first screen of something large.
 
 A large and a tiny project each have a real `swoosh up`, and Chromium visits them in turns. A time ends when the browser
 has drawn the frame that shows the text. The run fails if the median of a large case misses its goal.
@@ -231,7 +231,7 @@ async def conduct(rounds: int, directory: Path) -> Ending:
     ):
         rows = await _measure(large, tiny, rounds, teller)
     seconds = round(time.monotonic() - began)
-    append("page", {"rows": rows, "seconds": seconds})
+    append("browser", {"rows": rows, "seconds": seconds})
     print("", *report(rows), "", f"This took {seconds} s on {os.cpu_count()} cores.", sep="\n")
     return Ending.HELD if all(row.holds for row in rows) else Ending.VIOLATED
 

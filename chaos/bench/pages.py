@@ -16,13 +16,13 @@ from statistics import median
 from chaos.bench.connection import connected
 from chaos.bench.load import Figures, Request, cpu, measure
 from chaos.bench.nodes import Nodes
-from chaos.bench.onlookers import opened
+from chaos.bench.simulated_pages import opened
 from chaos.output import Ending, append
 
 CALLERS = 32
 LOSS_MAX = 0.05
 
-Look = Callable[[], AbstractAsyncContextManager[None]]
+OpenPages = Callable[[], AbstractAsyncContextManager[None]]
 """Opens the pages."""
 
 
@@ -33,11 +33,11 @@ async def conduct(pages: int, rounds: int, seconds: float, directory: Path) -> E
         async with connected([leader], CALLERS) as connections:
             projects = await nodes.create(connections[0], CALLERS)
             load = [partial(nodes.propose, *each) for each in zip(connections, projects, strict=True)]
-            look = partial(opened, leader, [project.name for project in projects], pages)
-            pairs = [await _pair(nodes, load, look, seconds, is_open_first=bool(n % 2)) for n in range(rounds)]
-        alone = await _used(nodes, seconds)
-        async with look():
-            each_ms = (await _used(nodes, seconds) - alone) / pages * 1_000
+            open_pages = partial(opened, leader, [project.name for project in projects], pages)
+            pairs = [await _pair(nodes, load, open_pages, seconds, is_open_first=bool(n % 2)) for n in range(rounds)]
+        alone = await _cpu_per_second(nodes, seconds)
+        async with open_pages():
+            each_ms = (await _cpu_per_second(nodes, seconds) - alone) / pages * 1_000
     loss = median(1 - watched.rate / alone.rate for alone, watched in pairs)
     rate = median(alone.rate for alone, _ in pairs)
     append("pages", {"pages": pages, "pairs": pairs, "loss": loss, "cpu_ms_per_page_and_s": each_ms})
@@ -48,7 +48,7 @@ async def conduct(pages: int, rounds: int, seconds: float, directory: Path) -> E
     return Ending.VIOLATED if loss > LOSS_MAX else Ending.HELD
 
 
-async def _used(nodes: Nodes, seconds: float) -> float:
+async def _cpu_per_second(nodes: Nodes, seconds: float) -> float:
     """Processor time that the nodes use in a second. What they do in the background comes and goes, so it is left
     out."""
     before = cpu(nodes.pids)
@@ -58,11 +58,11 @@ async def _used(nodes: Nodes, seconds: float) -> float:
 
 
 async def _pair(
-    nodes: Nodes, load: Sequence[Request], look: Look, seconds: float, *, is_open_first: bool
+    nodes: Nodes, load: Sequence[Request], open_pages: OpenPages, seconds: float, *, is_open_first: bool
 ) -> tuple[Figures, Figures]:
     """The load without and with pages, in either order, so that a machine that slows down favours neither."""
     found = {}
     for is_open in (is_open_first, not is_open_first):
-        async with look() if is_open else nullcontext():
+        async with open_pages() if is_open else nullcontext():
             found[is_open] = await measure(load, nodes.pids, seconds)
     return found[False], found[True]

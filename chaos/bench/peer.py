@@ -17,24 +17,8 @@ class Project:
     head: str
 
 
-class Peer(Protocol):
-    """Three running servers; `Nodes`, `Restate` and `Etcd` are such.
-
-    The methods from `propose` on give the number of operations that were completed.
-    """
-
-    @property
-    def pids(self) -> Collection[int]:
-        """Process ids of the servers."""
-
-    def close(self) -> None:
-        """End the servers."""
-
-    async def leader(self) -> str:
-        """Wait until all servers are ready; ``host:port`` of the one that leads."""
-
-    async def kill_leader(self) -> str:
-        """Kill the server that leads; ``host:port`` of another one."""
+class Sender(Protocol):
+    """Sends the requests of one system. The methods from `propose` on return the number of completed operations."""
 
     async def create(self, connection: Connection, count: int) -> list[Project]:
         """New projects."""
@@ -53,3 +37,20 @@ class Peer(Protocol):
 
     async def read(self, connection: Connection, project: Project) -> int:
         """Read the state, with every write that was acknowledged before."""
+
+
+class Peer(Sender, Protocol):
+    """Three running servers of one system, and its requests: `Nodes`, `Restate` or `Etcd`."""
+
+    @property
+    def pids(self) -> Collection[int]:
+        """Process ids of the servers."""
+
+    def close(self) -> None:
+        """End the servers."""
+
+    async def leader(self) -> str:
+        """Wait until all servers are ready; ``host:port`` of the one that leads."""
+
+    async def kill_leader(self) -> str:
+        """Kill the server that leads; ``host:port`` of another one."""

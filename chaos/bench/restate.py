@@ -29,7 +29,7 @@ from swoosh.hashing import GENESIS
 
 # At each start a server asks GitHub for its newest release, and no setting prevents that. So it gets a resolver that
 # cannot be reached.
-ALONE = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"']
+WITHOUT_DNS = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount --bind "$0" /etc/resolv.conf && exec "$@"']
 NO_RESOLVER = "nameserver 255.255.255.255\noptions attempts:1 timeout:1\n"
 SERVICE = """
 bind = "{address}"
@@ -45,8 +45,8 @@ def missing() -> str:
     """What is missing for a ``restate-server`` that asks no other hosts; empty if nothing is."""
     if reason := lacks("restate-server") or lacks("unshare"):
         return reason
-    is_allowed = subprocess.run([*ALONE[:3], "true"], capture_output=True, check=False).returncode == 0
-    return "" if is_allowed else f"`{' '.join(ALONE[:3])}` is not allowed"
+    is_allowed = subprocess.run([*WITHOUT_DNS[:3], "true"], capture_output=True, check=False).returncode == 0
+    return "" if is_allowed else f"`{' '.join(WITHOUT_DNS[:3])}` is not allowed"
 
 
 class Restate(Servers, Steps):
@@ -85,7 +85,7 @@ class Restate(Servers, Steps):
                 "NETWORKING__DISABLE_COMPRESSION": "true",
             }
             variables = {f"RESTATE_{name}": value for name, value in settings.items()}
-            self.start(*ALONE, resolver, "restate-server", "--no-logo", **variables)
+            self.start(*WITHOUT_DNS, resolver, "restate-server", "--no-logo", **variables)
         command = (sys.executable, "-m", "hypercorn", "--config", service, "chaos.bench.restate_service:app")
         self.start(*command, BENCH_PUBLIC_KEY=key.principal.rpartition(":")[2])
 
@@ -114,7 +114,7 @@ class Restate(Servers, Steps):
                 pass
         return projects
 
-    async def send(self, connection: Connection, signed: dict[str, Any]) -> bytes:
+    async def send(self, connection: Connection, signed: dict[str, Any], *, in_turn: bool) -> bytes:
         return await self._call(connection, f"project/{signed['project']}/transition", signed, signed["idem_key"])
 
     async def propose_all(self, connection: Connection, projects: Sequence[Project]) -> int:

@@ -13,12 +13,12 @@ from chaos.bench.load import Unavailable
 from chaos.live.programs import Program, Trouble
 
 READY_SECONDS = 60.0
-LOOK_SECONDS = 0.1
+POLL_SECONDS = 0.1
 Found = TypeVar("Found")
 
 
 class Servers:
-    """They keep their files in ``directory``."""
+    """The processes of one system. They keep their files in ``directory``."""
 
     def __init__(self, directory: Path) -> None:
         self.log = directory / "log"
@@ -26,12 +26,12 @@ class Servers:
         directory.mkdir()
 
     def start(self, *command: object, **variables: str) -> None:
-        """Start one more."""
+        """Start a server."""
         self._programs.append(Program(self.log, *command))
         self._programs[-1].start(**variables)
 
     def kill(self, number: int) -> None:
-        """Kill the server that was started as this one, counted from 0, with all its processes."""
+        """Kill a server with all its processes. Servers are numbered from 0, in the order of their start."""
         self._programs[number].close()
 
     def close(self) -> None:
@@ -42,7 +42,7 @@ class Servers:
     def pids(self) -> Collection[int]:
         return [each.pid for each in self._programs]
 
-    async def until(self, look: Callable[[], Awaitable[Found | None]]) -> Found:
+    async def until(self, probe: Callable[[], Awaitable[Found | None]]) -> Found:
         """Ask until there is an answer.
 
         Raises:
@@ -51,7 +51,7 @@ class Servers:
         deadline = time.monotonic() + READY_SECONDS
         while time.monotonic() < deadline:
             with suppress(OSError, Unavailable):
-                if (found := await look()) is not None:
+                if (found := await probe()) is not None:
                     return found
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
         raise Trouble(f"{type(self).__name__} is not ready: {self.log.read_text()[-2000:]}")

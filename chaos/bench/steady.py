@@ -3,8 +3,8 @@
 First it finds the peak: the rate that the nodes hold for a minute, snapshots and their checks included. Then it sends
 70 % of that, changes and reads, for ten minutes: are the answers quick, does nothing pause, what grows?
 
-While it alone has callers, the leader gets half of the cores for itself, and all programs share one session. That is as
-near as one machine comes to a machine for each node: else the leader waits for the load and for others' compactions.
+Meanwhile all callers use the leader, which gets half of the cores for itself. This imitates a machine for each node:
+otherwise the leader would wait for the load generator and for the followers' compactions.
 
 Then it sends five times the peak: does the rate hold? That needs the connections of all nodes, and forwarding costs
 time, so this peak is found through all nodes, too. Peak and overload take turns, since the host's speed changes.
@@ -24,7 +24,7 @@ import msgspec
 from chaos.bench.connection import connected
 from chaos.bench.load import Figures, Request, measure
 from chaos.bench.nodes import Nodes
-from chaos.bench.pace import Seen, paced, told
+from chaos.bench.pace import PacedResult, describe, paced
 from chaos.bench.peer import Project
 from chaos.live import usage
 from chaos.live.host import Host
@@ -45,7 +45,7 @@ class Round(msgspec.Struct, frozen=True):
     """The peak through all nodes, and the overload right after it."""
 
     peak: Figures
-    excess: Seen
+    excess: PacedResult
 
     @property
     def kept(self) -> float:
@@ -61,19 +61,19 @@ async def conduct(seconds: float, directory: Path) -> Ending:
             watching = asyncio.create_task(host.watch())
             first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
             host.take_as_usual()
-            print(f"peak: {_told_peak(first)}", flush=True)
+            print(f"peak: {_describe_peak(first)}", flush=True)
 
             sampling = asyncio.create_task(nodes.sample(directory, host))
             mixed = [reads[n] if n % READ_EACH == 0 else change for n, change in enumerate(changes)]
             steady = await paced(mixed, SHARE * first.rate, seconds, host)
             sampling.cancel()
             uses = usage.read(directory)
-            print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {told(steady)}")
+            print(f"{SHARE:.0%} of it for {seconds / 60:g} min: {describe(steady)}")
             print(*usage.table(uses, ROWS), sep="\n", flush=True)
 
             window = host.window
             last = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
-            print(f"peak after that: {_told_peak(last)}; the host had {host.since(window):.0%} of its speed")
+            print(f"peak after that: {_describe_peak(last)}; the host had {host.since(window):.0%} of its speed")
 
         projects = await nodes.projects(EXCESS_CALLERS)
         rounds = [await _overload(nodes, projects, host) for _ in range(ROUNDS)]
@@ -88,7 +88,7 @@ async def conduct(seconds: float, directory: Path) -> Ending:
     return ending
 
 
-def missed(steady: Seen, kept: float) -> Iterator[str]:
+def missed(steady: PacedResult, kept: float) -> Iterator[str]:
     """Each aim that was missed. All answers count, also those while the host was slow."""
     if steady.refused:
         yield f"{steady.refused} requests got a 503 below the peak; the aim is none"
@@ -104,10 +104,10 @@ async def _overload(nodes: Nodes, projects: Sequence[Project], host: Host) -> Ro
     """Each load has new connections, because nodes close idle ones."""
     async with _callers(nodes, nodes.addresses, projects[:CALLERS]) as (changes, _):
         peak = await measure(changes, nodes.pids, ROUND_SECONDS)
-    print(f"peak through all nodes: {_told_peak(peak)}")
+    print(f"peak through all nodes: {_describe_peak(peak)}")
     async with _callers(nodes, nodes.addresses, projects) as (changes, _):
         found = Round(peak, await paced(changes, EXCESS * peak.rate, ROUND_SECONDS, host))
-    print(f"{EXCESS:g} times that: {found.kept:.0%} of it, {told(found.excess)}", flush=True)
+    print(f"{EXCESS:g} times that: {found.kept:.0%} of it, {describe(found.excess)}", flush=True)
     return found
 
 
@@ -130,7 +130,7 @@ async def _callers(
         yield [partial(nodes.propose, *pair) for pair in pairs], [partial(nodes.read, *pair) for pair in pairs]
 
 
-def _told_peak(peak: Figures) -> str:
+def _describe_peak(peak: Figures) -> str:
     return (
         f"{peak.rate:,.0f} changes per second, {peak.cpu_us:,.0f} µs of processor time each, "
         f"while other programs took {peak.others:.0%} of a core"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import uuid
 from abc import ABC, abstractmethod
 from dataclasses import replace
 from itertools import count
@@ -13,7 +14,7 @@ import msgspec
 from chaos.bench.connection import Connection
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
-from swoosh import hlc
+from swoosh import hlc, statements
 from swoosh.client import Key
 from swoosh.hashing import GENESIS, digest_bytes
 from swoosh.outcome import Code
@@ -22,7 +23,7 @@ from swoosh.proposal import inputs_hash
 # Legal in every phase, so that a project can repeat it for ever.
 POLICY = {"policy_version": "v1", "policy": "ucxl://agent:policy@swoosh:bench/*^/policy.json", "quarantines": ["token"]}
 POLICY_HASH = inputs_hash(POLICY)
-LOST = (Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE)
+LOST_RACE = (Code.STALE_STATE, Code.HLC_REGRESSION, Code.HLC_TIE)
 
 
 class Outcome(msgspec.Struct):
@@ -34,36 +35,40 @@ class Outcome(msgspec.Struct):
 
 
 class Steps(ABC):
-    """Makes and signs proposals as the client does. ``operator`` works on tasks, and ``policy`` updates policies."""
+    """Makes and signs proposals as the SDK does. ``operator`` works on tasks, and ``policy`` updates policies."""
+
+    numbers = count()
+    """Numbers for the names of projects and tasks. All senders share them, since several may use one cluster."""
 
     def __init__(self, operator: Key, policy: Key, cluster_id: str) -> None:
         self.operator, self.policy, self.cluster_id = operator, policy, cluster_id
-        self.numbers = count()
-        self._tasks: dict[int, list[tuple[str, dict[str, Any]]]] = {}
-        """What each agent has still to do for its task."""
+        self._remaining: dict[tuple[str, int], list[tuple[str, dict[str, Any]]]] = {}
+        """The steps that are left of the current task, by project and agent."""
         self._hlc = hlc.ZERO
 
     @abstractmethod
-    async def send(self, connection: Connection, signed: dict[str, Any]) -> bytes:
-        """Send a signed proposal; the answer's body."""
+    async def send(self, connection: Connection, signed: dict[str, Any], *, in_turn: bool) -> bytes:
+        """Send a signed proposal, and return the answer's body. ``in_turn`` is the SDK's ``on_stale="resubmit"``."""
 
     async def propose(self, connection: Connection, project: Project) -> int:
         """One policy update; 0 where another caller was faster."""
-        return await self._submit(connection, project, self.policy, self.update(project))
+        return await self._submit(connection, project, self.policy, self.update(project), in_turn=False)
 
     async def compete(self, connection: Connection, project: Project) -> int:
-        """One policy update that names no state, as the client sends it."""
-        return await self.propose(connection, replace(project, head=GENESIS))
+        """One policy update that names no state, as the SDK sends it."""
+        unseen = replace(project, head=GENESIS)
+        return await self._submit(connection, unseen, self.policy, self.update(unseen), in_turn=True)
 
     async def work(self, connection: Connection, project: Project, agent: int) -> int:
         """An agent puts a task on the board, claims it, reports a commit, and has it judged: one of these at a time."""
-        if not self._tasks.get(agent):
-            self._tasks[agent] = task_steps(f"t-{next(self.numbers)}", f"agent-{agent}")
-        transition, inputs = self._tasks[agent][0]
+        remaining = self._remaining.setdefault((project.name, agent), [])
+        if not remaining:
+            remaining += task_steps(self.operator, project.name, f"t-{next(self.numbers)}", f"agent-{agent}")
+        transition, inputs = remaining[0]
         unseen = replace(project, head=GENESIS)
         proposal = self.proposal(self.operator, unseen, transition, inputs, inputs_hash(inputs))
-        done = await self._submit(connection, unseen, self.operator, proposal)
-        del self._tasks[agent][:done]
+        done = await self._submit(connection, unseen, self.operator, proposal, in_turn=True)
+        del remaining[:done]
         return done
 
     def update(self, project: Project, key: Key | None = None) -> dict[str, Any]:
@@ -81,30 +86,37 @@ class Steps(ABC):
             "inputs": inputs,
             "inputs_hash": hashed,
             "signer": key.principal,
-            "idem_key": f"bench:{next(self.numbers)}",
+            "idem_key": f"{project.name}:-:{transition}:{uuid.uuid4()}",
             "hlc": str(self._hlc),
+            "window_id": "",
+            "evidence": [],
             "project": project.name,
         }
 
-    async def _submit(self, connection: Connection, project: Project, key: Key, proposal: dict[str, Any]) -> int:
-        answer = await self.send(connection, key.sign_proposal(proposal, self.cluster_id))
+    async def _submit(
+        self, connection: Connection, project: Project, key: Key, proposal: dict[str, Any], *, in_turn: bool
+    ) -> int:
+        answer = await self.send(connection, key.sign_proposal(proposal, self.cluster_id), in_turn=in_turn)
         return learn(project, msgspec.json.decode(answer, type=Outcome))
 
 
-def task_steps(task: str, agent: str) -> list[tuple[str, dict[str, Any]]]:
-    """What one agent does for one task, with the inputs of each transition."""
+def task_steps(key: Key, project: str, task: str, agent: str) -> list[tuple[str, dict[str, Any]]]:
+    """The transitions of one task, with the inputs that the SDK's `Board` gives them."""
     commit = digest_bytes(task.encode()).hex()
+    work = {"task": task, "commit": commit}
+    submission = key.sign_statement(statements.submission(project, task, commit))
+    verdict = key.sign_statement(statements.verdict(project, task, commit, "approve", statements.text_hash("")))
     return [
         ("TASKS_ADDED", {"tasks": [{"id": task, "title": "Measure"}]}),
         ("TASK_CLAIMED", {"task": task, "agent": agent, "lease_ms": 600_000}),
-        ("TASK_DONE", {"task": task, "commit": commit}),
-        ("TASK_JUDGED", {"task": task, "commit": commit, "verdict": "approve"}),
+        ("TASK_DONE", {**work, "branch": "", "evidence": "", "note": "", "signature": submission}),
+        ("TASK_JUDGED", {**work, "verdict": "approve", "reason": "", "signature": verdict}),
     ]
 
 
 def learn(project: Project, outcome: Outcome) -> int:
     """Note the new head. 1 where the proposal was accepted, else 0."""
-    if outcome.code and outcome.code not in LOST:
+    if outcome.code and outcome.code not in LOST_RACE:
         raise Unavailable if outcome.retryable else RuntimeError(f"a proposal was refused: {outcome}")
     project.head = outcome.state_hash
     return int(not outcome.code)

@@ -8,6 +8,7 @@ import math
 import os
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -16,13 +17,14 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from chaos.bench import core, floods, load, pace, steady
-from chaos.bench.compare import Found, medians, table
+from chaos.bench import core, floods, load, pace, ratios, steady, throughput
 from chaos.bench.connection import Answer, connected, parse
 from chaos.bench.load import Answered, Cpu, Figures, Unavailable, cpu, figures, measure
 from chaos.bench.restate_service import changed
 from chaos.bench.steps import POLICY, task_steps
+from chaos.bench.systems import Results, medians
 from chaos.live import host
+from swoosh.client import Key
 
 FIGURES = Figures(rate=1_000.0, p50_ms=2.0, p99_ms=8.0, cpu_us=500.0, background=0.25, others=0.0)
 
@@ -124,7 +126,7 @@ async def test_a_slow_host_gets_less_load_and_its_answers_are_counted_apart(monk
     seen = await pace.paced([request], rate=0.1, seconds=40.0, host=watched)
     assert sent == [0.0, 10.0, 20.0, 40.0]
     assert (seen.answers_ms[-1], seen.calm_ms[-1], seen.calm) == (9_000, 5_000, 0.5)
-    assert "at worst 50%; it was calm for 50% of the answers, which came after 5000/5000/5000 ms" in pace.told(seen)
+    assert "at worst 50%; it was calm for 50% of the answers, which came after 5000/5000/5000 ms" in pace.describe(seen)
 
 
 async def test_a_refusal_ends_no_pause_and_a_lost_race_completes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -167,7 +169,9 @@ async def test_a_long_load_gives_the_garbage_collector_no_more_work(monkeypatch:
     ],
 )
 def test_each_missed_aim_of_a_steady_load_is_told(worse: dict[str, Any], kept: float, said: list[str]) -> None:
-    enough = pace.Seen(700.0, (9.0, 99.0, 250.0), (), refused=0, pause_ms=500.0, windows=[], calm=1.0, calm_ms=())
+    enough = pace.PacedResult(
+        700.0, (9.0, 99.0, 250.0), (), refused=0, pause_ms=500.0, windows=[], calm=1.0, calm_ms=()
+    )
     assert list(steady.missed(replace(enough, **worse), kept)) == said
 
 
@@ -190,39 +194,42 @@ async def test_callers_that_waited_together_take_up_their_own_pace_again(monkeyp
     monkeypatch.setattr(floods, "time", SimpleNamespace(perf_counter=lambda: now))
     monkeypatch.setattr(floods, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
     others = floods.Others([Mock(step=step)])
-    await others.go_on()
+    await others.run()
     assert sent == [0.0, 2.5, 2.5, 3.0, 4.0]
-    assert others.waited(0.0, 3.0).median_ms == 1_500
-    before = floods.Waited(1.0, 1.0, 0)
+    assert others.latency(0.0, 3.0).median_ms == 1_500
+    before = floods.Latency(1.0, 1.0, 0)
     assert (others.recovery(0.0, 4.0, before), others.recovery(0.0, 3.0, before)) == (3.0, math.inf)
 
 
 def test_of_the_rounds_of_a_flood_the_middle_one_is_told() -> None:
     rounds = [
-        floods.Round(floods.Waited(before, 20.0, 0), floods.Waited(during, 40.0, 1), floods.Waited(5.5, 25.0, 0), over)
+        floods.Round(
+            floods.Latency(before, 20.0, 0), floods.Latency(during, 40.0, 1), floods.Latency(5.5, 25.0, 0), over
+        )
         for before, during, over in [(10.0, 30.0, math.inf), (5.0, 6.0, 0.5), (10.0, 9.0, 0.0)]
     ]
-    line = floods.told(floods.Cost("one caller", "", rounds))
-    assert line.startswith("one caller floods: others wait +20% (-10% to +200%), 6.0/40 ms")
+    line = floods.describe(floods.Cost("one caller", "", rounds))
+    assert line.startswith("one caller: others wait +20% (-10% to +200%), 6.0/40 ms")
     assert "5.5/25 ms after its first 1 s, before 5.0/20 ms" in line
-    assert "3 times refused" in line and line.endswith("all is as before after 0.5 s")
+    assert "3 times refused" in line and line.endswith("latency recovers after 0.5 s")
 
 
 @pytest.mark.parametrize(
     ("limit", "during", "refused", "over", "said"),
     [
         ("LIMIT", 13.0, 0, 1.0, ""),
-        ("LIMIT", 14.0, 0, 1.0, "one caller floods, LIMIT=2: others wait +40%; the aim is at most +33%"),
-        ("LIMIT", 10.0, 1, 1.0, "one caller floods, LIMIT=2: others were refused 1 times; the aim is never"),
+        ("LIMIT", 14.0, 0, 1.0, "one caller, LIMIT=2: others wait +40%; the aim is at most +33%"),
+        ("LIMIT", 10.0, 1, 1.0, "one caller, LIMIT=2: others were refused 1 times; the aim is never"),
         ("", 90.0, 1, 1.0, ""),
-        ("", 90.0, 0, math.inf, "one caller floods: all was not as before when the round ended"),
+        ("", 150.0, 0, 1.0, "one caller: others wait 150 ms; the aim is under 150 ms"),
+        ("", 90.0, 0, math.inf, "one caller: latency had not recovered when the round ended"),
     ],
 )
 def test_a_flood_that_costs_others_too_much_fails_the_bench(
     limit: str, during: float, refused: int, over: float, said: str
 ) -> None:
-    waited = floods.Waited(during, 40.0, refused)
-    cost = floods.Cost("one caller", limit, [floods.Round(floods.Waited(10.0, 20.0, 0), waited, waited, over)])
+    waited = floods.Latency(during, 40.0, refused)
+    cost = floods.Cost("one caller", limit, [floods.Round(floods.Latency(10.0, 20.0, 0), waited, waited, over)])
     assert "".join(floods.missed(cost)) == said
 
 
@@ -248,18 +255,50 @@ def test_the_time_of_child_processes_is_charged_as_background() -> None:
     assert after.servers - before.servers >= after.background - before.background
 
 
-def test_each_system_has_a_row_with_what_swoosh_makes_of_its_rate() -> None:
-    half = Figures(rate=500.0, p50_ms=1.0, p99_ms=4.0, cpu_us=250.0, background=0.0, others=0.0)
+def cells(lines):
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:]]
+
+
+def test_the_tables_have_swoosh_s_rate_divided_by_that_of_each_other_system():
+    ours = [replace(FIGURES, rate=rate) for rate in (400.0, 500.0, 900.0)]
     none = Figures(rate=0.0, p50_ms=math.nan, p99_ms=math.nan, cpu_us=math.nan, background=0.0, others=0.0)
-    systems = {"SWOOSH": half, "Restate": none, "etcd": FIGURES}
-    lines = table(Found({"reads": systems}, {"SWOOSH": 80.0, "etcd": 30.0}, {"SWOOSH": 0.6, "etcd": 1.0}))
-    assert [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:5]] == [
-        ["reads", "SWOOSH", "500", "1.0", "4.0", "250", ""],
-        ["", "Restate", "0.0", "-", "-", "-", ""],
-        ["", "etcd", "1,000", "2.0", "8.0", "500", "0.50x"],
+    results = Results({"reads": {"SWOOSH": ours, "Restate": [none] * 3, "etcd": [FIGURES] * 3}}, {"etcd": 30.0}, {})
+    lines = throughput.systems_table(results)
+    assert cells(lines) == [
+        ["reads", "SWOOSH", "500", "2.0", "8.0", "500", ""],
+        ["", "Restate", "0.0", "-", "-", "-", "-"],
+        ["", "etcd", "1,000", "2.0", "8.0", "500", "0.50 (0.40 to 0.90)"],
     ]
-    assert len({len(line) for line in lines[:5]}) == 1
-    assert "80.0 (SWOOSH), 30.0 (etcd) ms" in lines[6]
+    assert len({len(line) for line in lines}) == 1
+    assert "30.0 (etcd) ms" in next(throughput.systems_notes(results))
+    headers = {"reads": ratios.Ratio(500.0, 0.97, 0.94, 0.99, 150)}
+    assert cells(throughput.summary_table(headers, results)) == [
+        ["reads", "0.97", "0.94 to 0.99", "0.50 (0.40 to 0.90)", "-"]
+    ]
+
+
+@pytest.mark.parametrize(("count", "low", "high"), [(5, 0, math.inf), (6, 1, 6), (10, 2, 9), (100, 40, 61)])
+def test_the_interval_of_a_median_has_the_ranks_of_the_sign_test(count, low, high):
+    ratio = ratios.Ratio.of([(2.0 * rank, 2.0) for rank in range(count, 0, -1)])
+    assert (ratio.median, ratio.low, ratio.high) == ((count + 1) / 2, low, high)
+
+
+async def test_alternating_turns_find_a_small_difference_on_a_machine_that_slows_down(monkeypatch):
+    now = 0.0
+
+    def costing(seconds):
+        async def request():
+            nonlocal now
+            now += seconds * (1 + now / 10)
+            return 1
+
+        return lambda: nullcontext([request])
+
+    monkeypatch.setattr(ratios, "time", SimpleNamespace(perf_counter=lambda: now))
+    comparisons = [ratios.Comparison(name, costing(cost), costing(0.009)) for name, cost in [("a", 0.01), ("b", 0.009)]]
+    found = await ratios.compare(comparisons, 40)
+    assert [(each.pairs, round(each.median, 2)) for each in found.values()] == [(40, 0.9), (40, 1.0)]
+    assert list(throughput.missed(found)) == ["a: the SDK's requests get 0.90 of the bare rate; the aim is 0.95"]
 
 
 def test_the_median_is_taken_of_each_figure() -> None:
@@ -269,7 +308,7 @@ def test_the_median_is_taken_of_each_figure() -> None:
 
 def test_the_service_behind_restate_takes_the_steps_of_an_agent_in_their_order_alone() -> None:
     state: dict[str, Any] = {"tasks": {}}
-    for transition, inputs in (steps := task_steps("t-1", "agent-1")):
+    for transition, inputs in (steps := task_steps(Key.generate(), "atlas", "t-1", "agent-1")):
         assert [changed(state, *step) is not None for step in steps] == [step[0] == transition for step in steps]
         state |= changed(state, transition, inputs) or {}
     assert state == {"tasks": {}}

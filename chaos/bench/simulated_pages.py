@@ -24,7 +24,7 @@ GAP_SECONDS, POLL_SECONDS = 0.4, 3.0
 """The shortest and the longest time between two reads of a board. Within them, it is read after each step."""
 START_SECONDS = 30.0
 HEADERS = "Cache-Control: max-age=1\r\n"
-LOCAL = "consistency=local&max_staleness=1000000000&min_index={heard}"
+LOCAL = "consistency=local&max_staleness=1000000000&min_index={index}"
 BOARD = f"/view/board?project={{project}}&limit=8&more=needs:100,DROPPED:0&{LOCAL}"
 
 
@@ -79,20 +79,20 @@ def _open(address: str, projects: Sequence[str], pages: int, ready: Event) -> No
     async def run() -> None:
         async with asyncio.TaskGroup() as group:
             for number in range(pages):
-                group.create_task(_look(address, VIEWS[number % len(VIEWS)], projects[number % len(projects)]))
+                group.create_task(_run_page(address, VIEWS[number % len(VIEWS)], projects[number % len(projects)]))
                 await asyncio.sleep(VIEW_SECONDS / pages)
             ready.set()
 
     uvloop.run(run())
 
 
-async def _look(address: str, view: View, project: str) -> None:
+async def _run_page(address: str, view: View, project: str) -> None:
     """One page: its event stream, and what it reads besides."""
     stream = await Stream.open(address, view.watched.format(project=project))
 
     async def read(connection: Connection, path: str) -> None:
         headers = "" if path.startswith("/view/") else HEADERS
-        answer = await connection.ask("GET", path.format(project=project, heard=stream.heard), headers=headers)
+        answer = await connection.ask("GET", path.format(project=project, index=stream.index), headers=headers)
         if answer.status != 200:
             raise RuntimeError(f"{path}: {answer}")
 
@@ -114,21 +114,21 @@ async def _look(address: str, view: View, project: str) -> None:
 
 
 class Stream(asyncio.Protocol):
-    """The event stream of a page. ``heard`` is the newest log entry that it told of; each one sets ``changed``."""
+    """The event stream of a page. ``index`` is the newest log entry in it; each entry sets ``changed``."""
 
     def __init__(self) -> None:
-        self.heard, self.changed = 0, asyncio.Event()
+        self.index, self.changed = 0, asyncio.Event()
 
     @classmethod
     async def open(cls, address: str, query: str) -> Stream:
         """Connect, and ask for the events that the query names."""
         host, _, port = address.rpartition(":")
         transport, stream = await asyncio.get_running_loop().create_connection(cls, host, int(port))
-        path = f"/watch?{query}&{LOCAL.format(heard=0)}"
+        path = f"/watch?{query}&{LOCAL.format(index=0)}"
         transport.write(f"GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n".encode())
         return stream
 
     def data_received(self, data: bytes) -> None:
         if indexes := _INDEX.findall(data):
-            self.heard = max(self.heard, *map(int, indexes))
+            self.index = max(self.index, *map(int, indexes))
             self.changed.set()

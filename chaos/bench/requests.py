@@ -1,0 +1,130 @@
+"""The requests that the benchmarks send to SWOOSH. They are the SDK's, byte for byte, which a test checks.
+
+The SDK itself would take a large share of the processor from the nodes, since all run on one machine.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
+
+import msgspec
+from aiohttp import ClientRequest, hdrs
+from aiohttp.http import SERVER_SOFTWARE
+
+from chaos.bench.connection import JSON_BODY, Answer, Connection
+from chaos.bench.load import Unavailable
+from chaos.bench.peer import Project
+from chaos.bench.steps import Outcome, Steps, learn
+from swoosh import canonical
+from swoosh.client import Key, Policy, retry
+from swoosh.hashing import GENESIS
+from swoosh.proposal import inputs_hash
+
+CREATION = {"brief": "bench", "repository": "", "planned_roles": []}
+POLL_SECONDS = 0.1
+_ADDED_BY_AIOHTTP = (
+    f"Accept-Encoding: {ClientRequest.DEFAULT_HEADERS[hdrs.ACCEPT_ENCODING]}\r\nUser-Agent: {SERVER_SOFTWARE}\r\n"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Headers:
+    """The header lines of each kind of request, other than `Host` and `Content-Length`."""
+
+    read: str = ""
+    write: str = JSON_BODY
+    write_in_turn: str = JSON_BODY
+    """For a step that the caller would submit again on a newer state."""
+
+    @classmethod
+    def of_sdk(cls, *, token: str = "", wait: str = retry.wait_of(Policy().attempt)) -> Headers:
+        """What the SDK sends with this read token. ``wait`` is the value of `Prefer`."""
+        start = f"{bearer(token) if token else ''}Accept: application/json\r\nPrefer: {wait}"
+        return cls(
+            read=f"{start}\r\n{_ADDED_BY_AIOHTTP}",
+            write=f"{start}\r\n{JSON_BODY}{_ADDED_BY_AIOHTTP}",
+            write_in_turn=f"{start}, turn\r\n{JSON_BODY}{_ADDED_BY_AIOHTTP}",
+        )
+
+
+SDK = Headers.of_sdk()
+BARE = Headers()
+"""Only the headers that a request needs. It is the baseline that shows what the SDK's headers cost."""
+
+
+def bearer(token: str) -> str:
+    """The header line for a token."""
+    return f"Authorization: Bearer {token}\r\n"
+
+
+class Outcomes(msgspec.Struct):
+    """The answer to a batch."""
+
+    outcomes: list[Outcome]
+
+
+class Requests(Steps):
+    """Sends steps and reads to a SWOOSH cluster, with the given headers."""
+
+    def __init__(self, operator: Key, policy: Key, cluster_id: str, headers: Headers = SDK) -> None:
+        super().__init__(operator, policy, cluster_id)
+        self.headers = headers
+
+    def with_headers(self, headers: Headers) -> Requests:
+        """A sender for the same cluster with other headers."""
+        return Requests(self.operator, self.policy, self.cluster_id, headers)
+
+    async def create(self, connection: Connection, count: int) -> list[Project]:
+        """Create projects, and wait until each has its license and takes steps."""
+        projects = [Project(f"bench-{next(self.numbers)}", GENESIS) for _ in range(count)]
+        hashed = inputs_hash(CREATION)
+        proposals = [self.proposal(self.operator, each, "PROJECT_CREATED", CREATION, hashed) for each in projects]
+        await self._batch(connection, self.operator, proposals, projects)
+        for project in projects:
+            while b'"LICENSED"' not in (state := await self._state(connection, project.name)):
+                await asyncio.sleep(POLL_SECONDS)
+            project.head = msgspec.json.decode(state, type=Outcome).state_hash
+        return projects
+
+    async def send(self, connection: Connection, signed: dict[str, Any], *, in_turn: bool) -> bytes:
+        headers = self.headers.write_in_turn if in_turn else self.headers.write
+        return (await connection.ask("POST", "/transition", canonical.encode(signed), headers=headers)).body
+
+    async def propose_all(self, connection: Connection, projects: Sequence[Project]) -> int:
+        """A policy update of each project, all under one signature."""
+        proposals = [self.update(project) for project in projects]
+        return await self._batch(connection, self.policy, proposals, projects)
+
+    async def read(self, connection: Connection, project: Project) -> int:
+        await self._state(connection, project.name)
+        return 1
+
+    async def _state(self, connection: Connection, project: str) -> bytes:
+        path = f"/state?project={project}&consistency=linearizable"
+        return body_of(await connection.ask("GET", path, headers=self.headers.read))
+
+    async def _batch(
+        self, connection: Connection, key: Key, proposals: list[dict[str, Any]], projects: Sequence[Project]
+    ) -> int:
+        signed = canonical.encode(key.sign_batch(proposals, self.cluster_id))
+        answer = await connection.ask("POST", "/transitions", signed, headers=self.headers.write)
+        outcomes = msgspec.json.decode(body_of(answer), type=Outcomes).outcomes
+        return sum(learn(project, outcome) for project, outcome in zip(projects, outcomes, strict=True))
+
+
+def body_of(answer: Answer) -> bytes:
+    """The body of a successful answer.
+
+    Raises:
+        Unavailable: the node cannot take the request now.
+        RuntimeError: it refused the request, so the benchmark is wrong.
+    """
+    if answer.status in (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS):
+        raise Unavailable
+    if answer.status != HTTPStatus.OK:
+        raise RuntimeError(f"SWOOSH answered {answer.status}: {answer.body[:500]!r}")
+    return answer.body
