@@ -831,6 +831,77 @@ project:
       logged: [branch, commit, discarded, tasks, drop]
       effect: reset_target
       why: A person moves the target back. The merged tasks that it loses are opened again or dropped.
+    TASK_DELIVERY_SET:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [delivery_settable]
+      inputs: DeliveryRule
+      unseen: true
+      logged: [forge, reopens]
+      effect: set_delivery
+      why: Accepted work is delivered as pull requests from now on, or merged by SWOOSH again. Every merger obeys this.
+    TASK_DELIVERED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [pull_request_current]
+      inputs: PullRequestReport
+      entry: entries.task
+      unseen: true
+      logged: [task, number, commit, closed]
+      effect: record_pull_request
+      why: A pull request has the task's submission, or has been closed. The task keeps its state.
+    TASK_CHANGES_REQUESTED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [task_accepted, events_unhandled]
+      inputs: ChangeRequest
+      entry: entries.task
+      unseen: true
+      logged: [task, by]
+      effect: request_changes
+      why: A review or a failed check at the forge rejects the submission. The next attempt gets what was said.
+    TASK_DECLINED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [task_unfinished, pull_request_open]
+      inputs: PullRequestClosure
+      entry: entries.task
+      unseen: true
+      logged: [task, number]
+      effect: decline_task
+      why: A person has closed the task's pull request. The task waits until somebody retries it, and that costs no try.
+    TASK_MERGED_AT_FORGE:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [pull_request_open]
+      inputs: PullRequestMerge
+      entry: entries.task
+      unseen: true
+      logged: [task, number, merged]
+      effect: record_forge_merge
+      why: A person has merged the task's pull request, although the task had been opened again or dropped since.
+    TASK_STEERED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [events_unhandled, steering_possible]
+      inputs: Steering
+      entry: entries.task
+      unseen: true
+      logged: [task, action, by]
+      effect: steer_task
+      why: A person with rights at the forge answers a question, sends a message, or retries or drops the task.
 
     EXECUTION_QUORUM_LOST:
       region: recovery

@@ -57,6 +57,7 @@ ANSWERS_KEPT = 16
 MESSAGES_KEPT = 16
 VERDICTS_KEPT = 6
 COMMENTS_MAX = 50
+FORGE_EVENTS_KEPT = 200
 DAYS_KEPT = 31
 DEPENDENCIES_MAX = 800  # of one task; with its other members, they fit into one proposal
 LABELS_MAX = 8

@@ -324,6 +324,8 @@ class WaitCause(StrEnum):
 
     BUDGET = "budget"
     STOPPED = "stopped"
+    DECLINED = "declined"
+    """A person has closed its pull request without merging it."""
 
 
 class Usage(Item, frozen=True):
@@ -544,6 +546,70 @@ class AgentPool(Item, frozen=True):
     available: bool = True
 
 
+class ForgeKind(StrEnum):
+    """The API of a forge. Forgejo has that of Gitea."""
+
+    GITHUB = "github"
+    GITLAB = "gitlab"
+    GITEA = "gitea"
+
+
+class Delivery(Item, frozen=True):
+    """Accepted work is delivered as pull requests, at a forge of the kind ``forge``, and only the forge merges it.
+
+    A task whose request is closed waits for a person. With ``reopens``, it is opened again at the cost of a try.
+    """
+
+    forge: str
+    reopens: bool = False
+
+
+class PullState(StrEnum):
+    """Where a pull request stands."""
+
+    OPEN = "open"
+    MERGED = "merged"
+    CLOSED = "closed"
+
+
+class PullRequest(Item, frozen=True):
+    """A task's latest pull request, and the submission ``commit`` that was last delivered to it.
+
+    ``state`` is a value of ``PullState``.
+    """
+
+    number: int
+    url: str
+    commit: str
+    state: str = "open"
+
+
+class SteeringAction(StrEnum):
+    """What a person at the forge wants for a task."""
+
+    MESSAGE = "message"
+    ANSWER = "answer"
+    RETRY = "retry"
+    DROP = "drop"
+    NOTHING = "nothing"
+    """The events are only recorded as handled."""
+
+
+class HandledEvents(Item, frozen=True):
+    """The comments, reviews and other events at the forge that have been acted on for a task.
+
+    ``latest`` has their ids, each with its time by the forge's clock. When it is full, the oldest ones leave it, and
+    everything before ``before_ms`` counts as handled.
+    """
+
+    latest: dict[str, int] = {}
+    before_ms: int = 0
+
+    def has(self, event: str, at_ms: int) -> bool:
+        """Whether the event with this id and time has been acted on."""
+        return event in self.latest or at_ms < self.before_ms
+
+
 class CheckPurpose(StrEnum):
     """What a check was run on."""
 
@@ -653,6 +719,9 @@ class BoardTask(Item, frozen=True):
     ``priority`` and ``order`` say how soon it should begin, ``labels`` which agents may take it, and ``files`` which
     paths it will probably touch. It may come from a plan file (``origin``), from the plan for a goal (``part_of``) or
     from an agent (``added_by``, a principal). If it has ``goal``, its result is a plan.
+
+    Where work is delivered to a forge, it has a ``pull_request``. ``handled`` says which events of that request, and of
+    the task's issue, have been acted on.
     """
 
     title: str
@@ -702,6 +771,8 @@ class BoardTask(Item, frozen=True):
     part_of: str | msgspec.UnsetType = msgspec.UNSET
     added_by: str | msgspec.UnsetType = msgspec.UNSET
     goal: Goal | msgspec.UnsetType = msgspec.UNSET
+    pull_request: PullRequest | msgspec.UnsetType = msgspec.UNSET
+    handled: HandledEvents | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def effective_priority(self) -> int:
@@ -722,6 +793,15 @@ class BoardTask(Item, frozen=True):
     def open_request(self) -> AgentRequest | None:
         """The request for whose answer its agent waits now."""
         return self.request if self.request and self.request.answer is None and not self.request.withdrawn else None
+
+    @property
+    def open_pull_request(self) -> PullRequest | None:
+        """Its pull request, if that is open as far as the log knows."""
+        return self.pull_request if self.pull_request and self.pull_request.state == PullState.OPEN else None
+
+    def has_handled(self, event: str, at_ms: int) -> bool:
+        """Whether the event at the forge with this id and time has been acted on."""
+        return (self.handled or HandledEvents()).has(event, at_ms)
 
     def is_written_by(self, principal: str) -> bool:
         """Whether this principal may have written part of the work."""
@@ -746,7 +826,8 @@ class TaskRules(Item, frozen=True):
     Statechart 5 adds ``setup``, a command that prepares each workspace; ``protected``, patterns of paths whose change
     needs a person's approval; and ``caches``, ignored folders that are kept from one check to the next. No
     attempt begins while the agents are ``paused``, or once the ``task_budget`` or the ``day_budget`` is spent.
-    ``follow_ups`` is how many tasks agents may add in all, and ``answers`` are those that apply to every task.
+    ``follow_ups`` is how many tasks agents may add in all, and ``answers`` are those that apply to every task. With
+    ``delivery``, no merger merges a task: a forge does.
     """
 
     base: str = ""
@@ -762,6 +843,7 @@ class TaskRules(Item, frozen=True):
     paused: AgentPause | msgspec.UnsetType = msgspec.UNSET
     follow_ups: int | msgspec.UnsetType = msgspec.UNSET
     answers: tuple[AnsweredQuestion, ...] | msgspec.UnsetType = msgspec.UNSET
+    delivery: Delivery | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def check_hash(self) -> str:

@@ -29,6 +29,7 @@ from swoosh.state import (
     BoardTask,
     Budget,
     Choice,
+    Delivery,
     LineComment,
     MergeQueue,
     ProjectUsage,
@@ -448,13 +449,15 @@ class Board:
         return await self._step("TASK_DELAYED", idem_key, task=task, commit=commit, reason=reason)
 
     async def merged(
-        self, task: str, commit: str, merged: str, *, check: int = 0, idem_key: str | None = None
+        self, task: str, commit: str, merged: str, *, check: int = 0, pull_request: int = 0, idem_key: str | None = None
     ) -> Outcome:
         """Report that the accepted commit is part of the target branch, in the commit ``merged``.
 
         ``check`` is the number of a recorded check that it has passed. Without one, the task shows as unchecked.
+        ``pull_request`` is the number of its recorded request, if the forge has merged that.
         """
-        return await self._step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged, **_given(check=check))
+        more = _given(check=check, pull_request=pull_request)
+        return await self._step("TASK_MERGED", idem_key, task=task, commit=commit, merged=merged, **more)
 
     async def reopen(
         self,
@@ -580,6 +583,57 @@ class Board:
         move = {"branch": branch, "commit": commit, "previous": previous, "discarded": discarded}
         lost = {"tasks": list(tasks), "foreign": list(foreign)}
         return await self._step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
+
+    # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
+    #
+    # ``by`` names a person at the forge, such as ``github:grace``. ``events`` are the comments, reviews and so on
+    # there that a step acts on, as {id: time in milliseconds}. A step is refused if one of them was acted on before.
+
+    async def set_delivery(self, delivery: Delivery | None, *, idem_key: str | None = None) -> Outcome:
+        """Have accepted work delivered as pull requests, or with None merged by SWOOSH.
+
+        Only an operator can change or remove a delivery that is set.
+        """
+        return await self._step("TASK_DELIVERY_SET", idem_key, **(msgspec.structs.asdict(delivery) if delivery else {}))
+
+    async def delivered(
+        self, task: str, number: int, url: str, commit: str, *, closed: bool = False, idem_key: str | None = None
+    ) -> Outcome:
+        """Record the task's pull request, and the submission that it has. The task keeps its state."""
+        pull = {"number": number, "url": url, "commit": commit}
+        return await self._step("TASK_DELIVERED", idem_key, task=task, **pull, **_given(closed=closed))
+
+    async def request_changes(
+        self,
+        task: str,
+        commit: str,
+        reason: str,
+        *,
+        by: str,
+        events: Mapping[str, int],
+        comments: Sequence[LineComment] = (),
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Reject the accepted commit for what was said or has failed at its pull request. That costs a try."""
+        said = {"by": by, "reason": reason, "comments": _dicts(comments), "events": dict(events)}
+        return await self._step("TASK_CHANGES_REQUESTED", idem_key, task=task, commit=commit, **said)
+
+    async def declined(
+        self, task: str, number: int, reason: str, *, events: Mapping[str, int], idem_key: str | None = None
+    ) -> Outcome:
+        """Report that a person has closed the task's pull request. The task is stuck until somebody retries it."""
+        return await self._step("TASK_DECLINED", idem_key, task=task, number=number, reason=reason, events=dict(events))
+
+    async def merged_at_forge(self, task: str, number: int, merged: str, *, idem_key: str | None = None) -> Outcome:
+        """Report that the pull request was merged while its submission was no longer the task's accepted one."""
+        return await self._step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
+
+    async def steer(
+        self, task: str, action: str, text: str, *, by: str, events: Mapping[str, int], idem_key: str | None = None
+    ) -> Outcome:
+        """Do what a person has asked for at the forge. ``action`` is a value of ``SteeringAction``."""
+        said = {"action": action, "by": by, "reason": text, "events": dict(events)}
+        return await self._step("TASK_STEERED", idem_key, task=task, **said)
 
     async def _signed_step(
         self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]

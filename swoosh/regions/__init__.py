@@ -1,7 +1,8 @@
 """The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code. The board is one region in five files: tasks, plans, attempts, merges, steering.
+one's state, not its code. The board is one region in six files: tasks, plans, attempts, merges, steering and
+forges.
 """
 
 from swoosh.regions import (
@@ -11,6 +12,7 @@ from swoosh.regions import (
     council,
     environment,
     execution,
+    forges,
     ingestion,
     license,
     lifecycle,
@@ -29,6 +31,7 @@ __all__ = [
     "council",
     "environment",
     "execution",
+    "forges",
     "ingestion",
     "license",
     "lifecycle",

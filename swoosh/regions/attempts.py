@@ -379,11 +379,11 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     return _ended(c, amended(c, tasks._reopened(c, failed=failed), **changes), attempt, sent.attempt)
 
 
-def cut_short(c: Context, changed: Mapping[str, Any]) -> Mapping[str, Any]:
+def cut_short(c: Context, changed: Mapping[str, Any], reason: str) -> Mapping[str, Any]:
     """The result of a step that takes a task from its agent, if it has one, with the record of that attempt."""
     if _task(c).state != "CLAIMED":
         return changed
-    attempt = _present_attempt(c, "interrupted", "stopped", c.inputs.reason, None)
+    attempt = _present_attempt(c, "interrupted", "stopped", reason, None)
     return _ended(c, amended(c, changed, authors=with_owner(_task(c))), attempt, None)
 
 
@@ -485,14 +485,19 @@ def question_asked(c: Context) -> Verdict:
 @effect
 def answer_question(c: Context) -> Mapping[str, Any]:
     """Keep question and answer for the next attempts, and open the task. Its failures stay as they are."""
-    task = _task(c)
-    answered = AnsweredQuestion(task.wait.reason if task.wait else "", c.inputs.answer)
-    answers = (*(task.answers or ()), answered)[-limits.ANSWERS_KEPT :]
-    board = amended(c, tasks._changed(c, state="OPEN", wait=UNSET), answers=answers)["tasks"]
+    board = answered(c, c.inputs.answer)["tasks"]
     if c.inputs.for_all:
-        shared = (*(board.rules.answers or ()), _for_all(answered.question, answered.answer))
+        last = board.entries[c.inputs.task].answers[-1]
+        shared = (*(board.rules.answers or ()), _for_all(last.question, last.answer))
         board = replace(board, rules=replace(board.rules, answers=shared[-limits.ANSWERS_KEPT :]))
     return {"tasks": board}
+
+
+def answered(c: Context, answer: str) -> Mapping[str, Any]:
+    """The board after the question for which the task waits has got this answer."""
+    task = _task(c)
+    answers = (*(task.answers or ()), AnsweredQuestion(task.wait.reason if task.wait else "", answer))
+    return amended(c, tasks._changed(c, state="OPEN", wait=UNSET), answers=answers[-limits.ANSWERS_KEPT :])
 
 
 # --- verdicts and merges ----------------------------------------------------------------------------------------------
@@ -511,11 +516,11 @@ def judged_by_no_author(c: Context) -> Verdict:
 def judge_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission."""
     task = _task(c)
-    judged = amended(c, tasks.judge_task_v2(c), past_verdicts=_past_verdicts(c))
+    judged = amended(c, tasks.judge_task_v2(c), past_verdicts=verdicts_with(c, c.inputs.verdict, c.principal))
     if c.inputs.verdict == tasks.REJECT:
         if task.goal and signed_by_operator(c):  # asking for another plan is an ordinary part of planning
             judged = amended(c, judged, state="OPEN", failures=task.failures)
-        return amended(c, judged, attempts=_set_back(task, "failed", c.inputs.reason), authors=with_owner(task))
+        return amended(c, judged, attempts=set_back(task, "failed", c.inputs.reason), authors=with_owner(task))
     verdicts = dict(judged["tasks"].entries[c.inputs.task].verdicts)
     verdicts[c.principal] = replace(verdicts[c.principal], signature=c.inputs.signature or UNSET)
     held = {"state": "DONE", "since_ms": task.since_ms} if task.holds and not signed_by_operator(c) else {}
@@ -525,11 +530,11 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": plans.with_plan_added(board, c.inputs.task, c.now_ms)}
 
 
-def _past_verdicts(c: Context) -> tuple[PastVerdict, ...]:
+def verdicts_with(c: Context, verdict: str, by: str) -> tuple[PastVerdict, ...]:
     """The task's verdicts, with the one that is given now."""
     task, sent = _task(c), c.inputs
     comments = tuple(LineComment(**msgspec.structs.asdict(each)) for each in sent.comments)
-    given = PastVerdict(task.claims, sent.commit, c.principal, sent.verdict, c.now_ms, sent.reason, comments)
+    given = PastVerdict(task.claims, sent.commit, by, verdict, c.now_ms, sent.reason, comments)
     return (*(task.past_verdicts or ()), given)[-limits.VERDICTS_KEPT :]
 
 
@@ -543,10 +548,10 @@ def reopen_task_v2(c: Context) -> Mapping[str, Any]:
     task, sent = _task(c), c.inputs
     authors = with_owner(task) or UNSET
     if sent.conflict:
-        attempts, wait = _set_back(task, "conflict", sent.reason), Wait("conflict", sent.reason)
+        attempts, wait = set_back(task, "conflict", sent.reason), Wait("conflict", sent.reason)
         opened = tasks._reopened(c, failed=False)
         return amended(c, opened, attempts=attempts, authors=authors, wait=wait, conflicts=sent.files or UNSET)
-    attempts = _set_back(task, "failed", sent.reason) if sent.failed else task.attempts
+    attempts = set_back(task, "failed", sent.reason) if sent.failed else task.attempts
     is_retried = (task.state == "STUCK" or task.is_finished) and signed_by_operator(c) and not sent.failed
     renews = is_retried and budgets.task_spent(c.regions.tasks.rules, task)
     start = task.used.usage if task.used and renews else task.budget_start
@@ -657,7 +662,7 @@ def _replaced(task: BoardTask, old: Attempt, new: Attempt) -> tuple[Attempt, ...
     return tuple(new if each is old else each for each in task.attempts or ())
 
 
-def _set_back(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
+def set_back(task: BoardTask, outcome: str, reason: str) -> tuple[Attempt, ...] | UnsetType:
     """The attempts, after the submission of the latest one has been turned down."""
     last = _work_attempt(task, task.claims)
     if last is None or last.outcome != "submitted":

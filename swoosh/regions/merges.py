@@ -3,7 +3,7 @@
 The log decides what the target is. A merger records each check before it acts on the result, and each move of the
 branch afterwards. So another merger can go on where one has stopped, and notices when the branch loses merged work.
 
-This is the same region as tasks.py, plans.py, attempts.py and steering.py.
+This is the same region as tasks.py.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.hashing import is_commit
 from swoosh.inputs import Count, Inputs, OptionalText, Text, check_distinct, check_hashes, check_member
 from swoosh.regions import attempts, tasks
-from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, Tasks
+from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, PullState, RunningCheck, Tasks
 
 MACHINE_CHARS_MAX = 32
 
@@ -84,9 +84,13 @@ class CheckReport(Inputs, frozen=True):
 
 @inputs
 class CheckedMerge(tasks.TaskMerge, frozen=True):
-    """The commit that was accepted, the one of the target branch that contains it, and the check that it has passed."""
+    """The commit that was accepted, the one of the target branch that contains it, and the check that it has passed.
+
+    ``pull_request`` is the number of the task's request, if the forge has merged that.
+    """
 
     check: Count = 0
+    pull_request: Count = 0
 
 
 @inputs
@@ -216,8 +220,15 @@ def check_passed(c: Context) -> Verdict:
 @effect
 def record_merge_v2(c: Context) -> Mapping[str, Any]:
     """Record the commit of the target branch that contains the work, and keep only the check that is named."""
-    checks = _passed(c.regions.tasks.entries[c.inputs.task], c.inputs.check) or UNSET
-    return attempts.amended(c, tasks.record_merge(c), checks=checks, check_failure=UNSET, conflicts=UNSET)
+    task = c.regions.tasks.entries[c.inputs.task]
+    ended: dict[str, Any] = {
+        "checks": _passed(task, c.inputs.check) or UNSET,
+        "check_failure": UNSET,
+        "conflicts": UNSET,
+    }
+    if task.open_pull_request and c.inputs.pull_request == task.open_pull_request.number:
+        ended["pull_request"] = replace(task.open_pull_request, state=PullState.MERGED.value)
+    return attempts.amended(c, tasks.record_merge(c), **ended)
 
 
 def _passed(task: BoardTask, number: int) -> tuple[Check, ...]:

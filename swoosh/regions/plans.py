@@ -3,7 +3,7 @@
 A task from a plan file names its ``origin``, so that it can follow the file. A goal is a task whose submission is a
 proposal of other tasks; they are added when a person approves it. Tasks that agents add are counted and limited.
 
-This is the same region as tasks.py, attempts.py, merges.py and steering.py.
+This is the same region as tasks.py.
 """
 
 from __future__ import annotations

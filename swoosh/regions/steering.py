@@ -3,7 +3,7 @@
 No claim is accepted while the agents are paused or a budget is spent. Attempts that already run are not ended by
 these rules: their agents read the board, save their work and give their tasks back.
 
-This is the same region as tasks.py, plans.py, attempts.py and merges.py.
+This is the same region as tasks.py.
 """
 
 from __future__ import annotations
@@ -190,14 +190,19 @@ def task_stoppable(c: Context) -> Verdict:
 @effect
 def stop_task(c: Context) -> Mapping[str, Any]:
     """End the attempt, if there is one, and let the task wait for a person. That costs no try."""
-    stopped = tasks._changed(c, state="STUCK", owner="", agent="", expires_ms=0, note="")
-    return attempts.cut_short(c, attempts.amended(c, stopped, wait=Wait(WaitCause.STOPPED.value, c.inputs.reason)))
+    return stopped(c, WaitCause.STOPPED)
+
+
+def stopped(c: Context, cause: WaitCause) -> Mapping[str, Any]:
+    """The board after the task has lost its agent, if it had one, and waits for a person."""
+    stuck = tasks._changed(c, state="STUCK", owner="", agent="", expires_ms=0, note="")
+    return attempts.cut_short(c, attempts.amended(c, stuck, wait=Wait(cause.value, c.inputs.reason)), c.inputs.reason)
 
 
 @effect
 def drop_task_v2(c: Context) -> Mapping[str, Any]:
     """Take the task off the board, and end its attempt if there is one. Nothing waits for it any more."""
-    return attempts.cut_short(c, tasks.drop_task(c))
+    return attempts.cut_short(c, tasks.drop_task(c), c.inputs.reason)
 
 
 # --- messages ---------------------------------------------------------------------------------------------------------
@@ -220,9 +225,13 @@ def task_takes_messages(c: Context) -> Verdict:
 def add_message(c: Context) -> Mapping[str, Any]:
     """Keep the message for the present attempt and the next ones."""
     task = tasks._task(c)
-    message = TaskMessage(task.messages_sent + 1, c.inputs.text, c.principal, c.now_ms)
-    messages = (*(task.messages or ()), message)[-limits.MESSAGES_KEPT :]
-    return tasks._put(c, [(c.inputs.task, replace(task, messages=messages))])
+    return tasks._put(c, [(c.inputs.task, replace(task, messages=messages_with(c, c.inputs.text, c.principal)))])
+
+
+def messages_with(c: Context, text: str, by: str) -> tuple[TaskMessage, ...]:
+    """The task's messages, and a new one."""
+    task = tasks._task(c)
+    return (*(task.messages or ()), TaskMessage(task.messages_sent + 1, text, by, c.now_ms))[-limits.MESSAGES_KEPT :]
 
 
 @guard

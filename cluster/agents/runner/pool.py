@@ -56,6 +56,7 @@ DETAIL_CHARS = 600
 _STEERING = (
     *("TASK_STOPPED", "TASK_DROPPED", "TASK_RETURNED", "TASK_REOPENED", "TASK_JUDGED"),
     *("TASK_MESSAGED", "TASK_REQUEST_ANSWERED", "BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED"),
+    *("TASK_STEERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE"),
     "",  # steps may have been missed
 )
 """The steps that running attempts and reviews must learn of."""

@@ -1,0 +1,136 @@
+"""What SWOOSH reads and writes at a forge. github.py, gitlab.py and gitea.py each implement it."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
+from swoosh.state import ForgeKind
+
+
+class ForgeError(OSError):
+    """A request to the forge has failed. The text says why, and what to do. Others may still succeed."""
+
+
+class NotFound(ForgeError):
+    """The item does not exist, or no longer."""
+
+
+class ForgeUnusable(ForgeError):
+    """No request will succeed for now: the forge is down or throttles, or it does not accept the token.
+
+    A write that ends so may have taken effect. No request is sent for ``wait_seconds``.
+    """
+
+    def __init__(self, text: str, wait_seconds: float) -> None:
+        super().__init__(text)
+        self.wait_seconds = wait_seconds
+
+
+class Forge(Protocol):
+    """One repository at a forge.
+
+    Every method may raise ``ForgeError``. Lists are whole, however many pages they have, and leave out items that
+    cannot be read. Reads are conditional where the forge supports that.
+    """
+
+    @property
+    def kind(self) -> ForgeKind:
+        """Whose API it has."""
+        ...
+
+    async def repository(self) -> Repository:
+        """The repository, and the token's rights in it."""
+        ...
+
+    async def has_rights(self, login: str) -> bool:
+        """Whether this person may write to the repository. The answer is remembered for some minutes."""
+        ...
+
+    async def ensure_label(self, name: str, description: str) -> None:
+        """Create the label, unless it exists."""
+        ...
+
+    # --- issues -------------------------------------------------------------------------------------------------------
+
+    async def labelled_issues(self, label: str) -> list[Issue]:
+        """The open issues with this label."""
+        ...
+
+    async def changed_issues(self, since_ms: int) -> list[Issue]:
+        """The issues, open or closed, that were changed or commented on at this time or later."""
+        ...
+
+    async def issue(self, number: int) -> Issue:
+        """One issue. One that was deleted or moved elsewhere is ``NotFound``."""
+        ...
+
+    async def issue_conversation(self, number: int) -> Conversation:
+        """What was done to an issue and said about it."""
+        ...
+
+    async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
+        """Whether title or text were changed after this time. True if the forge cannot show that they were not."""
+        ...
+
+    async def comment_on_issue(self, number: int, text: str) -> None:
+        """Add a comment."""
+        ...
+
+    async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
+        """Replace the text of the comment with this id."""
+        ...
+
+    async def close_issue(self, number: int) -> None:
+        """Close an issue."""
+        ...
+
+    # --- pull requests ------------------------------------------------------------------------------------------------
+
+    async def open_pulls(self) -> list[Pull]:
+        """The open pull requests."""
+        ...
+
+    async def changed_pulls(self, since_ms: int) -> list[Pull]:
+        """The pull requests, in any state, that were changed, reviewed or commented on at this time or later."""
+        ...
+
+    async def pull(self, number: int) -> Pull:
+        """One pull request."""
+        ...
+
+    async def find_pull(self, branch: str, base: str) -> Pull | None:
+        """The newest request, in any state, to merge this repository's ``branch`` into ``base``."""
+        ...
+
+    async def open_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
+        """Open a pull request. If one is open for these branches already, that is returned."""
+        ...
+
+    async def edit_pull(self, number: int, title: str, text: str) -> None:
+        """Replace title and description."""
+        ...
+
+    async def close_pull(self, number: int) -> None:
+        """Close a pull request without merging it."""
+        ...
+
+    async def comment_on_pull(self, number: int, text: str) -> None:
+        """Add a comment to the conversation."""
+        ...
+
+    async def pull_conversation(self, number: int) -> Conversation:
+        """What was done to a pull request and said about it, other than in reviews."""
+        ...
+
+    async def reviews(self, number: int) -> Reviews:
+        """The reviews of a pull request."""
+        ...
+
+    async def checks(self, commit: str) -> list[ForgeCheck]:
+        """The checks that the forge has for a commit."""
+        ...
+
+    async def check_log(self, check: ForgeCheck) -> str | None:
+        """The end of a check's log, if the forge itself has it. No address that a check names is ever fetched."""
+        ...

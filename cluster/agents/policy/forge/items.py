@@ -1,0 +1,160 @@
+"""What a forge says about a repository, in the same form for GitHub, GitLab and Gitea.
+
+Times are in milliseconds by the forge's clock, and are only compared with each other. The ``id`` of an event, a
+comment, a review or a check is unique among all of these in a repository, such as ``comment-41``.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from swoosh.state import PullState
+
+
+@dataclass(frozen=True, slots=True)
+class Repository:
+    """A repository, and what the token's ``user`` may do there."""
+
+    url: str
+    default_branch: str
+    user: str
+    may_push: bool
+    has_issues: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Issue:
+    """An issue as it is now. Its ``labels`` are in lower case."""
+
+    number: int
+    url: str
+    title: str
+    text: str
+    author: str
+    labels: frozenset[str]
+    is_open: bool
+    updated_ms: int
+
+
+class EventKind(Enum):
+    """What has happened to an issue or a pull request."""
+
+    LABELLED = auto()
+    UNLABELLED = auto()
+    CLOSED = auto()
+    REOPENED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """Something that ``by`` has done to an issue or a pull request. Only events about a label have a ``label``."""
+
+    id: str
+    kind: EventKind
+    by: str
+    at_ms: int
+    label: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Comment:
+    """A comment in the conversation of an issue or a pull request."""
+
+    id: str
+    by: str
+    at_ms: int
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Conversation:
+    """The events and comments of an issue or a pull request, oldest first."""
+
+    events: tuple[Event, ...] = ()
+    comments: tuple[Comment, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Pull:
+    """A pull request from ``branch``, whose newest commit is ``head``. Once it is merged, ``merged`` contains it.
+
+    One whose branch is in another repository ``is_from_fork``. ``head`` is None if the forge no longer knows it.
+    """
+
+    number: int
+    url: str
+    state: PullState
+    branch: str
+    base: str
+    head: str | None
+    title: str
+    text: str
+    author: str
+    updated_ms: int
+    merged: str | None = None
+    is_from_fork: bool = False
+
+
+class ReviewKind(Enum):
+    """The verdict of a review."""
+
+    APPROVED = auto()
+    CHANGES_REQUESTED = auto()
+    COMMENTED = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Review:
+    """A review that has been submitted and not dismissed. ``commit`` is what it saw, if the forge tells that."""
+
+    id: str
+    kind: ReviewKind
+    by: str
+    at_ms: int
+    text: str
+    commit: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReviewComment:
+    """A comment on a line of a pull request; on the whole file if ``line`` is 0. See ``swoosh.state.LineComment``."""
+
+    id: str
+    by: str
+    at_ms: int
+    text: str
+    file: str
+    line: int
+    quote: str = ""
+    removed: bool = False
+    is_resolved: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Reviews:
+    """The reviews of a pull request and their comments on lines, oldest first."""
+
+    reviews: tuple[Review, ...] = ()
+    comments: tuple[ReviewComment, ...] = ()
+
+
+class CheckState(Enum):
+    """How a check at the forge stands. One that was skipped or cancelled is neutral."""
+
+    PENDING = auto()
+    PASSED = auto()
+    FAILED = auto()
+    NEUTRAL = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class ForgeCheck:
+    """The latest run of one commit status, check run or CI job. A new run has a new ``id``."""
+
+    id: str
+    name: str
+    state: CheckState
+    at_ms: int
+    summary: str = ""
+    url: str | None = None
