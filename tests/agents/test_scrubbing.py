@@ -7,7 +7,8 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from cluster.agents.home import Membership
-from cluster.agents.transcripts.scrubbing import Scrubber, scrubber_for
+from cluster.agents.policy.scrubbing import Scrubber
+from cluster.agents.transcripts.scrubbing import scrubber_for
 from swoosh.client import Key
 from tests.helpers.transcripts import GITHUB_TOKEN
 

@@ -17,9 +17,9 @@ from cluster.agents.adapters.events import (
 )
 from cluster.agents.adapters.registry import AGENTS
 from cluster.agents.adapters.tools import tool_call
+from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.transcripts import files, reader, writer
 from cluster.agents.transcripts.entries import Kind
-from cluster.agents.transcripts.scrubbing import Scrubber
 from cluster.agents.transcripts.text import TranscriptText
 from cluster.runtime.clock import ManualClock
 from swoosh.state import Usage

@@ -1,7 +1,7 @@
 """Transcripts for tests: written from events, and read back."""
 
+from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.transcripts import files, reader
-from cluster.agents.transcripts.scrubbing import Scrubber
 from cluster.agents.transcripts.writer import TranscriptWriter
 from cluster.runtime.clock import ManualClock
 

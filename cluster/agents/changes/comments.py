@@ -17,8 +17,8 @@ from cluster.agents.changes.lines import lines_of, moved
 from cluster.agents.changes.visible import visible
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
+from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import named_files, scanner
-from cluster.agents.transcripts.scrubbing import Scrubber
 from swoosh.regions.attempts import QUOTE_CHARS_MAX
 from swoosh.state import BoardTask, LineComment, PastVerdict, TaskRules
 

@@ -13,8 +13,8 @@ from importlib.util import find_spec
 from urllib.parse import unquote
 
 from cluster.agents.policy.notifications import Message
+from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import short_line
-from cluster.agents.transcripts.scrubbing import Scrubber
 from cluster.runtime.clock import Clock, within
 from cluster.runtime.watchdog import PACKAGES
 

@@ -14,10 +14,10 @@ from pathlib import Path
 import msgspec
 
 from cluster.agents.adapters import events
+from cluster.agents.policy.scrubbing import Scrubber
 from cluster.agents.policy.text import clean, one_line
 from cluster.agents.transcripts.entries import Entry, Kind
 from cluster.agents.transcripts.files import entries_beside
-from cluster.agents.transcripts.scrubbing import Scrubber
 from cluster.runtime.clock import Clock, Handle
 
 TEXT_CHARS_MAX = 40_000
