@@ -33,6 +33,7 @@ class Connection(asyncio.Protocol):
         self._address, self._source = address, source
         self._received, self._must_reconnect = b"", False
         self._answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+        self._answer.cancel()  # no request is waiting yet
 
     @classmethod
     async def open(cls, address: str, source: str = "") -> Connection:

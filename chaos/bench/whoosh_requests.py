@@ -12,6 +12,7 @@ from swoosh import canonical
 from swoosh.hashing import digest_bytes
 
 TASKS = "/api/v1/tasks"
+REPOSITORY = "https://forge.invalid/team/bench"
 
 
 class WhooshRequests:
@@ -41,7 +42,10 @@ class WhooshRequests:
         task = f"{TASKS}/{self._project}.issue-{issue}"
         commit = digest_bytes(task.encode()).hex()
         return [
-            (f"{TASKS}/ingest", {"project_id": self._project, "number": issue, "title": "Measure"}),
+            (
+                f"{TASKS}/ingest",
+                {"project_id": self._project, "repository": REPOSITORY, "number": issue, "title": "Measure"},
+            ),
             (f"{task}/claim", {"agent_id": f"agent-{agent}"}),
             (f"{task}/complete", {"agent_id": f"agent-{agent}", "evidence": commit}),
             (f"{task}/review", {"agent_id": f"reviewer-{agent}", "commit": commit, "verdict": "approve"}),
