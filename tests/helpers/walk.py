@@ -201,7 +201,7 @@ def _new_tasks(at: At) -> Move:
     return Move("TASKS_ADDED", {"tasks": [{"id": f"t-{at.rng.randrange(40)}", "title": "work", "after": after}]})
 
 
-def _on_board(name: str, state: str, before: str, by: str = "", **more: Any) -> Callable[[At], Move]:
+def _on_board(name: str, state: str, before: str, by: str = "", /, **more: Any) -> Callable[[At], Move]:
     """A move about a task in this state, signed by its owner or ``by``. If there is none, the move that leads there."""
 
     def make(at: At) -> Move:
@@ -211,7 +211,8 @@ def _on_board(name: str, state: str, before: str, by: str = "", **more: Any) -> 
             return MOVES[before](at)
         task = at.rng.choice(fitting)
         signer = by or at.solo.names.get(board[task].owner) or at.rng.choice(AGENTS)
-        known = {"commit": board[task].commit} if name in ("TASK_JUDGED", "TASK_DELAYED", "TASK_MERGED") else {}
+        names_commit = name in ("TASK_JUDGED", "TASK_DELAYED", "TASK_MERGED", "TASK_CHANGES_REQUESTED")
+        known = {"commit": board[task].commit} if names_commit else {}
         return Move(name, {"task": task, **known, **more}, signer=signer)
 
     return make
@@ -264,6 +265,33 @@ def _move_target(at: At) -> Move:
 def _reset(at: At) -> Move:
     lost = {"discarded": "2" * 40, "tasks": list(at.r.tasks.entries), "reason": "a bad night"}
     return Move("TARGET_RESET", _target(at) | lost)
+
+
+def _deliver(at: At) -> Move:
+    move = _on_board("TASK_DELIVERED", "ACCEPTED", "TASK_JUDGED", "op")(at)
+    if move.transition != "TASK_DELIVERED":
+        return move
+    number, commit = at.rng.randrange(1, 10**6), at.r.tasks.entries[move.inputs["task"]].commit
+    return Move(
+        "TASK_DELIVERED", {**move.inputs, "number": number, "url": "https://x.example", "commit": commit}, signer="op"
+    )
+
+
+def _on_pull_request(name: str, **more: Any) -> Callable[[At], Move]:
+    """A move about an open pull request. If there is none, the move that leads there."""
+
+    def make(at: At) -> Move:
+        for task, held in at.r.tasks.unfinished():
+            if pull := held.open_pull_request:
+                return Move(name, {"task": task, "number": pull.number, **more}, signer="op")
+        return _deliver(at)
+
+    return make
+
+
+def _steer(at: At) -> Move:
+    said = {"action": "message", "by": "gitea:grace", "reason": "use TOML", "events": {f"c-{at.rng.random()}": 1}}
+    return _on_board("TASK_STEERED", "OPEN", "TASKS_ADDED", "op", **said)(at)
 
 
 _SAGA = tuple(f"ENVIRONMENT_EFFECT_{name}" for name in ("REQUESTED", "CONFIRMED", "REVERT_REQUESTED", "REVERTED"))
@@ -338,6 +366,14 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "CHECK_FINISHED": _check,
     "TARGET_MOVED": _move_target,
     "TARGET_RESET": _reset,
+    "TASK_DELIVERY_SET": lambda at: Move("TASK_DELIVERY_SET", {"forge": at.rng.choice(["gitea", ""])}, signer="op"),
+    "TASK_DELIVERED": _deliver,
+    "TASK_CHANGES_REQUESTED": _on_board(
+        "TASK_CHANGES_REQUESTED", "ACCEPTED", "TASK_JUDGED", "op", by="gitea:grace", reason="use tabs"
+    ),
+    "TASK_DECLINED": _on_pull_request("TASK_DECLINED", reason="we do not want this"),
+    "TASK_MERGED_AT_FORGE": _on_pull_request("TASK_MERGED_AT_FORGE", merged="2" * 40),
+    "TASK_STEERED": _steer,
     "POLICY_BREACHED": _breach("POLICY_BREACHED"),
     "POLICY_UPDATED": _policy,
 }

@@ -26,7 +26,7 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
-from swoosh.state import AnsweredQuestion, Budget, Choice, Identity, LineComment, ProposedTask, Usage
+from swoosh.state import AnsweredQuestion, Budget, Choice, Delivery, Identity, LineComment, ProposedTask, Usage
 
 FORMAT = 3
 WORK, MERGED, TREE, FOREIGN = (digit * 40 for digit in "1234")
@@ -139,6 +139,20 @@ async def fill_plans(board: Board) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def fill_forge(board: Board) -> None:
+    """An open and a closed pull request, and every member that forges add."""
+    names = ("delivered", "declined")
+    steps = [await board.set_delivery(Delivery("gitea"))]
+    steps.append(await board.add([{"id": name, "title": f"A task that is {name}"} for name in names]))
+    for number, name in enumerate(names, 1):
+        steps.append(await board.claim(name, agent="ada", seconds=3600))
+        steps.append(await board.done(name, commit=WORK))
+        steps.append(await board.judge(name, WORK, "approve"))
+        steps.append(await board.delivered(name, number, f"https://forge.example/team/atlas/pulls/{number}", WORK))
+    steps.append(await board.declined("declined", 2, "We do not want this.", events={"comment-7": 1_800_000_000_000}))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def add_follow_up(admin: Client, endpoints: list[str]) -> None:
     """A task that an agent has added."""
     key = Key.generate()
@@ -161,6 +175,7 @@ async def main(target: Path) -> None:
             await fill_queue(Board(client, "atlas"))
             await fill_plans(Board(client, "atlas"))
             await add_follow_up(client, cluster.endpoints)
+            await fill_forge(Board(client, "atlas"))
             await fill_steering(Board(client, "atlas"))
             state = await client.state("atlas")
         assert cluster.stop("node-1") == 0 and state is not None

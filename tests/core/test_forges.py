@@ -1,0 +1,82 @@
+"""What tests/scenarios/forges.txt cannot tell: bounds, and steps that meet a task in the middle of other work."""
+
+import pytest
+
+from chaos.workload.solo import the_chart
+from swoosh import limits
+from swoosh.client.check_status import CheckStatus, check_status
+from tests.helpers.story import Story
+
+FIRST, SECOND, MERGED = (digit * 40 for digit in "123")
+
+
+@pytest.fixture
+def story():
+    """Its task is accepted, and in pull request 4."""
+    story = Story(the_chart())
+    submit(story, FIRST)
+    story.does("pam", "TASK_DELIVERED", number=4, url="https://forge.example/pulls/4", commit=FIRST)
+    return story
+
+
+def submit(story, commit):
+    story.claims("alice")
+    story.does("alice", "TASK_DONE", commit=commit)
+    story.does("bob", "TASK_JUDGED", commit=commit, verdict="approve")
+
+
+def request_changes(story, commit=FIRST):
+    story.does("pam", "TASK_CHANGES_REQUESTED", commit=commit, by="gitea:grace", reason="Use tabs")
+
+
+def test_an_event_stays_handled_when_its_id_is_no_longer_kept(story):
+    events = {f"comment-{number}": 1_000 + number for number in range(limits.FORGE_EVENTS_KEPT + 50)}
+    for part in (list(events)[:100], list(events)[100:]):
+        story.does("pam", "TASK_STEERED", action="nothing", by="gitea", events={each: events[each] for each in part})
+    task = story.tasks["parser"]
+    assert len(task.handled.latest) == limits.FORGE_EVENTS_KEPT
+    assert all(task.has_handled(event, at_ms) for event, at_ms in events.items())
+    assert not task.has_handled("review-1", events["comment-50"])
+
+
+def test_a_new_submission_is_not_delivered_until_it_is_recorded(story):
+    assert story.tasks["parser"].is_delivered
+    request_changes(story)
+    submit(story, SECOND)
+    assert not story.tasks["parser"].is_delivered
+
+
+def test_closing_a_request_ends_the_attempt_that_works_on_its_comments(story):
+    request_changes(story)
+    story.claims("carol")
+    story.does("pam", "TASK_DECLINED", number=4, reason="We do not want this")
+    task = story.tasks["parser"]
+    assert (task.state, task.failures, task.attempts[-1].outcome) == ("STUCK", 1, "interrupted")
+    assert len(task.authors) == 2
+
+
+def test_approvals_of_later_work_do_not_pass_for_those_of_what_the_forge_merged(story):
+    request_changes(story)
+    submit(story, SECOND)
+    story.does("pam", "TASK_MERGED_AT_FORGE", number=4, merged=MERGED)
+    task = story.tasks["parser"]
+    assert (task.state, task.commit, task.verdicts, check_status(task)) == ("MERGED", FIRST, {}, CheckStatus.AT_FORGE)
+
+
+def test_requests_for_changes_use_up_the_tries_and_a_retry_gives_them_back(story):
+    request_changes(story)
+    for commit in (SECOND, MERGED):
+        submit(story, commit)
+        request_changes(story, commit)
+    assert story.tasks["parser"].state == "STUCK"
+    story.does("pam", "TASK_STEERED", action="retry", by="gitea:grace", reason="Once more", events={"comment-1": 1})
+    assert (story.tasks["parser"].state, story.tasks["parser"].failures) == ("OPEN", 0)
+
+
+def test_a_retry_at_the_forge_does_not_renew_a_budget():
+    story = Story(the_chart())
+    story.solo.propose("BUDGETS_SET", {"task": {"tokens": 10}}, signer="op")
+    story.claims("alice")
+    story.does("alice", "TASK_RETURNED", reason="later", attempt={"number": 1, "usage": {"input_tokens": 20}})
+    story.does("pam", "TASK_STEERED", action="retry", by="gitea:grace", reason="Go on", events={"comment-1": 1})
+    assert (story.tasks["parser"].state, story.tasks["parser"].wait.outcome) == ("STUCK", "budget")
