@@ -2279,7 +2279,7 @@ components:
                   State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "STUCK waits for a person: the task has used up its tries, or an agent has asked a question"}
                   Owner: {type: string}
                   WaitsFor: {type: array, items: {type: string}}
-                  CheckStatus: {enum: [checked, flaky, unchecked], description: "Of a merged task. Flaky: the check failed, and then passed on the same tree"}
+                  CheckStatus: {enum: [checked, flaky, unchecked, merged at the forge], description: "Of a merged task. Flaky: the check failed, and then passed on the same tree"}
                   Wait:
                     description: Why an open or stuck task waits, other than for its dependencies or because it failed
                     type: object

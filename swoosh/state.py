@@ -799,6 +799,12 @@ class BoardTask(Item, frozen=True):
         """Its pull request, if that is open as far as the log knows."""
         return self.pull_request if self.pull_request and self.pull_request.state == PullState.OPEN else None
 
+    @property
+    def is_delivered(self) -> bool:
+        """Whether its accepted submission is in an open pull request, so that it waits for people at the forge."""
+        pull = self.open_pull_request
+        return self.state == "ACCEPTED" and pull is not None and pull.commit == self.commit
+
     def has_handled(self, event: str, at_ms: int) -> bool:
         """Whether the event at the forge with this id and time has been acted on."""
         return (self.handled or HandledEvents()).has(event, at_ms)
@@ -964,12 +970,19 @@ states keep theirs."""
 
 
 class Identity(Item, frozen=True):
-    """A registered key. ``projects`` empty means all of them."""
+    """A registered key. ``projects`` empty means all of them.
+
+    An invitation has ``expires_ms`` (since 1970), and ``used_by`` once a key has joined with it. ``registered_by`` is
+    the invitation of such a key, or for one of its agents that key.
+    """
 
     name: str
     roles: tuple[str, ...]
     projects: tuple[str, ...] = ()
     revoked: bool = False
+    expires_ms: int | msgspec.UnsetType = msgspec.UNSET
+    used_by: str | msgspec.UnsetType = msgspec.UNSET
+    registered_by: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Identities(Region, frozen=True):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from swoosh.state import BoardTask
+from swoosh.state import BoardTask, PullState
 
 
 class CheckStatus(StrEnum):
@@ -15,10 +15,14 @@ class CheckStatus(StrEnum):
     """The check failed, and then passed on the same tree."""
     UNCHECKED = "unchecked"
     """The project had no check command, or no check was recorded with the merge."""
+    AT_FORGE = "merged at the forge"
+    """The forge has merged its pull request, so the forge's own checks count."""
 
 
 def check_status(task: BoardTask) -> CheckStatus:
     """The status of a merged task. Without a check command, a pass is recorded with no output, and does not count."""
+    if task.pull_request and task.pull_request.state == PullState.MERGED and not task.checks:
+        return CheckStatus.AT_FORGE
     passed = [each for each in task.checks or () if each.passed and each.output]
     if not passed:
         return CheckStatus.UNCHECKED

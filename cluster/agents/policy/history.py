@@ -37,8 +37,22 @@ _VERBS = {
     "TASK_MESSAGED": "sent a message about",
     "TASK_REQUEST_MADE": "asked for an answer about",
     "TASK_REQUEST_ANSWERED": "answered the agent of",
+    "TASK_DELIVERED": "delivered",
+    "TASK_CHANGES_REQUESTED": "requested changes to",
+    "TASK_DECLINED": "reported a closed pull request of",
+    "TASK_MERGED_AT_FORGE": "reported the merge of",
+    "TASK_STEERED": "followed the forge about",
 }
-_MERGER_STEPS = ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED")
+_STEERING_VERBS = {
+    "message": "sent a message about",
+    "answer": "answered the question of",
+    "retry": "retried",
+    "drop": "dropped",
+}
+_MERGER_STEPS = (
+    *("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED"),
+    *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE"),
+)
 """The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
 _VERDICTS = {"approve": "approved", "reject": "rejected"}
 
@@ -67,7 +81,7 @@ def lacks_task(record: Record) -> bool:
 def describe(record: Record, names: Mapping[str, str]) -> str:
     """Who did what, such as ``pat rejected parser``. ``names`` has the registered name of each principal."""
     who, logged = names.get(signer_of(record), ""), record.get("logged_inputs", {})
-    step, agent = record["transition_name"], logged.get("agent")
+    step, agent = record["transition_name"], logged.get("agent") or logged.get("by")
     if step in _MERGER_STEPS or (step == "TASK_REOPENED" and logged.keys() & {"failed", "conflict"}):
         agent = "merger"
     if agent and agent != who:
@@ -99,6 +113,14 @@ def _action(record: Record) -> str:
             return f"reported its pool of {logged.get('kind', 'agents')}"
         case "AGENTS_RESUMED":
             return "resumed the agents"
+        case "TASK_DELIVERY_SET":
+            forge = logged.get("forge")
+            return f"chose delivery by pull request at {forge}" if forge else "ended the delivery by pull request"
+        case "TASK_DELIVERED":
+            how = "recorded the closed pull request" if logged.get("closed") else "delivered to pull request"
+            return f"{how} {logged['number']}: {logged['task']} as {logged['commit'][:SHORT]}"
+        case "TASK_STEERED" if logged["action"] in _STEERING_VERBS:
+            return f"{_STEERING_VERBS[logged['action']]} {logged['task']}"
         case _ if step in _VERBS:
             verb = "reviewed" if logged.get("role") == "review" else _VERDICTS.get(logged.get("verdict"), _VERBS[step])
             named = logged.get("task") or listed(tasks, _TASKS_NAMED)

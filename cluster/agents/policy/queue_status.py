@@ -9,6 +9,7 @@ import msgspec
 
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import SHORT, listed, one_line, short_line
+from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text
 from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskState
 
@@ -65,7 +66,7 @@ def check_lines(task: BoardTask, output_of: Callable[[Check], str | None]) -> It
         yield f"Check {check.number}, {company(check.tasks)}: {result_text(check)}"
         if where := output_of(check):
             yield f"  output: {where}"
-    if task.state == TaskState.MERGED and not checks:
+    if task.state == TaskState.MERGED and check_status(task) is CheckStatus.UNCHECKED and not checks:
         why = "the project had no check command" if task.checks else "no check is recorded for its merge"
         yield f"Counts as unchecked: {why}"
     if task.fails_with:
@@ -166,6 +167,8 @@ def why_not_merged(name: str, task: BoardTask, running: RunningCheck | None) -> 
 
     A reason to wait goes first: a merger clears it before a check, so the check's merger must have ended since.
     """
+    if task.is_delivered and task.pull_request and not task.delay:
+        return f"waits to be merged at {one_line(task.pull_request.url)}"
     if task.delay or not running or name not in running.tasks:
         return short_line(task.delay) or None
     if running.purpose == CheckPurpose.BATCH:

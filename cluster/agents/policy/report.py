@@ -232,7 +232,9 @@ def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Ite
     for name in record.board.active:
         task = record.tasks[name]
         why, step = cause(name, record.board), next_step(name, task)
-        if task.state == TaskState.ACCEPTED:
+        if task.is_delivered and not task.delay:
+            yield Need(name, why or "waits to be merged")
+        elif task.state == TaskState.ACCEPTED:
             if task.delay or record.state is not RunState.RUNNING:
                 why = f"waits to be merged: {why}" if why else "is merged when `swoosh up` runs again"
                 yield Need(name, why, (f"swoosh task show {name}",) if task.delay else ())

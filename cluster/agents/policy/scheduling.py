@@ -40,7 +40,7 @@ from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardT
 
 INCONCLUSIVE = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
 """Outcomes that say nothing about the task."""
-_WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, WaitCause.STOPPED, WaitCause.BUDGET)
+_WAITS_FOR_A_WORD = (AttemptOutcome.QUESTION, *WaitCause)
 """A task that is stuck for one of these has not failed, and goes on as soon as a person says so."""
 
 
@@ -308,7 +308,7 @@ def _is_under_way(task: BoardTask, rules: TaskRules) -> bool:
         case TaskState.CLAIMED | TaskState.DONE:
             return not needs_a_person(task, rules)
         case TaskState.ACCEPTED:
-            return not task.is_finished and not task.delay
+            return not (task.is_finished or task.delay or task.is_delivered)
         case _:
             return False
 

@@ -54,6 +54,11 @@ _CAUSES: Mapping[str, str] = {
     AttemptCause.BUDGET: "budget spent",
     AttemptCause.PAUSE: "agents paused",
 }
+_WAITS: Mapping[str, str] = {
+    WaitCause.BUDGET: "over budget",
+    WaitCause.STOPPED: "stopped",
+    WaitCause.DECLINED: "declined",
+}
 
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
@@ -160,10 +165,8 @@ def _why_open(name: str, board: Seen, workers: Workers | None) -> str | None:
 def _why_returned(task: BoardTask) -> str | None:
     """What last happened to an open or stuck task. None if it is new."""
     last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
-    if task.wait and task.wait.outcome in tuple(WaitCause):
-        return (
-            f"{'over budget' if task.wait.outcome == WaitCause.BUDGET else 'stopped'}: {short_line(task.wait.reason)}"
-        )
+    if task.wait and task.wait.outcome in _WAITS:
+        return f"{_WAITS[task.wait.outcome]}: {short_line(task.wait.reason)}"
     if task.wait:
         label = _outcome(task.wait.outcome, last.cause if last else "", task.wait.until_ms)
         return f"{label}: {short_line(task.wait.reason)}"
@@ -314,6 +317,10 @@ def details(
         yield f"Cause: {cause(name, board, running)}"
     if task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
         yield reverted
+    if pull := task.pull_request:
+        yield f"Pull request ({pull.state}): {one_line(pull.url)}"
+    if task.state in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK):
+        yield from _line_comments(task)
     if task.state == TaskState.DONE:
         yield from (f"Only a person can approve it: {one_line(hold)}" for hold in task.holds or ())
         yield from (f"Cause: {review_trouble(review)}" for review in reviews_without_verdict(task))
@@ -338,6 +345,13 @@ def details(
         yield f"Edit it first: {plan_command(name)}"
     elif step := next_step(name, task):
         yield f"You can: {step}"
+
+
+def _line_comments(task: BoardTask) -> Iterator[str]:
+    """The comments with which the task's last submission was rejected."""
+    for verdict in (task.past_verdicts or ())[-1:]:
+        for each in verdict.comments if verdict.commit == task.commit else ():
+            yield f"Comment on {one_line(each.file)}{f':{each.line}' if each.line else ''}: {one_line(each.text)}"
 
 
 def overview(board: Seen, usage: ProjectUsage, now_ms: int) -> Iterator[str]:
@@ -415,6 +429,8 @@ def _is_news(old: BoardTask | None, task: BoardTask) -> bool:
         return True
     if task.open_request:
         return task.request != old.request
+    if task.is_delivered:
+        return not old.is_delivered
     return task.state == TaskState.DONE and _why_unapproved(task) not in (None, _why_unapproved(old))
 
 
@@ -434,6 +450,8 @@ def sentence(name: str, task: BoardTask) -> str:
             return f"{agent} has done {name}; {trouble} (`swoosh task show {name}`)"
         case TaskState.DONE:
             return f"{agent} has done {name}; somebody else must look at it"
+        case TaskState.ACCEPTED if task.is_delivered:
+            return f"{name} {why_not_merged(name, task, None)}"
         case TaskState.ACCEPTED:
             return f"{name} is accepted" + ("" if task.is_finished else " and waits to be merged")
         case TaskState.MERGED:

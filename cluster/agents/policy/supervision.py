@@ -147,7 +147,7 @@ def why_lost(task: BoardTask, number: int) -> Lost | None:
     ended = next((each for each in _work(task) if each.number == number), None)
     if ended is None or ended.cause != AttemptCause.STOPPED:
         return Lost("its claim has ended", is_stopped=False)
-    verb = "dropped" if task.state == TaskState.DROPPED else "stopped"
+    verb = {"DROPPED": "dropped", "MERGED": "merged"}.get(task.state, "stopped")
     return Lost(f"a person has {verb} it: {short_line(ended.reason)}", is_stopped=True)
 
 

@@ -131,11 +131,13 @@ function beginning({ project, agents_total: agents, queue }) {
         "Each takes a task and works on it in a workspace of its own.",
         agents ? badge(`${plural(agents, "agent")} ready`, "good", "check") : command("swoosh up --agent claude"),
       ),
-      step(
-        "Review, and take over the result",
-        "Questions and finished work appear here. What you approve is checked and merged.",
-        command(`git merge ${queue.target}`),
-      ),
+      queue.at_forge
+        ? step("Review at your forge", "Questions appear here and on the issue. Finished work becomes a pull request.")
+        : step(
+            "Review, and take over the result",
+            "Questions and finished work appear here. What you approve is checked and merged.",
+            command(`git merge ${queue.target}`),
+          ),
     ),
   );
 }

@@ -16,6 +16,8 @@ const LOOKS = {
   plan: ["graph", "warn"],
   review: ["eye", "warn"],
   stopped: ["stop", "neutral"],
+  declined: ["stop", "neutral"],
+  pull_requests: ["merge", "neutral"],
   task_budget: ["coin", "bad"],
   day_budget: ["coin", "bad"],
   merge: ["merge", "warn"],

@@ -79,11 +79,17 @@ function details({ view, submission, project }) {
     ["Submission", mono(submission?.commit && shortCommit(submission.commit))],
     ["Result", !view.goal && !submission?.unchanged && submission?.evidence && outsideLink(submission.evidence, submission.evidence)],
     ["Branch", mono(submission?.branch)],
+    ["Pull request", view.pull_request && pullRequest(view.pull_request)],
     ["Merged as", mono(submission?.merged && shortCommit(submission.merged))],
     ["Conflicts in", mono(view.conflicts.join(", "))],
     ["Source", view.source_url ? outsideLink(view.source_url, view.source) : view.source],
   ];
   return card("Details", cardBody(facts(rows)));
+}
+
+function pullRequest({ number, state, url }) {
+  const text = `#${number} (${state})`;
+  return url ? outsideLink(url, text) : text;
 }
 
 function usage({ view: { used, budget }, canAct, project }) {

@@ -19,7 +19,7 @@ from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import Used, used
 from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
-from cluster.agents.policy.views.wording import capitalized
+from cluster.agents.policy.views.wording import in_sentence_case
 from swoosh.state import AttemptRole, BoardTask, TaskState, UsageTotal
 
 _STATUSES = {
@@ -120,7 +120,7 @@ def _without_claim(agent: LocalAgent, source: Source) -> Agent:
         status=_STATUSES[activity],
         since_ms=agent.since_ms,
         task=link(agent.task, source) if agent.task and agent.task in source.board.tasks else None,
-        detail=capitalized(short_line(detail)) or None,
+        detail=in_sentence_case(short_line(detail)) or None,
         used=None,
         local=True,
     )

@@ -98,6 +98,7 @@ _STUCK_STATUSES: dict[str, Badge] = {
     AttemptOutcome.QUESTION: Badge("Question", Tone.WARNING),
     WaitCause.BUDGET: Badge("Over budget", Tone.DANGER),
     WaitCause.STOPPED: Badge("Stopped", Tone.WARNING),
+    WaitCause.DECLINED: Badge("Declined", Tone.WARNING),
 }
 
 
@@ -128,6 +129,8 @@ def _status(name: str, source: Source) -> Badge:
         return Badge("Plan to review", Tone.WARNING)
     if is_planned(task):
         return Badge("Planned", Tone.SUCCESS)
+    if task.is_delivered:
+        return Badge("Pull request", Tone.SUCCESS)
     if task.goal and task.state == TaskState.CLAIMED:
         return Badge("Planning", Tone.ACTIVE)
     if task.state == TaskState.STUCK and task.wait and task.wait.outcome in _STUCK_STATUSES:
@@ -158,7 +161,8 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
     board = source.board
     task, rules = board.tasks[name], board.rules
     if task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
-        yield Badge(checked.capitalize(), Tone.WARNING if rules.check else Tone.NEUTRAL)
+        is_doubtful = rules.check and checked is not CheckStatus.AT_FORGE
+        yield Badge(checked.capitalize(), Tone.WARNING if is_doubtful else Tone.NEUTRAL)
     if task.goal:
         yield Badge("Goal", Tone.ACTIVE)
     if task.added_by:

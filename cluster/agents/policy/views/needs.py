@@ -59,6 +59,8 @@ class Kind(StrEnum):
     REVIEW = "review"
     STUCK = "stuck"
     STOPPED = "stopped"
+    DECLINED = "declined"
+    """A person has closed its pull request."""
     TASK_BUDGET = "task_budget"
     DAY_BUDGET = "day_budget"
     TARGET = "target"
@@ -67,6 +69,8 @@ class Kind(StrEnum):
     PLAN_FILE = "plan_file"
     """The board does not follow a plan file."""
     MERGE = "merge"
+    PULL_REQUESTS = "pull_requests"
+    """Pull requests wait for people at the forge."""
     LABELS = "labels"
     """No worker that is present has the labels of some tasks."""
     LOGIN = "login"
@@ -84,12 +88,14 @@ _LABELS = {
     Kind.REVIEW: "To review",
     Kind.STUCK: "Stuck",
     Kind.STOPPED: "Stopped",
+    Kind.DECLINED: "Declined",
     Kind.TASK_BUDGET: "Over budget",
     Kind.DAY_BUDGET: "Budget",
     Kind.TARGET: "Broken target",
     Kind.COMMITS: "Your commits",
     Kind.PLAN_FILE: "Plan file",
     Kind.MERGE: "Merge waits",
+    Kind.PULL_REQUESTS: "Pull requests",
     Kind.LABELS: "No agent",
     Kind.LOGIN: "Not logged in",
     Kind.AGENT: "Agent stopped",
@@ -150,7 +156,7 @@ class Needs:
 
     def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
-        finders = (_day_budget, _target, _commits, _plan_files, _merges, _labels, _logins, _halted)
+        finders = (_day_budget, _target, _commits, _plan_files, _merges, _pull_requests, _labels, _logins, _halted)
         self._others = [need for find in finders for need in find(source)]
 
     def __len__(self) -> int:
@@ -220,6 +226,7 @@ def _short_hash(text: str) -> str:
 _STUCK_KINDS: dict[str, Kind] = {
     AttemptOutcome.QUESTION: Kind.QUESTION,
     WaitCause.STOPPED: Kind.STOPPED,
+    WaitCause.DECLINED: Kind.DECLINED,
     WaitCause.BUDGET: Kind.TASK_BUDGET,
 }
 _ACTIONS = {
@@ -230,6 +237,7 @@ _ACTIONS = {
     Kind.REVIEW: (Action.APPROVE, Action.REJECT),
     Kind.STUCK: (Action.RETRY, Action.EDIT, Action.DROP),
     Kind.STOPPED: (Action.RETRY, Action.EDIT, Action.DROP),
+    Kind.DECLINED: (Action.RETRY, Action.EDIT, Action.DROP),
     Kind.TASK_BUDGET: (Action.RETRY, Action.BUDGETS, Action.DROP),
 }
 
@@ -327,6 +335,8 @@ def _sentence(kind: Kind, name: str, source: Source) -> str:
             return f"The work of {task.agent} waits for {'your approval' if task.holds else 'a review'}. {why}"
         case Kind.TASK_BUDGET:
             return f"{why} A retry gives it a new budget."
+        case Kind.DECLINED:
+            return why
         case Kind.STOPPED:
             return f"It was stopped. {why}"
         case _:
@@ -400,6 +410,21 @@ def _merges(source: Source) -> Iterator[Need]:
             task=name,
             since_ms=task.since_ms,
             command="swoosh queue",
+        )
+
+
+def _pull_requests(source: Source) -> Iterator[Need]:
+    """One need for all open pull requests. The forge notifies of each, so the key changes only daily."""
+    delivered = {name: task for name, task in source.in_state(TaskState.ACCEPTED).items() if task.is_delivered}
+    if delivered:
+        name = min(delivered, key=lambda each: delivered[each].since_ms)
+        yield _need(
+            Kind.PULL_REQUESTS,
+            budgets.day_of(source.now_ms),
+            delivered[name].title if len(delivered) == 1 else f"{len(delivered):,} pull requests are open",
+            f"Review and merge at the forge: {listed(list(delivered), _NAMED_MAX)}.",
+            task=name,
+            since_ms=delivered[name].since_ms,
         )
 
 

@@ -57,6 +57,7 @@ class QueueView(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         check: the check command; None if work is merged unchecked.
+        at_forge: work is delivered as pull requests, which a forge merges.
         length: how many accepted tasks are not merged yet, those of the running check included.
         waiting: the first of ``waiting_total``, the longest wait first.
         checks: the newest first.
@@ -66,6 +67,7 @@ class QueueView(msgspec.Struct, frozen=True, kw_only=True):
     target: str
     commit: str | None
     check: str | None
+    at_forge: bool
     length: int
     running: Batch | None
     waiting: list[Waiting]
@@ -89,6 +91,7 @@ def queue_view(source: Source) -> QueueView:
         target=one_line(target),
         commit=(queue.branch == target and queue.commit) or None,
         check=one_line(rules.check) or None,
+        at_forge=bool(rules.delivery),
         length=len(accepted),
         running=batch,
         waiting=[_waiting(name, source) for name in waiting[:TASKS_SHOWN]],
@@ -100,7 +103,7 @@ def queue_view(source: Source) -> QueueView:
 
 def _waiting(name: str, source: Source) -> Waiting:
     task = source.board.tasks[name]
-    why = wording.why_waiting(name, source) or wording.capitalized(
+    why = wording.why_waiting(name, source) or wording.in_sentence_case(
         queue_status.why_waiting(name, task, source.snapshot.queue, source.now_ms)
     )
     return Waiting(link(name, source), task.since_ms, why)

@@ -19,7 +19,7 @@ from cluster.agents.policy.views.needs import Kind, Need, Request, needs_of, req
 from cluster.agents.policy.views.queue import CheckRow, check_row
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Activity, Source
-from cluster.agents.policy.views.wording import capitalized, sentence, whole_reason, why_waiting
+from cluster.agents.policy.views.wording import in_sentence_case, sentence, whole_reason, why_waiting
 from swoosh import budgets
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.state import (
@@ -67,6 +67,14 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
     approvals_needed: int
     merged: str | None
     command: str | None
+
+
+class PullRequestLink(msgspec.Struct, frozen=True):
+    """A task's pull request. ``url`` is None if the page may not link to it."""
+
+    number: int
+    state: str
+    url: str | None
 
 
 class AttemptRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -187,6 +195,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     dependents: list[TaskLink]
     dependents_total: int
     submission: Submission | None
+    pull_request: PullRequestLink | None
     note_body: list[Node | str]
     attempts: list[AttemptRow]
     earlier_attempts: int
@@ -214,7 +223,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
     dependents = [other for other, each in tasks.items() if name in each.after]
     needs = yield from needs_of(source)
     asked, read = status.question(task), task.messages_read or 0
-    request, submission = request_of(task), _submission(name, source)
+    request, submission, pull = request_of(task), _submission(name, source), task.pull_request
     asked_now = request.text if request and request.kind == RequestKind.QUESTION else None
     question_body = yield from markdown_tree(asked or asked_now or "")
     note_body = yield from markdown_tree((submission.note if submission else None) or "")
@@ -247,6 +256,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         dependents=[link(each, source) for each in dependents[:LINKS_SHOWN]],
         dependents_total=len(dependents),
         submission=submission,
+        pull_request=PullRequestLink(pull.number, pull.state, link_address(pull.url)) if pull else None,
         note_body=note_body,
         attempts=[*map(_ended, task.attempts or ()), *_running(name, source)],
         earlier_attempts=max(0, task.used.attempts - len(task.attempts or ())) if task.used else 0,
@@ -275,9 +285,9 @@ def _cause(name: str, source: Source) -> str | None:
     task, why = board.tasks[name], why_waiting(name, source)
     match task.state:
         case TaskState.MERGED:
-            return (note := revert_note(name, board.tasks)) and capitalized(note)
+            return (note := revert_note(name, board.tasks)) and in_sentence_case(note)
         case TaskState.DROPPED:
-            return capitalized(one_line(task.note)) or None
+            return in_sentence_case(one_line(task.note)) or None
         case TaskState.OPEN if standstill := status.standstill(board, source.snapshot.usage, source.now_ms):
             return " ".join(map(sentence, filter(None, (standstill, why))))
         case _:
@@ -296,8 +306,8 @@ def _submission(name: str, source: Source) -> Submission | None:
         evidence=one_line(task.evidence) or None,
         unchanged=not task.commit and task.evidence.startswith(UNCHANGED),
         note=visible(task.note) if is_handed_in and task.note else None,
-        holds=[capitalized(one_line(each)) for each in task.holds or ()],
-        remarks=[capitalized(one_line(each)) for each in task.remarks or ()],
+        holds=[in_sentence_case(one_line(each)) for each in task.holds or ()],
+        remarks=[in_sentence_case(one_line(each)) for each in task.remarks or ()],
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,

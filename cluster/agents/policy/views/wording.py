@@ -18,7 +18,7 @@ from swoosh.state import BoardTask, TaskState, WaitCause
 _PLAIN_FIRST_WORD = re.compile(r"[a-z]+(?:[ ,:;]|$)")
 
 
-def capitalized(phrase: str) -> str:
+def in_sentence_case(phrase: str) -> str:
     """A phrase with a capital, unless it begins with something like a name or a path, such as ``claude-1``."""
     return status.capitalized(phrase) if _PLAIN_FIRST_WORD.match(phrase) else phrase
 
@@ -28,12 +28,12 @@ def sentence(phrase: str) -> str:
     what, _, output = phrase.partition(f"; {LAST_OUTPUT}")
     if output:
         return f"{sentence(what)} Last output: “{output}”"
-    return capitalized(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
+    return in_sentence_case(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
 
 
 def whole_reason(reason: str) -> str:
     """Why an attempt has ended, for a place that has room for several lines."""
-    return capitalized(reason.replace(f"; {LAST_OUTPUT}", ". Last output:\n", 1))
+    return in_sentence_case(reason.replace(f"; {LAST_OUTPUT}", ". Last output:\n", 1))
 
 
 def why_waiting(name: str, source: Source) -> str | None:
@@ -50,7 +50,7 @@ def why_waiting(name: str, source: Source) -> str | None:
     if task.state == TaskState.ACCEPTED and task.delay and source.snapshot.queue.target_failure:
         return f"Waits until {short_line(source.board.rules.target or TARGET)} passes the check again."
     why = status.cause(name, source.board, source.running_check, source.workers)
-    return why and (sentence(why) if task.state == TaskState.STUCK or LAST_OUTPUT in why else capitalized(why))
+    return why and (sentence(why) if task.state == TaskState.STUCK or LAST_OUTPUT in why else in_sentence_case(why))
 
 
 def _why_unapproved(task: BoardTask, source: Source) -> list[str]:
