@@ -10,7 +10,7 @@ from cluster.agents.changes.lines import Edit, Source, moved
 from cluster.agents.changes.patch import for_pipe, for_terminal
 from cluster.agents.changes.rendering import Job, laid_out, render
 from cluster.agents.changes.rows import Section, sections, sides
-from cluster.agents.changes.visible import visible
+from cluster.agents.changes.visible import spelled_out
 from cluster.agents.changes.words import changed_words
 
 
@@ -49,7 +49,7 @@ def test_line_ends_are_shown_where_they_differ():
     ],
 )
 def test_invisible_characters_are_spelled_out(text, shown):
-    assert visible(text) == (shown or text)
+    assert spelled_out(text) == (shown or text)
 
 
 def test_no_escape_sequence_of_a_patch_reaches_a_terminal():

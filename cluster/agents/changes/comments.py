@@ -14,7 +14,7 @@ from cluster.agents.changes.entries import Entry, with_counts
 from cluster.agents.changes.files import ChangedFile
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.lines import lines_of, moved
-from cluster.agents.changes.visible import visible
+from cluster.agents.changes.visible import spelled_out
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
 from cluster.agents.policy.scrubbing import Scrubber
@@ -90,7 +90,9 @@ async def _with_quote(
     if not 0 < comment.line <= len(lines):
         version = "before the change" if removed else "in the submission"
         raise ValueError(f"{file} has no line {comment.line} {version}; its number of lines is {len(lines)}")
-    return LineComment(file, comment.line, comment.text, visible(lines[comment.line - 1].removesuffix("\r")), removed)
+    return LineComment(
+        file, comment.line, comment.text, spelled_out(lines[comment.line - 1].removesuffix("\r")), removed
+    )
 
 
 async def placed(git: Git, work: TaskWork, comparison: Comparison, files: Sequence[ChangedFile]) -> list[Placed]:
@@ -141,7 +143,7 @@ async def _blob(git: Git, tree: str, path: str) -> str | None:
 
 def _key(path: str) -> str:
     """A path as the board stores it in a comment."""
-    return _composed(visible(path))
+    return _composed(spelled_out(path))
 
 
 def _composed(text: str) -> str:

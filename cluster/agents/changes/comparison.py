@@ -17,7 +17,7 @@ from enum import StrEnum
 
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.reapply import reapply
-from cluster.agents.changes.visible import visible
+from cluster.agents.changes.visible import spelled_out
 from cluster.agents.git.branches import Branches, task_branch, task_patterns
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
@@ -117,22 +117,22 @@ class TaskWork:
         if saved := await self._saved(named):
             return await self._against(Work.SAVED, saved, await self._target())
         if named:
-            raise NothingToShow(f"commit {visible(named[:SHORT])} is not the work on {self.name}, or not any more")
+            raise NothingToShow(f"commit {spelled_out(named[:SHORT])} is not the work on {self.name}, or not any more")
         if task.evidence:
-            raise NothingToShow(f"{self.name} has a result that is not a commit: {visible(task.evidence)}")
+            raise NothingToShow(f"{self.name} has a result that is not a commit: {spelled_out(task.evidence)}")
         raise NothingToShow(f"{self.name} has no submission and no saved work yet")
 
     def _reviewed(self, named: str) -> str:
         for verdict in self.task.past_verdicts or ():
             if names_result(named, verdict.commit):
                 return verdict.commit
-        raise NothingToShow(f"{self.name} has no verdict on commit {visible(named[:SHORT])}")
+        raise NothingToShow(f"{self.name} has no verdict on commit {spelled_out(named[:SHORT])}")
 
     async def _submission(self, commit: str) -> Comparison:
         if not await self.has(commit):
             remote = self.home.remote
             advice = f"push it to {remote}" if remote else "machines share work by `git config swoosh.remote`"
-            raise RepositoryError(f"commit {visible(commit[:SHORT])} is not in this repository; {advice}")
+            raise RepositoryError(f"commit {spelled_out(commit[:SHORT])} is not in this repository; {advice}")
         if self.task.state == TaskState.DONE:  # the next submission takes its branch, and is compared with it
             with suppress(GitError):
                 await self._branches.git("update-ref", saved_ref(self.name, commit), commit)
@@ -203,7 +203,7 @@ class TaskWork:
 
     async def _since(self, whole: Comparison, earlier: str) -> Comparison:
         if not await self.has(earlier):
-            notice = f"The reviewed commit {visible(earlier[:SHORT])} is gone, so all changes are shown."
+            notice = f"The reviewed commit {spelled_out(earlier[:SHORT])} is gone, so all changes are shown."
             return replace(whole, notices=(*whole.notices, notice))
         base = await self.base_of(earlier, whole)
         await self._fetch_content(base, earlier, whole.old)
@@ -226,4 +226,4 @@ class TaskWork:
 
 
 def _named(paths: Sequence[str]) -> str:
-    return named_files([visible(path) for path in paths])
+    return named_files([spelled_out(path) for path in paths])

@@ -10,7 +10,7 @@ from enum import StrEnum
 from cluster.agents.changes.comparison import Comparison
 from cluster.agents.changes.entries import EXECUTABLE, SUBMODULE, SYMLINK, Counts, Entry, with_counts
 from cluster.agents.changes.isolated import with_own_index
-from cluster.agents.changes.visible import visible
+from cluster.agents.changes.visible import spelled_out
 from cluster.agents.git.command import Git, GitError, zero_ended
 from cluster.agents.git.merge import Version
 from cluster.agents.policy.text import SHORT
@@ -70,7 +70,7 @@ class ChangedFile:
     @property
     def name(self) -> str:
         """Its path as people read it, and as comments name it."""
-        return visible(self.entry.path)
+        return spelled_out(self.entry.path)
 
     @property
     def status(self) -> Status:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from cluster.agents.changes.files import ChangedFile, Status
-from cluster.agents.changes.visible import visible
+from cluster.agents.changes.visible import spelled_out
 
 
 class ListedFile(msgspec.Struct, frozen=True):
@@ -33,7 +33,7 @@ class ListedFile(msgspec.Struct, frozen=True):
 
 def listed(file: ChangedFile) -> ListedFile:
     """A file as it is sent."""
-    old_name = visible(file.entry.old_path) if file.status == Status.RENAMED else None
+    old_name = spelled_out(file.entry.old_path) if file.status == Status.RENAMED else None
     added, removed = file.counts or (None, None)
     return ListedFile(
         file.name, old_name, file.status, added, removed, file.notes, file.fold, file.has_lines, file.size

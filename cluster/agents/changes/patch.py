@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from cluster.agents.changes.comparison import Comparison
 from cluster.agents.changes.files import ChangedFile, Status
-from cluster.agents.changes.visible import invisible, visible
+from cluster.agents.changes.visible import invisible, spelled_out
 from cluster.agents.git.command import Git
 
 _BOLD, _RED, _GREEN, _CYAN, _REVERSE, _NOT_REVERSE, _RESET = (f"\x1b[{code}m" for code in (1, 31, 32, 36, 7, 27, ""))
@@ -30,7 +30,7 @@ def for_pipe(text: str) -> str:
     for line in text.split("\n"):
         start = 2 if line[1:2] == "\ufeff" else 0
         end = len(line) - line.endswith("\r")
-        lines.append(line[:start] + visible(line[start:end], keep_bytes=True) + line[end:])
+        lines.append(line[:start] + spelled_out(line[start:end], keep_bytes=True) + line[end:])
     return "\n".join(lines)
 
 
@@ -40,7 +40,7 @@ def for_terminal(text: str, *, colour: bool) -> str:
 
 
 def _plain(lines: Sequence[str]) -> Iterator[str]:
-    return map(visible, lines)
+    return map(spelled_out, lines)
 
 
 def _coloured(lines: Sequence[str]) -> Iterator[str]:
@@ -58,7 +58,7 @@ def _coloured(lines: Sequence[str]) -> Iterator[str]:
 def summary(files: Sequence[ChangedFile], *, colour: bool) -> str:
     """A line for each file and one for all, as `git diff --stat` prints them, with the notes on each file."""
     names = [
-        f"{visible(each.entry.old_path)} => {each.name}" if each.status == Status.RENAMED else each.name
+        f"{spelled_out(each.entry.old_path)} => {each.name}" if each.status == Status.RENAMED else each.name
         for each in files
     ]
     most = max((sum(each.counts) for each in files if each.counts), default=0)

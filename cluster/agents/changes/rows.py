@@ -12,7 +12,7 @@ from itertools import pairwise
 import msgspec
 
 from cluster.agents.changes.lines import Edit, lines_of
-from cluster.agents.changes.visible import invisible, visible
+from cluster.agents.changes.visible import invisible, spelled_out
 from cluster.agents.changes.words import changed_words
 
 CONTEXT = 3
@@ -90,7 +90,7 @@ def sections(old: Side, new: Side, edits: Sequence[Edit]) -> list[Section]:
         if last - first >= _HIDDEN_MIN:
             found[-1].rows += same[:first]
             is_in_sight = any(row.text.startswith(edit.heading) for row in same[last:])
-            heading = "" if is_in_sight else visible(edit.heading)
+            heading = "" if is_in_sight else spelled_out(edit.heading)
             found += [Section(same[first:last], is_hidden=True, heading=heading), Section(same[last:])]
         else:
             found[-1].rows += same

@@ -26,7 +26,7 @@ def invisible(text: str) -> Iterator[tuple[int, str]]:
             yield found.start(), _spelling(found[0])
 
 
-def visible(text: str, *, keep_bytes: bool = False) -> str:
+def spelled_out(text: str, *, keep_bytes: bool = False) -> str:
     """One line with its invisible characters spelled out. ``keep_bytes`` leaves those that are not UTF-8."""
     parts, start = [], 0
     for position, spelling in invisible(text):
