@@ -17,6 +17,7 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
+from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
@@ -32,6 +33,7 @@ from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import end_all
 from swoosh.client import Board, Unavailable
 from swoosh.client.tasks import QUIET
+from swoosh.state import Delivery
 
 LOOK_SECONDS = 5.0
 REMOTE_LOOK_SECONDS = 60.0
@@ -54,6 +56,8 @@ class Merger:
     Args:
         say: receives each new reason why something has to wait, and what has happened to the target.
         check_seconds: how long a check may take.
+        forge: where it opens pull requests, if the project's rules ask for them.
+        delivery: the rule that it records at its start, unless the project has one. It needs a ``forge``.
     """
 
     def __init__(
@@ -64,6 +68,8 @@ class Merger:
         say: Callable[[str], None],
         *,
         check_seconds: float = CHECK_SECONDS,
+        forge: Forge | None = None,
+        delivery: Delivery | None = None,
     ) -> None:
         self._board, self._repository, self._clock = board, repository, clock
         self._notes, self._messages = Notes(say), Messages(board, say)
