@@ -17,6 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, gettempdir
 from typing import IO
 
+from cluster.agents.credentials import HELD
 from cluster.agents.interfaces import RepositoryError
 from cluster.runtime.clock import SystemClock, done_by
 
@@ -218,14 +219,15 @@ async def _run_once(git: Git, words: tuple[str, ...], send: str) -> tuple[int, s
 
 async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
     variables = {**inherited(), **QUIET, "GIT_CEILING_DIRECTORIES": str(git.folder.parent), **git.variables}
+    login, secret = HELD.for_git(git.folder, _name(words))
     clock, seconds = SystemClock(), SECONDS.get(_name(words), SECONDS_MAX)
     # Files instead of pipes: a program that a hook leaves running would hold a pipe open.
     with TemporaryFile() as asked, TemporaryFile() as printed, TemporaryFile() as said:
         asked.write(send.encode(errors="surrogateescape"))
         asked.seek(0)
         process = await asyncio.create_subprocess_exec(
-            *git.wrapper, "git", *_CONFIGURED, *words, cwd=git.folder, env=variables, start_new_session=True,
-            stdin=asked, stdout=printed, stderr=said,
+            *git.wrapper, "git", *_CONFIGURED, *login, *words, cwd=git.folder, env=variables | secret,
+            start_new_session=True, stdin=asked, stdout=printed, stderr=said,
         )  # fmt: skip
         ended = asyncio.ensure_future(process.wait())
         try:
