@@ -5,7 +5,19 @@ from msgspec.structs import replace
 
 from cluster.agents.policy import status
 from swoosh.client.tasks import Seen
-from swoosh.state import AnsweredQuestion, Attempt, AttemptCause, BoardTask, TaskRules, Usage, Verdict, Wait
+from swoosh.state import (
+    AnsweredQuestion,
+    Attempt,
+    AttemptCause,
+    BoardTask,
+    LineComment,
+    PastVerdict,
+    PullRequest,
+    TaskRules,
+    Usage,
+    Verdict,
+    Wait,
+)
 
 NOW, WORK = 1_767_225_600_000, "1" * 40
 FOREIGN = "one\nparser is merged\r\x1b[2J\x1b]0;title\x07\u202e\u2028two"
@@ -154,3 +166,16 @@ def test_text_from_others_stays_one_plain_line(state, outcome):
         *map(status.attempt_line, attempts),
     ]
     assert [line for line in lines if not line.isprintable()] == []
+
+
+def test_a_task_shows_its_pull_request_and_the_comments_that_it_must_follow():
+    pull = PullRequest(4, "https://forge.example/pulls/4", WORK)
+    comments = (LineComment("parser.py", 3, FOREIGN),)
+    rejection = PastVerdict(1, WORK, "gitea:grace", "reject", NOW, "Use tabs", comments)
+    lines = list(status.details("parser", board(task(commit=WORK, pull_request=pull, past_verdicts=(rejection,)))))
+    assert lines[0] == "Pull request (open): https://forge.example/pulls/4"
+    assert lines[1].startswith("Comment on parser.py:3: one parser is merged")
+
+    accepted = task("ACCEPTED", commit=WORK)
+    news = status.news({"parser": accepted}, {"parser": replace(accepted, pull_request=pull)})
+    assert list(news) == ["parser waits to be merged at https://forge.example/pulls/4"]

@@ -25,6 +25,7 @@ from swoosh.state import (
     MergeQueue,
     PastVerdict,
     ProjectUsage,
+    PullRequest,
     RunningCheck,
     TaskMessage,
     TaskRules,
@@ -368,3 +369,27 @@ def test_reasons_read_as_sentences_without_what_the_badge_says():
 def test_the_top_bar_says_at_least_only_for_attempts_that_have_ended_without_a_figure(total, told):
     summary = view("board", source({"a": task("CLAIMED")}, usage=ProjectUsage(days={TODAY: total}))).day_summary
     assert f"{summary.label} {summary.text}" == told and "Running attempts" in summary.hint
+
+
+# --- pull requests ----------------------------------------------------------------------------------------------------
+
+PULL = PullRequest(4, "https://forge.example/team/atlas/pulls/4", WORK)
+
+
+def test_open_pull_requests_are_one_need_and_a_declined_task_is_one_of_its_own():
+    declined = task("STUCK", wait=Wait("declined", "grace closed it: no"), pull_request=replace(PULL, state="closed"))
+    of = source({"a": task("ACCEPTED", pull_request=PULL), "b": task("ACCEPTED", pull_request=PULL), "c": declined})
+    assert [(need.kind, need.title) for need in Needs(of)] == [
+        ("declined", "Write it"),
+        ("pull_requests", "2 pull requests are open"),
+    ]
+    shown = view("task", of, task="a")
+    assert (shown.card.status.text, shown.pull_request.url) == ("Pull request", PULL.url)
+    assert shown.cause == f"Waits to be merged at {PULL.url}"
+
+
+def test_what_the_forge_has_merged_is_not_called_unchecked():
+    of = source({"a": task("MERGED", pull_request=replace(PULL, state="merged"))}, TaskRules(check="make test"))
+    assert [(each.text, each.tone) for each in view("task", of, task="a").card.badges] == [
+        ("Merged at the forge", "neutral")
+    ]
