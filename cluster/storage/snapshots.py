@@ -112,6 +112,7 @@ class Snapshots:
         """Set while a snapshot waits for its check to begin."""
         self._needed: tuple[int, ...] = (self._newest_index,)
         """The snapshots that the running check reads, or the one at which the next will begin."""
+        self._check_began: float | None = None
         self.verified = 0
         """The index of the newest snapshot that this process has taken and checked. No log entry before it is needed
         any more, not even for the next check."""
@@ -120,6 +121,11 @@ class Snapshots:
     def newest(self) -> Manifest | None:
         """The manifest of the newest snapshot, or None."""
         return self._kept[-1] if self._kept else None
+
+    @property
+    def check_running_s(self) -> float:
+        """How long the current check has been running; 0 between checks. The log cannot be shortened meanwhile."""
+        return 0.0 if self._check_began is None else self._clock.monotonic() - self._check_began
 
     @property
     def _newest_index(self) -> int:
@@ -178,13 +184,13 @@ class Snapshots:
         """Check the newest snapshot against the last one that was checked, which covers any in between."""
         *older, target = (manifest.last_applied_index for manifest in self._kept)
         base = max((index for index in older if index <= self._needed[-1]), default=0)
-        self._needed = (base, target)
+        self._needed, self._check_began = (base, target), self._clock.monotonic()
         if self._check is not None:
             earlier = self._shelf.path(base) if base else None
             contradiction = await self._check(earlier, self._shelf.path(target), self._turns.replays(base, target))
             if contradiction is not None and self._on_contradiction is not None:
                 await self._on_contradiction(contradiction)
-        self._needed, self.verified = (target,), target
+        self._needed, self._check_began, self.verified = (target,), None, target
 
     async def take(self, machine: Machine) -> Manifest:
         """Take a snapshot now. If nothing was applied since the newest one, return that one instead.

@@ -82,6 +82,7 @@ class Gauges(NamedTuple):
     certificate_seconds_left: float | None = None
     log_writes_dropped: int = 0
     backup_age_s: float = 0.0
+    snapshot_check_running_s: float = 0.0
 
 
 class BoardGauges(NamedTuple):
@@ -288,6 +289,8 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_outbound_left_seconds", "Until the license's grace is over, if nothing more is heard", left)
     yield _count("swoosh_log_writes_dropped", "Times the log could not be written", (), {(): now.log_writes_dropped})
     yield gauge("swoosh_backup_age_seconds", "Since a backup was read here, or since the start", now.backup_age_s)
+    checking = "How long the check of a snapshot has been running, 0 if none is"
+    yield gauge("swoosh_snapshot_check_running_seconds", checking, now.snapshot_check_running_s)
     if now.certificate_seconds_left is not None:
         until = now.certificate_seconds_left
         yield gauge("swoosh_certificate_left_seconds", "Until this node's certificate expires", until)

@@ -111,6 +111,7 @@ DASHBOARDS = {
         Panel("Entries a member lacks", "short", {"{{peer}}": "max by (peer) (swoosh_raft_peer_lag{$job})"}),
         Panel("Waiting for a sync", "s", {"{{instance}}": "swoosh_disk_stalled_seconds{$job}"}),
         Panel("Free disk", "bytes", {"{{instance}}": "swoosh_disk_free_bytes{$job}"}),
+        Panel("Running snapshot check", "s", {"{{instance}}": "swoosh_snapshot_check_running_seconds{$job}"}),
         Panel("Clock is right", "short", {"{{instance}}": "swoosh_clock_ok{$job}"}),
         Panel("Since the last backup", "s", {"backup": "min(swoosh_backup_age_seconds{$job})"}),
         Panel("Last start until ready", "s", {"{{instance}}": "swoosh_recovery_time_seconds{$job}"}),

@@ -74,6 +74,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left, and refuses proposals below 256 MiB."
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
+      - alert: SwooshSnapshotCheckBehind
+        # A check gets only idle processor time. Until it ends, the node keeps its whole log and its old snapshots.
+        expr: swoosh_snapshot_check_running_seconds > 1800
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has been checking a snapshot for {{ $value | humanizeDuration }}, so its disk fills.
+          runbook: docs/troubleshooting.md#snapshot-checks-fall-behind
       - alert: SwooshClockWrong
         expr: swoosh_clock_ok == 0
         for: 30s

@@ -19,6 +19,7 @@ tests:
       - {series: 'swoosh_halted{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_disk_stalled_seconds{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_disk_free_bytes{job="swoosh", instance="a"}', values: 90000000000x200}
+      - {series: 'swoosh_snapshot_check_running_seconds{job="swoosh", instance="a"}', values: 0+5x200}
       - {series: 'swoosh_clock_ok{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_policy_agrees{job="swoosh", instance="a"}', values: 1x200}
@@ -60,6 +61,7 @@ tests:
       - {series: 'swoosh_halted{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_disk_stalled_seconds{job="swoosh", instance="a"}', values: 2x200}
       - {series: 'swoosh_disk_free_bytes{job="swoosh", instance="a"}', values: 1000000x200}
+      - {series: 'swoosh_snapshot_check_running_seconds{job="swoosh", instance="a"}', values: 1500+5x200}
       - {series: 'swoosh_clock_ok{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_certificate_left_seconds{job="swoosh", instance="a"}', values: 86400x200}
       - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 0x200}
@@ -83,6 +85,7 @@ tests:
           - {labels: '{alertname="SwooshNodeBehind"}', value: 1}
           - {labels: '{alertname="SwooshDiskSlow"}', value: 1}
           - {labels: '{alertname="SwooshDiskLow"}', value: 1}
+          - {labels: '{alertname="SwooshSnapshotCheckBehind"}', value: 1}
           - {labels: '{alertname="SwooshClockWrong"}', value: 1}
           - {labels: '{alertname="SwooshCertificateExpires"}', value: 1}
           - {labels: '{alertname="SwooshLicenseEnds"}', value: 1}

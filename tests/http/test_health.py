@@ -139,3 +139,8 @@ async def test_refusals_are_counted_by_code_and_found_by_key(desk: Desk, ask: Ca
     key = (await ask.get("/rejections")).body["rejections"][0]["idem_key"]
     assert len((await ask.get(f"/rejections?idem_key={key}")).body["rejections"]) == 1
     assert (await ask.get("/rejections?idem_key=another")).body["rejections"] == []
+
+
+async def test_the_metrics_show_how_long_a_snapshot_check_has_run(desk, ask):
+    desk.snapshots.check_running_s = 1_900.0
+    assert "swoosh_snapshot_check_running_seconds 1900.0" in (await ask.get("/metrics")).text

@@ -269,6 +269,21 @@ async def test_an_ordered_snapshot_does_not_wait_for_a_check_and_the_next_check_
     assert seen == [(None, Path("5")), (Path("5"), Path("11")), (Path("11"), Path("24")), (Path("24"), Path("32"))]
 
 
+async def test_a_check_that_falls_behind_shows_how_long_it_has_run():
+    may_end = asyncio.Event()
+    node = Node(MemoryKeyValue(), MemoryShelf(), check=lambda *_: may_end.wait())
+    node.apply(5)
+    assert node.snapshots.check_running_s == 0
+    async with node.running():
+        await node.newest(5)
+        await turns(50)
+        node.clock.advance(2_000.0)
+        assert node.snapshots.check_running_s == pytest.approx(2_000)
+        may_end.set()
+        await turns(50)
+        assert (node.snapshots.verified, node.snapshots.check_running_s) == (5, 0)
+
+
 # --- on disk ----------------------------------------------------------------------------------------------------------
 
 
