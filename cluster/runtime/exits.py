@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import sys
 import traceback
 from collections.abc import Callable, Iterator
@@ -69,6 +70,7 @@ def _end_process(code: ExitCode, reason: str, facts: dict[str, object]) -> None:
 
 def _replace_process(reason: str, facts: dict[str, object]) -> None:
     _say({"event": "restart", "reason": reason, **facts})
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1, signal.SIGUSR2})  # exec resets their handlers
     try:
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
     except OSError as error:

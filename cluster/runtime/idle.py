@@ -8,6 +8,7 @@ from __future__ import annotations
 import runpy
 import sys
 
+import cluster.runtime.signals  # noqa: F401  (installs the signal handlers)
 from cluster.runtime.process import resting
 from cluster.runtime.system import run_when_idle
 

@@ -1,12 +1,14 @@
-"""What signals mean to every program here, from its first moment on.
+"""Installs the signal handlers that all of SWOOSH's programs share.
 
-* SIGTERM (service managers) and SIGINT (Ctrl+C) end a program in order, each in its own way.
-* SIGHUP does the same if the terminal was closed. From anywhere else (log rotation, ``systemctl kill``) it changes
-  nothing, and nor do SIGUSR1 and SIGUSR2: programs notice by themselves which files have changed.
+* SIGTERM (service managers) and SIGINT (Ctrl+C) shut a program down gracefully.
+* SIGHUP does the same if the terminal was closed. From anywhere else (log rotation, ``systemctl kill``) it has no
+  effect, and neither have SIGUSR1 and SIGUSR2: programs notice by themselves which files have changed.
 * SIGQUIT (Ctrl+\\) ends a program at once.
 
-Importing this is enough. It stands before all other imports of a program, and needs none of them: a process may get a
-signal before it has loaded anything. What is ignored here is ignored by child processes, too.
+A program imports this module before all others, because a signal may arrive while it is still loading.
+
+Child processes inherit an ignored signal, but not a handler. So SIGUSR1 and SIGUSR2 get a handler that does nothing,
+and agents and checks start with the defaults. Without a terminal, SIGHUP is ignored by children too, as under `nohup`.
 """
 
 import os
@@ -14,8 +16,12 @@ import signal
 
 
 def _end_early(_number: int, _frame: object) -> None:
-    """End at once: nothing is served yet, and what the store holds survives any end."""
+    """Exit at once. That is safe: nothing is served yet, and the store survives a crash."""
     os._exit(128 + signal.SIGTERM)
+
+
+def _do_nothing(_number: int, _frame: object) -> None:
+    pass
 
 
 def _has_terminal() -> bool:
@@ -34,8 +40,10 @@ def _hung_up(_number: int, _frame: object) -> None:
 
 if os.getpid() == 1:  # Linux ignores SIGTERM for the first process of a container unless it has a handler
     signal.signal(signal.SIGTERM, _end_early)
-signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})  # the image starts us with it blocked: see Containerfile
-signal.signal(signal.SIGUSR1, signal.SIG_IGN)
-signal.signal(signal.SIGUSR2, signal.SIG_IGN)
+for _number in (signal.SIGUSR1, signal.SIGUSR2):
+    signal.signal(_number, _do_nothing)
+    signal.siginterrupt(_number, False)  # system calls of libraries go on, as if the signal were ignored
+# The image's entry point blocks SIGTERM, and a node that restarts itself blocks the other two, until now.
+signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2})
 if signal.getsignal(signal.SIGHUP) is signal.SIG_DFL:  # `nohup` has it ignored
     signal.signal(signal.SIGHUP, _hung_up if _has_terminal() else signal.SIG_IGN)
