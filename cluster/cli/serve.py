@@ -124,7 +124,7 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
         exits.fatal(ExitCode.MISCONFIGURED, reason)
     try:
         if rejoin:
-            check_start(settings)
+            check_start(settings, clock)
             replace_store(settings, genesis, chart, confirmed=yes)
         prefer_short_waits()
         with asyncio.Runner(loop_factory=_fastest_loop()) as runner:
@@ -150,13 +150,13 @@ def notices(settings: Config, genesis: Genesis) -> Iterator[str]:
         yield f"whoosh.anonymous: the node signs for any caller, without a token, with the roles {', '.join(anonymous)}"
 
 
-def check_start(settings: Config) -> None:
+def check_start(settings: Config, clock: Clock) -> None:
     """Check what a node needs besides its store, so that no store is replaced for a node that cannot start.
 
     Raises:
         Misconfigured: something is missing or damaged.
     """
-    settings.credentials()
+    asyncio.run(starting_credentials(settings.credentials, clock))
     settings.node_key()
     if settings.traces_url:
         _tracing()

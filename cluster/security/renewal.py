@@ -1,9 +1,9 @@
-"""Takes up a node's renewed certificate while it runs, and says when the one in use expires.
+"""Reloads a node's certificate after a renewal, and warns before the one in use expires.
 
-New connections use the new files; those that exist go on. A renewal writes two files, the certificate and its key, so
-files that do not belong together are looked at again.
+New connections use the new files; open connections stay. A renewal writes two files, the certificate and its key, so
+files that do not match are read again later.
 
-A certificate that the other members would refuse is not taken up, and is trouble until it is replaced.
+A certificate that the other members would refuse is not loaded, and the node warns until it is replaced.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ _log = structlog.get_logger(__name__)
 
 
 async def starting_credentials(load: Callable[[], Credentials], clock: Clock) -> Credentials:
-    """What a node starts with. Raises what ``load`` raises at a second try: the first may have met half a renewal."""
+    """Load the credentials at a start. If that fails, try once more: a renewal may have written only one of its two
+    files so far. The error of the second try is raised."""
     try:
         return load()
     except Exception:
@@ -41,7 +42,7 @@ class Renewal:
     Args:
         load: reads the files anew. Raises an exception whose text says what is wrong with them.
         files: what `load` reads.
-        in_use: the credentials with which the node's TLS contexts were made, all before the first look.
+        in_use: the credentials with which the node's TLS contexts were made, all before the files are watched.
     """
 
     def __init__(self, load: Callable[[], Credentials], files: tuple[Path, ...], in_use: Credentials, clock: Clock):

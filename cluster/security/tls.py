@@ -138,7 +138,10 @@ def load_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
         except OSError as error:
             if error.errno != errno.ESPIPE:  # the ssl library reports this in place of the reason
                 raise
-            raise OSError("the certificate does not belong to its key, or one of them is not PEM") from None
+            raise OSError(
+                "the certificate does not belong to its key, or one of them is not PEM; "
+                "use the two PEM files that were issued together"
+            ) from None
 
 
 @contextmanager
@@ -149,7 +152,10 @@ def _as_file(content: bytes) -> Iterator[str]:
         with open(writer, "wb", buffering=0) as file:
             os.set_blocking(writer, False)
             if file.write(content) != len(content):
-                raise OSError(f"{len(content)} bytes are too many for a certificate or a key")
+                raise OSError(
+                    f"{len(content)} bytes are too many for a certificate or a key; "
+                    "use a PEM file with only the key, or only the certificate and its chain"
+                )
         yield f"/dev/fd/{reader}"
     finally:
         os.close(reader)

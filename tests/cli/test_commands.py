@@ -11,13 +11,14 @@ import stat
 import subprocess
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from cluster import config
 from cluster.cli.init import PEER_PORT_OFFSET
 from cluster.cli.inspect import Survey, Verdict, print_status, survey
-from cluster.cli.serve import replace_store
+from cluster.cli.serve import check_start, replace_store
 from cluster.runtime import exits
 from cluster.storage.kv import RocksKeyValue
 from cluster.storage.store import ORIGIN, Store
@@ -179,6 +180,17 @@ def test_a_group_of_one_cannot_rejoin_itself(tmp_path: Path) -> None:
         replace_store(settings, settings.genesis(), config.packaged_chart(), confirmed=True)
     assert stop.value.code is exits.ExitCode.MISCONFIGURED
     assert not list((tmp_path / "c" / "node-1").glob("*.damaged-*"))
+
+
+def test_rejoin_waits_for_the_second_file_of_a_renewal(tmp_path):
+    assert swoosh("init", tmp_path / "c").exit_code == 0
+    own, other = (config.load(tmp_path / "c" / node / "swoosh.toml", {}) for node in ("node-1", "node-2"))
+    matching = own.credentials().certificate
+    [file] = (file for file in own.certificates.glob("*.crt") if file.read_bytes() == matching)
+    file.write_bytes(other.credentials().certificate)
+    with pytest.raises(config.Misconfigured, match="does not belong to the key"):
+        check_start(own, Mock(sleep=AsyncMock()))
+    check_start(own, Mock(sleep=AsyncMock(side_effect=lambda seconds: file.write_bytes(matching))))
 
 
 def test_callers_of_whoosh_routes_need_no_token_in_an_insecure_cluster(made: Path, tmp_path: Path) -> None:

@@ -95,9 +95,9 @@ def test_an_expired_certificate_is_refused(papers: Papers, tmp_path: Path) -> No
 @pytest.mark.parametrize(
     ("certificate", "reason"),
     [
-        (lambda papers: papers.nodes["n2"].certificate, "does not belong to its key"),
+        (lambda papers: papers.nodes["n2"].certificate, "does not belong to its key.*; use the two PEM files"),
         (lambda papers: b"words", "PEM"),
-        (lambda papers: papers.nodes["n1"].certificate * 10_000, "too many for a certificate"),
+        (lambda papers: papers.nodes["n1"].certificate * 10_000, "too many for a .*; use a PEM file with only"),
     ],
     ids=["foreign", "words", "huge"],
 )
