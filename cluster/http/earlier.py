@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -21,6 +22,8 @@ routes = web.RouteTableDef()
 
 STEPS = 100
 STEPS_MAX = 1_000
+_PLUS_AS_SPACE = re.compile(r"([\d-]+[T ][\d:.,]+) ([\d:]+)")
+"""A time with an offset such as `+00:00` that was pasted into a URL, where an unescaped `+` stands for a space."""
 
 
 @routes.get("/changes")
@@ -62,8 +65,9 @@ def _time_us(name: str, text: str) -> int:
             f"{name}: {text[:40]!r} is an HLC, the time of a proposal, which is not that of its log entry; give the "
             "entry's index, or its time from `swoosh log`"
         )
+    pasted = _PLUS_AS_SPACE.fullmatch(text)
     try:
-        named = datetime.fromisoformat(text)
+        named = datetime.fromisoformat("+".join(pasted.groups()) if pasted else text)
     except ValueError:
         raise Malformed(
             f"{name}: expected a log index or a time such as 2026-10-19T01:23:45Z, got {text[:40]!r}"

@@ -10,7 +10,7 @@ import pytest
 from cluster.config.node import NO_READER
 from cluster.http import records
 from cluster.http.members import Roll
-from cluster.http.request import READS_A_TURN
+from cluster.http.read_throttle import READS_PER_ITERATION
 from cluster.http.state import SLICE_BYTES
 from cluster.integrity.earlier_state import NotKept, Step
 from cluster.node.look_back import LATEST, Seen
@@ -113,6 +113,9 @@ async def test_an_earlier_state_has_the_fields_of_the_present_one(desk: Desk, as
     [
         ("1970-01-02T00:00:01.500Z", 86_401_500_000),
         ("1970-01-02T01:00:01%2B01:00", 86_401_000_000),
+        ("1970-01-02T00:00:01.000007+00:00", 86_401_000_007),  # as `swoosh log` prints it; `+` arrives as a space
+        ("1970-01-02%2001:00:01+01:00", 86_401_000_000),
+        ("1970-01-02%2000:01", 86_460_000_000),
         ("1970-01-02", 86_400_000_000),
     ],
 )
@@ -205,7 +208,7 @@ async def test_only_a_few_waiting_reads_start_in_each_turn_of_the_loop(
     turn()
     await asyncio.gather(*(ask.get("/wal?project=@cluster") for _ in range(40)))
     assert len(began) == 40
-    assert max(Counter(began).values()) <= READS_A_TURN
+    assert max(Counter(began).values()) <= READS_PER_ITERATION
 
 
 async def test_a_page_of_large_records_is_shorter(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
