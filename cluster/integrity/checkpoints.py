@@ -1,10 +1,10 @@
 """Checks that all nodes compute the same state. Raft ensures only that they have the same log.
 
 All nodes apply the same entries. Whether they reach the same state depends on the code, the memory and the disk. So
-each node reports its cluster hash to the leader every `CHECKPOINT_EVERY` entries, at every mark, and after every entry
-that ended in an internal error. The leader writes the hash reported by a majority into the log, as a checkpoint: with
-its own hash alone, one flipped bit in the leader would stop every sound node. A node that computed another hash stops
-when it applies that checkpoint:
+each node reports its cluster hash to the leader every `CHECKPOINT_EVERY` entries, at every mark (a log entry that asks
+for a comparison), and after every entry that ended in an internal error. The leader writes the hash reported by a
+majority into the log, as a checkpoint: with its own hash alone, one flipped bit in the leader would stop every sound
+node. A node that computed another hash stops when it applies that checkpoint:
 
 * a follower stops at once, and marks its store so that it does not start on that state again;
 * the leader first stops applying and acknowledging, hands leadership over, and then stops;

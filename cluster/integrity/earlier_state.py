@@ -41,7 +41,7 @@ from swoosh.state import Project, Row
 
 TOO_OLD = "it is older than what is kept"
 NICENESS = 10
-"""The node and its callers come first."""
+"""This process runs at a lower priority than the node."""
 
 
 class Continued(msgspec.Struct, frozen=True):
@@ -157,7 +157,7 @@ def _parts_from(question: Question) -> list[Part]:
 
 
 def _reaches(place: Mark, entry: Mark) -> bool:
-    """Whether an entry is not after a place. A place that was named by its time has an index that is too great."""
+    """Whether an entry is at or before a place. For a place given as a time, the index is only an upper bound."""
     return entry.index <= place.index and entry.stamp_us <= place.stamp_us
 
 
@@ -190,7 +190,7 @@ def _events(question: Question, parts: list[Part], newer: list[Entry]) -> tuple[
 
 
 def _log(question: Question, parts: list[Part], newer: list[Entry]) -> Iterator[tuple[Mark, Event | None]]:
-    """Every entry with its place. Of the one with which a restored cluster begins, only the state after it is kept."""
+    """Every entry with its place. The first entry of a restored cluster is not stored, only the state after it."""
     firsts = [question.after(each.last) for each in question.earlier]
     for part in parts:
         if part.begin.index in firsts:

@@ -1,4 +1,4 @@
-"""Keeps what was proposed between two checked snapshots, before the node cuts its log behind the newer one."""
+"""Copies the log entries between two checked snapshots into the history, before the node deletes them from its log."""
 
 from __future__ import annotations
 

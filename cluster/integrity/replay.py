@@ -1,7 +1,6 @@
-"""A state and the entries after it give a machine.
-
-Every replay goes this way: that of `swoosh verify`, the check of new snapshots, earlier states, and the restore of a
-cluster. The state may be a genesis, a store, a snapshot or a kept part of the history. It is only read.
+"""Rebuilds a machine from a state and the log entries after it. All replays use this module: `swoosh verify`,
+the check of new snapshots, earlier states, and the restore of a cluster. The state may be a genesis, a store, a
+snapshot or a kept part of the history. It is only read.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from swoosh.machine import Applied, Machine, Source
 
 
 class Replay:
-    """A machine that goes on from ``base``. It keeps what changes in memory, and this class the keys that are used."""
+    """A machine that continues from ``base``. Changes and used idempotency keys are kept in memory."""
 
     def __init__(self, chart: Chart, cluster_id: str, base: Source) -> None:
         self._ledger: dict[tuple[str, str], LedgerEntry] = {}
@@ -21,7 +20,7 @@ class Replay:
         self.machine = Machine(chart, cluster_id, self)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
-        """As of the last entry."""
+        """What an idempotency key was used for, as of the last applied entry."""
         return self._ledger.get((project_id, idem_key)) or self._base_ledger(project_id, idem_key)
 
     def apply(self, index: int, term: int, data: bytes | None) -> Applied:

@@ -34,7 +34,7 @@ def differences(found: Subject, base: Source | None, *, audited: bool = False) -
     strangers: list[Finding] = []
     for entry in log(found.store.kv, replay.machine.position.index + 1, stored.position.index):
         if audited:
-            strangers += _strangers(entry, replay.machine.registry)
+            strangers += _unregistered_signers(entry, replay.machine.registry)
         applied = replay.apply(*entry)
         different = _first_difference(found.store, applied) or _disagreement(noted, applied)
         if different is not None:
@@ -48,7 +48,7 @@ def differences(found: Subject, base: Source | None, *, audited: bool = False) -
     return [*strangers, Finding("replay", f"index {stored.position.index}", reason)]
 
 
-def _strangers(entry: Entry, registry: Registry) -> Iterator[Finding]:
+def _unregistered_signers(entry: Entry, registry: Registry) -> Iterator[Finding]:
     """Signers of an entry's items that were not registered before that entry."""
     index, _, data = entry
     try:

@@ -2,8 +2,9 @@
 
 The state comes from a backup, from a snapshot, or from the store that a lost cluster's node left. It is copied first,
 so the source is never written to. Votes, members, log and everything else that described one node are removed from the
-copy, and ``swoosh.restore`` adds the first entry of the new cluster. Each new node then gets a copy, with promises of
-its own and a first snapshot. What was proposed before is taken along, so that earlier states can still be shown.
+copy, and ``swoosh.restore`` adds the first entry of the new cluster. Each new node then gets a copy, with its own Raft
+term and vote, and a first snapshot. The history of log entries is copied too, so that earlier states can still be
+shown.
 
 So a restore never makes a voter of an old cluster, and its result is like that of `swoosh init`.
 """
@@ -105,7 +106,7 @@ def _history_beside(store: Path) -> History:
 
 @contextmanager
 def _copied(path: Path, store: Path) -> Iterator[KeyValue]:
-    """Open the copy of what is at ``path``. What is wrong with it is said of the original."""
+    """Open the copy of the store at ``path``. Errors name the original path."""
     try:
         with closing(RocksKeyValue.open(store)) as held:
             yield held
@@ -146,7 +147,7 @@ def _known(committed: int, last: int) -> str:
 
 
 def origin_of(held: KeyValue, chart: Chart, manifest: Manifest) -> Origin:
-    """Check a state, and name it."""
+    """Verify a state, and return the record that identifies it as the origin of the new cluster."""
     found = stored.subject(held, chart)
     _check_chart(found.machine())
     if found.store.divergence is not None:

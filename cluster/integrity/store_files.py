@@ -2,8 +2,8 @@
 
 A node whose store is created by accident has forgotten its votes. So a store is created only on request, in three
 cases: for a new cluster, for a node of a new cluster on its own machine (both `swoosh init`), and in place of a lost
-store (`swoosh serve --rejoin`). In the last case the store is marked, synced, before it is used, and makes no promises
-until the members have accepted it.
+store (`swoosh serve --rejoin`). In the last case the store is marked, synced, before it is used, and does not count for
+a majority until the members have accepted it.
 
 Nothing here is ever deleted or repaired. A store that is replaced is moved aside, so that it can be examined.
 
@@ -81,7 +81,7 @@ def create(settings: Config, genesis: Genesis, chart: Chart, entropy: Entropy, *
 def promise(
     settings: Config, kv: KeyValue, entropy: Entropy, *, index: int = 0, term: int = 0, rejoining: bool = False
 ) -> None:
-    """Give a store a log, a witness and promises of its own. Arguments as for ``Journal.create``."""
+    """Give a store its own log, witness file, and Raft term and vote. Arguments as for ``Journal.create``."""
     with closing(FileWitness.create(settings.witness_path)) as witness:
         Journal.create(
             kv,

@@ -1,4 +1,4 @@
-"""What is examined: a store with its log. Reads only."""
+"""Read-only access to a store and its log, for the integrity checks."""
 
 from __future__ import annotations
 

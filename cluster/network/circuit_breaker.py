@@ -4,7 +4,8 @@ A closed breaker lets every call through. After several failures in a row it ope
 pause it lets one call through, whose result decides whether it closes. The breaker never retries and never sleeps; that
 is up to the callers.
 
-It also keeps the pauses that a system asks for. Such a system is busy and not broken, so this opens no breaker.
+It also tracks the pauses that a system asks for with 429 or `Retry-After`. Such a system is busy and not broken, so the
+breaker stays closed.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ class Breaker:
         return f"it failed {self._failed} times in a row; the next trial is in {wait:.1f} s" if wait > 0 else None
 
     def pause(self) -> str | None:
-        """Why no call may be made now although the system is well, or None."""
+        """The reason to wait if the system has asked for a pause, or None."""
         left = self._busy_until - self._clock.monotonic()
         if left <= 0:
             return None

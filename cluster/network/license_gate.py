@@ -66,8 +66,8 @@ class LicenseGate:
 
     @property
     def _fact(self) -> Known | None:
-        """The newest license. Until a restored cluster has one, that of the earlier cluster counts, though the keys of
-        its nodes are revoked."""
+        """The newest license. A restored cluster uses that of the earlier cluster until it has its own, even though the
+        earlier nodes' keys are revoked."""
         registry = self._machine.registry
         earlier = (registry.facts.get("license", each) for each in self._earlier)
         return registry.fact("license", registry.cluster_id) or next(filter(None, earlier), None)

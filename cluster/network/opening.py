@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 WAITING_MAX = socket.SOMAXCONN
-"""So many connections may wait to be accepted; the system ignores further ones. asyncio's 100 are too few: a load
-balancer opens hundreds at once when a flood begins, and would take a busy node for dead."""
+"""The listen backlog: this many connections may wait to be accepted; the system ignores further ones. asyncio's 100 are
+too few: a load balancer opens hundreds at once when a flood begins, and would take a busy node for dead."""
 
 
 async def open_port(

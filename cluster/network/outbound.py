@@ -38,10 +38,10 @@ from swoosh.client.retry import asked_for
 from swoosh.client.transport import cause, resolver, told_apart
 
 CONNECTIONS_PER_PEER = 128
-"""More than callers that wait at a peer may take, so that there are always some for other messages."""
+"""Connections to one peer. Forwarded requests cannot use them all, so other messages always get one."""
 CONNECTIONS_PER_SYSTEM = 32
-"""As many as the receiver of effects, BUBBLE and SLURP need at once if they share an address: the time-out of a request
-includes its wait for a connection."""
+"""Connections to one outside address. Enough for the effect receiver, BUBBLE and SLURP together, because the time-out
+of a request includes its wait for a connection."""
 IDLE_SECONDS = 30.0
 """Shorter than the peers' own limit for idle connections, so that no connection is reused while the peer closes it."""
 REPLY_BYTES_MAX = 32 << 20
@@ -99,15 +99,15 @@ class PeerHttp:
             ) as reply:
                 return reply.status, await _bounded(reply.content, REPLY_BYTES_MAX)
         except (aiohttp.ClientError, OSError) as error:
-            raise Unreachable(f"{peer} at {_joined(host, port)}: {_plainly(error)}"[:300]) from None
+            raise Unreachable(f"{peer} at {_joined(host, port)}: {_connection_error_text(error)}"[:300]) from None
 
     async def close(self) -> None:
         """End every connection; requests in flight raise Unreachable."""
         await self._session.close()
 
 
-def _plainly(error: Exception) -> str:
-    """Why a member cannot be reached, in the words of the system or of TLS."""
+def _connection_error_text(error: Exception) -> str:
+    """Why a member cannot be reached, as the operating system or TLS reports it."""
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         return getattr(error.certificate_error, "verify_message", str(error))
     if type(error) is aiohttp.ClientConnectorError and error.os_error.errno:
@@ -124,7 +124,7 @@ _PORTS = {"http": 80, "https": 443, "nats": 4222, "tls": 4222}
 
 
 class Blocked(Exception):
-    """Nothing left this node, for the reason given."""
+    """The request was not sent, for the reason given."""
 
 
 class Busy(Blocked):
@@ -161,8 +161,8 @@ class Outside(Protocol):
         """Send a request and wait for the complete answer.
 
         Raises:
-            Blocked: it may not leave.
-            Busy: it did, and the system asked for a pause.
+            Blocked: the rules forbid it, so it was not sent.
+            Busy: it was sent, and the system asked for a pause.
             Unreachable: no complete reply came; the request may or may not have arrived.
         """
         ...
@@ -235,7 +235,7 @@ class OutboundRules:
         return self._breakers[key]
 
     def forget(self, system: str) -> None:
-        """Call a system again at once, however it failed and whatever pause it asked for."""
+        """Reset a system's breakers and pauses, so that the next call is sent at once."""
         self._breakers = {key: breaker for key, breaker in self._breakers.items() if key[0] != system}
 
     def resting(self) -> dict[str, str]:
@@ -364,7 +364,7 @@ class Http:
 
 
 def _session(context: ssl.SSLContext | None, per_host: int) -> aiohttp.ClientSession:
-    """A client with so many connections to one address; 0: any number. No address takes those of another."""
+    """A session with a limit of connections for each address, or none if it is 0. There is no limit in total."""
     return aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
             ssl=context or True,

@@ -1,8 +1,8 @@
-"""What members ask each other beside consensus: a question in msgpack, and the answer, over their own HTTP port.
+"""Requests between members other than those of Raft. They are msgpack over HTTP on the peer port.
 
-A `PeerCall` says where a question goes and what both look like. It stands in the module that asks;
-cluster/http/peer_app.py has the table of those who answer. Members of different versions talk to each other, so a path
-keeps its meaning, and a question or an answer only gets new members that have a default.
+A `PeerCall` defines the path and the types of question and answer. It is declared in the module that sends it; the
+handlers are in cluster/http/peer_app.py. Members of different versions talk to each other, so a path keeps its meaning,
+and a question or an answer only gets new fields that have a default.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Peers(Protocol):
 
 @dataclass(frozen=True)
 class PeerCall(Generic[Q, A]):
-    """One thing that a member may ask another.
+    """One kind of request between members.
 
     Attributes:
         question: reads a question of at most ``question_bytes``. None for a GET: its question is the query of the path.
@@ -49,7 +49,7 @@ class PeerCall(Generic[Q, A]):
 
         Raises:
             Unreachable: there is none. The question may or may not have arrived.
-            Misunderstood: as this class says.
+            Misunderstood: the member refuses the question, or its answer cannot be read.
         """
         if self.question is None:
             return await self._sent(peers, peer, f"{self.path}?{question}" if question else self.path, None)

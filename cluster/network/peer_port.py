@@ -50,7 +50,7 @@ class PeerPort:
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
         self._server = await open_port(
-            lambda: _Doorway(self), host, port, ssl=self._context, ssl_handshake_timeout=HANDSHAKE_SECONDS
+            lambda: _ProtocolSelector(self), host, port, ssl=self._context, ssl_handshake_timeout=HANDSHAKE_SECONDS
         )
 
     @property
@@ -82,7 +82,7 @@ class PeerPort:
         return factory()
 
 
-class _Doorway(asyncio.Protocol):
+class _ProtocolSelector(asyncio.Protocol):
     """Holds a connection between the end of its handshake and the choice of its protocol, within one callback."""
 
     def __init__(self, port: PeerPort) -> None:

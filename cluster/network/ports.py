@@ -30,7 +30,7 @@ def is_taken(address: tuple[str, int]) -> bool:
 
 
 def is_unserved(url: str) -> bool:
-    """Whether a URL names this machine, and nothing listens on its port. Nobody needs to wait for an answer then."""
+    """Whether a URL names this machine, and nothing listens on its port. A client can then fail at once."""
     place = urlsplit(url)
     port = place.port or 0
     return place.hostname in _LOOPBACK and port >= _FIRST_UNPRIVILEGED and not is_taken((place.hostname, port))

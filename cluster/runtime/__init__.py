@@ -1,1 +1,1 @@
-"""What the process uses of the machine: time, randomness, signals and exit codes."""
+"""Access to the operating system: time, randomness, signals and exit codes."""

@@ -1,4 +1,4 @@
-"""Pauses between tries."""
+"""Exponential backoff between attempts."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 
 def stand_still(seconds: float) -> None:
-    """Stop this thread for a while. Never call it in a thread that serves anybody."""
+    """Block this thread. Never call it on an event loop that serves requests."""
     time.sleep(seconds)
 
 
@@ -195,8 +195,8 @@ async def done_by(clock: Clock, deadline: float, future: asyncio.Future[Any]) ->
 
 
 class Bell:
-    """Wakes a task that rests because it has nothing to do. A ring is heard only by a task that rests already, so the
-    task looks for work first."""
+    """Wakes a task that sleeps because it has no work. A call of `ring` is lost unless the task is already in `rest`,
+    so the task must look for work before it rests."""
 
     def __init__(self) -> None:
         self._sleeper: asyncio.Future[None] | None = None

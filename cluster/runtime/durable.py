@@ -11,13 +11,13 @@ from pathlib import Path
 from cluster.runtime import system
 
 DRAFT = ".draft"
-"""Ends the name of a file that is being written."""
+"""The suffix of a file that is still being written."""
 
 
 @contextmanager
 def new_file(path: Path) -> Iterator[Path]:
-    """A draft to write to. After the block it durably takes the place of what is at `path`; after an error nothing is
-    left of it, and after a crash the old or the new file is there, never a partial one. Raises OSError."""
+    """Give a temporary path to write to, which atomically and durably replaces `path` after the block. After an error
+    it is removed. After a crash the old or the new file is there, never a partial one. Raises OSError."""
     draft = path.with_name(path.name + DRAFT)
     try:
         yield draft

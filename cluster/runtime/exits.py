@@ -64,12 +64,12 @@ class Stopped(BaseException):
 
 
 def _end_process(code: ExitCode, reason: str, facts: dict[str, object]) -> None:
-    _say({"event": "fatal", "code": code.name, "exit": int(code), "reason": reason, **facts})
+    _log_last_line({"event": "fatal", "code": code.name, "exit": int(code), "reason": reason, **facts})
     os._exit(code)
 
 
 def _replace_process(reason: str, facts: dict[str, object]) -> None:
-    _say({"event": "restart", "reason": reason, **facts})
+    _log_last_line({"event": "restart", "reason": reason, **facts})
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1, signal.SIGUSR2})  # exec resets their handlers
     try:
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
@@ -81,7 +81,7 @@ def _unchanged(line: Any) -> tuple[Any, tuple[str, ...]]:
     return line, ()
 
 
-def _say(line: dict[str, object]) -> None:
+def _log_last_line(line: dict[str, object]) -> None:
     said, _ = _redact(json.loads(json.dumps(line, default=str)))
     with suppress(OSError, ValueError):  # the reader of the log may be gone
         _write(json.dumps(said) + "\n")

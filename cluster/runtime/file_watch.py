@@ -1,10 +1,10 @@
-"""``FileWatch``: takes up files that were replaced or written while a node runs.
+"""``FileWatch``: reloads files that change while a node runs.
 
-Somebody may write several files one after another, so what cannot be used yet is looked at again. Meanwhile the node
-goes on with what it has, whatever is wrong with the new files.
+Several files may be written one after another, so a reload that fails is tried again. Meanwhile the node keeps the
+content that it loaded last.
 
 A node reads its files before it opens its store, and watches them only afterwards. They may change meanwhile, so the
-first look always reads them.
+first poll always reloads them.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ class FileWatch:
 
     Args:
         files: returns them; a file may be missing.
-        take_up: uses the files, and does nothing if they hold what is in use. Raises an exception whose text says what
+        take_up: reloads the files; does nothing if their content is unchanged. Raises an exception whose text says what
             is wrong with them.
-        what: these files, in two words; the log names them so, once for each reason.
+        what: a short name for the files in the log, which reports each error once.
     """
 
     def __init__(
@@ -40,19 +40,19 @@ class FileWatch:
 
     @property
     def trouble(self) -> str | None:
-        """What is wrong with the changed files, until they are mended or as they were."""
+        """Why the changed files cannot be loaded; None once they are corrected or restored."""
         if not self._reason:
             return None
         return f"its {self._what} is not taken, but the next start will use it: {self._reason}"
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Poll the files until cancelled."""
         while True:
             await self._clock.sleep(LOOK_SECONDS)
             self.look()
 
     def look(self) -> None:
-        """Take up the files if one may have changed."""
+        """Reload the files if one may have changed."""
         try:
             stamps = self._stamps()
             if stamps != self._seen:
@@ -66,6 +66,6 @@ class FileWatch:
             self._seen, self._reason = stamps, ""
 
     def _stamps(self) -> dict[Path, tuple[int, int]]:
-        """What changes in a file when it is replaced or written."""
+        """The metadata by which a replaced or modified file is noticed."""
         found = {path: path.stat() for path in self._files() if path.exists()}
         return {path: (status.st_mtime_ns, status.st_ino) for path, status in found.items()}

@@ -1,6 +1,6 @@
-"""Runs a module as a program that gives way to all others: ``python -m cluster.runtime.idle MODULE ARGUMENTS``.
+"""Runs a module at idle priority: ``python -m cluster.runtime.idle MODULE ARGUMENTS``.
 
-It gives way from the start, since loading the module takes more time than many a program needs for its work.
+The priority is lowered before the module is imported, because imports often take longer than the work itself.
 """
 
 from __future__ import annotations

@@ -42,13 +42,13 @@ def allow_files(least: int) -> bool:
 
 
 def lower_threads(name: str) -> None:
-    """Let the other threads of this process go before those whose name begins with ``name``."""
+    """Lower the priority of this process's threads whose name begins with ``name``."""
     system.set_thread_niceness(name, os.getpriority(os.PRIO_PROCESS, 0) + _LOWER_BY)
 
 
 @contextmanager
 def resting() -> Iterator[None]:
-    """Rest after each few milliseconds of work, wherever the program is, for four times as long as the work took.
+    """Limit the process to a fifth of a core: a timer interrupts it, and it sleeps four times as long as it worked.
 
     A low priority is not enough: a process that has just woken may have to wait until the running one has used up its
     time slice, whatever its priority. A node wakes several times for each change, and its callers would feel that.
@@ -90,7 +90,7 @@ def prefer_short_waits() -> None:
 def stop_signal() -> Awaitable[object]:
     """Catch SIGTERM and SIGINT from now on; the result waits for the first one.
 
-    Call it before the program serves anybody or says that it does: a script may answer with a signal at once.
+    Call it before the program reports that it is ready, since a script may then send a signal at once.
     """
     told = asyncio.Event()
     loop = asyncio.get_running_loop()

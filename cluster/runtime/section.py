@@ -1,4 +1,4 @@
-"""What tables of the configuration file are made of: sections, bounds, and the files that a key may name."""
+"""Building blocks of the configuration file: tables, bounds of values, and keys that name files."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from msgspec import Meta
 
 T = TypeVar("T")
 Live = Annotated[T, Meta(extra={"live": True})]
-"""A key or table that a running node takes up when the file changes. Any other needs a restart."""
+"""A key or table that a running node reloads when the file changes. Any other needs a restart."""
 AtLeastOne = Annotated[int, Meta(ge=1)]
 NotNegative = Annotated[int, Meta(ge=0)]
 SealedFile = Annotated[str, Meta(extra={"sealed": True})]
-"""The name of a sealed file; once opened, what the file holds."""
+"""The name of a sealed file. `Section.opened` replaces it with the file's content."""
 NamedFile = Annotated[str, Meta(extra={"sealed": False})]
-"""The name of a file; once opened, its whole path."""
+"""The name of a file. `Section.opened` replaces it with the full path."""
 
 
 class Section(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A table of the file. The text below a key is its sentence in the manual."""
+    """A table of the file. The docstring of each field describes that key in the manual."""
 
     def faults(self) -> Iterator[str]:
         """What is wrong beyond the type and bounds of a single value. Each text names the key."""
@@ -32,7 +32,8 @@ S = TypeVar("S", bound=Section)
 
 
 def opened(section: S, key: str, folder: Path, secret: Callable[[str, str], str]) -> S:
-    """The table ``key`` with what its fields for files stand for. Names are relative to ``folder``.
+    """A copy of the table ``key`` in which file names are replaced by full paths or decrypted content. Names are
+    relative to ``folder``.
 
     ``secret`` opens a sealed file, and gets the key and the name.
     """

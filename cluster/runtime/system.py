@@ -1,7 +1,7 @@
 """Everything that differs between Linux and macOS. No other module asks which system it runs on.
 
-Each function does its job on both, or says in its docstring what macOS goes without; docs/install.md lists those. The
-way for macOS also runs on Linux, which is how it is tested. psutil and ctypes are imported only where they are used,
+Each function does its job on both, or says in its docstring what is missing on macOS; docs/install.md lists those. The
+code for macOS also runs on Linux, which is how it is tested. psutil and ctypes are imported only where they are used,
 because every command loads this module.
 """
 
@@ -257,10 +257,10 @@ def end_with_parent() -> None:
     if IS_LINUX:
         _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     else:
-        threading.Thread(target=_outlive_no_parent, args=(os.getppid(),), name="parent-watch", daemon=True).start()
+        threading.Thread(target=_exit_when_orphaned, args=(os.getppid(),), name="parent-watch", daemon=True).start()
 
 
-def _outlive_no_parent(parent: int) -> None:
+def _exit_when_orphaned(parent: int) -> None:
     while os.getppid() == parent != 1:  # launchd, which is process 1, adopts orphans
         time.sleep(_PARENT_POLL_SECONDS)
     os.kill(os.getpid(), signal.SIGKILL)

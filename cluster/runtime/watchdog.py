@@ -30,7 +30,7 @@ _WAIT = "read -r leader; read -r nothing; "
 
 @dataclass(frozen=True, slots=True)
 class Watchdog:
-    """A running watchdog. No other one has the same ``mark`` meanwhile."""
+    """A running watchdog. Its ``mark`` is unique among the running ones."""
 
     mark: str
     _pipe: int
@@ -87,7 +87,7 @@ def stopping(folder: Path, held: Sequence[int] = ()) -> Iterator[Watchdog]:
     """If this process dies during the block, the ``ProcessTree`` of the watched child gets SIGTERM, and then SIGKILL.
 
     The child needs the watchdog's mark in the variable ``MARK``. The file descriptors ``held`` stay open until all its
-    processes have ended, so a lock among them is not free before.
+    processes have ended, so a lock on one of them is held until then.
     """
     script = '"$1" -m "$2" "$3" "$$" "$leader" || [ -z "$leader" ] || kill -s KILL -- "-$leader"'
     with _running(script, (sys.executable, __name__, str(folder.absolute())), held) as watchdog:

@@ -49,8 +49,8 @@ def make_authority(cluster_id: str, *, not_before: datetime, not_after: datetime
 
 
 def prolonged(authority: KeyPair, cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
-    """The authority of a cluster with other times. Name and key stay, so either certificate vouches for all that was
-    signed. An authority that `make_authority` did not make is returned as it is.
+    """The authority's certificate with a new period of validity. Name and key stay, so the old and the new one verify
+    the same certificates. An authority that `make_authority` did not make is returned as it is.
     """
     made = _authority(cluster_id, _private(authority), not_before, not_after)
     old, new = (x509.load_pem_x509_certificate(each.certificate) for each in (authority, made))
@@ -150,8 +150,8 @@ def _read(file: Path) -> bytes:
 
 
 def expires_at(certificate: Path) -> int:
-    """When a file of certificates expires, in seconds since 1970: a node's with the first of its chain, an authority's
-    with its last. Raises ValueError if it holds none."""
+    """When a file of certificates expires, in seconds since 1970: a node's file when the first certificate of its chain
+    does, an authority's file when its last one does. Raises ValueError if it holds none."""
     end = _end_of_chain if certificate.name == NODE else not_after
     return int(end(certificate.read_bytes()).timestamp())
 

@@ -1,6 +1,6 @@
 """Who owns a node's files. Operators often run commands as root, while the node runs as a user of its own.
 
-A file that root makes for a node gets the node's user as its owner. If a file is still closed to the process, the
+A file that root makes for a node gets the node's user as its owner. If the process still may not open a file, the
 message names its owner and the command that changes it.
 """
 

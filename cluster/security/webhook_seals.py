@@ -1,4 +1,4 @@
-"""How a forge shows that a webhook comes from it: it knows the secret that was typed into its form.
+"""Verifies that a webhook comes from a forge, by the secret that both share.
 
     Gitea     X-Gitea-Signature      HMAC-SHA256 of the body in hexadecimal digits
     GitHub    X-Hub-Signature-256    the same, after ``sha256=``
@@ -6,7 +6,7 @@
     GitLab    webhook-signature      with a signing token (``whsec_…``): ``v1,`` and, in base64, the HMAC-SHA256 of the
                                      delivery's id, its time and the body (https://www.standardwebhooks.com)
 
-The time is not judged: a delivery that comes again gets its first answer, so nobody gains from repeating one.
+The timestamp is not checked: a repeated delivery gets its first answer, so a replay has no effect.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _SIGNING = "whsec_"
 
 
 class Seal:
-    """Compares what a forge has shown in the headers with what it must show for a body, which is taken in pieces."""
+    """Checks the signature or token in a webhook's headers against its body, which is passed in pieces."""
 
     def __init__(self, forge: str, secret: str, headers: Mapping[str, str]) -> None:
         self._forge, self._secret = forge, secret
@@ -39,7 +39,7 @@ class Seal:
         self._mac.update(piece)
 
     def holds(self) -> bool:
-        """Whether the forge knows the secret, once the whole body was taken."""
+        """Whether the signature or token is valid. Call it after the last piece of the body."""
         if self._signs:
             expected, shown = f"v1,{b64encode(self._mac.digest()).decode()}", self.shown.split()
         else:

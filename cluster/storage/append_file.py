@@ -64,9 +64,9 @@ Lines = FileLines | MemoryLines
 
 def append(path: Path, lines: bytes, bytes_max: int = 0) -> None:
     """As `FileLines.append`, in this thread."""
-    path = path.resolve()  # a link stays, and its target is moved on beside itself
+    path = path.resolve()  # a symbolic link stays, and its target is rotated
     if bytes_max and path.exists() and path.stat().st_size + len(lines) > bytes_max:
-        _move_on(path)
+        _rotate(path)
     with open(os.open(path, os.O_RDWR | os.O_CREAT, 0o640), "r+b", buffering=0) as file:
         end = _end_of_lines(file)
         file.truncate(end)
@@ -82,8 +82,8 @@ def append(path: Path, lines: bytes, bytes_max: int = 0) -> None:
             raise
 
 
-def _move_on(path: Path) -> None:
-    """Keep the whole lines under another name."""
+def _rotate(path: Path) -> None:
+    """Rename the file, keeping only its complete lines."""
     with path.open("r+b") as file:
         file.truncate(_end_of_lines(file))
     path.replace(path.with_name(f"{path.name}.1"))

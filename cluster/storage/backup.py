@@ -116,8 +116,8 @@ def _encode(contents: Contents) -> bytes:
 
 @contextmanager
 def written(path: Path) -> Iterator[gzip.GzipFile]:
-    """A file to write an archive to. After the block it is read again, synced, and gets its name; after an error
-    nothing is left.
+    """A temporary file for an archive. After the block it is verified, synced and renamed; after an error it is
+    removed.
 
     Raises:
         FileExistsError: there is something at ``path``.

@@ -1,10 +1,10 @@
 """Keeps RocksDB from reading one damaged record for ever.
 
-RocksDB writes its log, and the list of its files (MANIFEST), as records in blocks of 32 KiB. Logs that are used again
-have record types of their own. Since version 9.3, RocksDB does not get past such a record in a log that never was used
-before (facebook/rocksdb#13333), so one flipped bit in a type can let a node hang at its start. Stores here never use
-logs again. So each such record is damage, and gets a type that RocksDB knows to be wrong: then it judges the record as
-any other that is damaged.
+RocksDB writes its log, and the list of its files (MANIFEST), as records in blocks of 32 KiB. Recycled log files have
+record types of their own. Since version 9.3, RocksDB does not get past such a record in a log that was not recycled
+(facebook/rocksdb#13333), so one flipped bit in a type can let a node hang at its start. Our stores never recycle logs.
+So each such record is damage, and gets a type that RocksDB knows to be wrong: it then treats the record like any other
+damaged one.
 """
 
 from __future__ import annotations

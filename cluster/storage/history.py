@@ -1,4 +1,4 @@
-"""What was proposed, kept after the Raft log is cut, so that earlier states can be shown.
+"""An archive of log entries that the Raft log no longer has, from which earlier states are computed.
 
 ```text
 history/
@@ -9,11 +9,12 @@ history/
   17033-1760840690654321/   the next part
 ```
 
-Only whole files have these names. An earlier state is the one at the beginning of a part, with the entries after it
-applied. So a new part begins when the last one has grown as large as a state, and old parts can be removed whole.
+A file gets its name only when it is complete. An earlier state is the one at the beginning of a part, with the entries
+after it applied. So a new part begins when the last one has grown as large as a state, and old parts can be removed
+whole.
 
 The files are written by the process that checks snapshots, never by the node itself. A backup has a copy of them, and
-so does the cluster that is restored from it. This module judges nothing.
+so does the cluster that is restored from it. This module does not apply entries.
 """
 
 from __future__ import annotations

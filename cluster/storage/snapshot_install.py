@@ -112,7 +112,7 @@ def current_store(data: Path) -> Path:
 
 
 class DirectoryPlace:
-    """The real place: a node's data directory.
+    """Receives a checkpoint into a node's data directory.
 
     Args:
         check: returns None if the checkpoint in a directory is the state that its manifest describes, else what is
@@ -191,7 +191,7 @@ class DirectoryPlace:
         return None if ready is None else ready.manifest
 
     def is_moved(self) -> bool:
-        """Whether this node's own log and promises are already in the checkpoint, and it has its name as a store."""
+        """Whether this node's own log, term and vote are already in the checkpoint, and it has its name as a store."""
         ready = self._ready()
         return ready is not None and not self._incoming.exists() and (self._data / ready.store).exists()
 
@@ -228,7 +228,7 @@ class DirectoryPlace:
         self.withdraw()
 
     def withdraw(self) -> None:
-        """Drop the ready checkpoint: it is no longer needed. Its mark goes first, so as not to outlive it."""
+        """Remove the ready checkpoint. `install.ready` is removed first, so that it never names missing files."""
         (self._data / READY_NAME).unlink()
         kv.sync_directory(self._data)
         exits.failpoint("install.withdrawn")

@@ -15,8 +15,8 @@ SECTION_ENTRIES = 10_000
 
 
 class Turns(NamedTuple):
-    """The share of one member: ``place`` is its number among the ``members``, from 0. A ``section`` has so many
-    entries."""
+    """Which sections belong to one member. ``place`` is its number among the ``members``, from 0, and ``section`` the
+    number of entries in a section."""
 
     place: int = 0
     members: int = 1

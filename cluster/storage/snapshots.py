@@ -100,10 +100,10 @@ class Snapshots:
         self._store, self._shelf, self._clock = store, shelf, clock
         self._turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
         self._on_contradiction, self._may_write = on_contradiction, may_write
-        self._into_reverb = frozenset(_into_reverb(chart))
+        self._reverb_transitions = frozenset(_reverb_transitions(chart))
         self._kept = shelf.manifests()
         self._first_after, self._apart = first_after, apart
-        self._turn: Handle | None = None
+        self._scheduled: Handle | None = None
         self._due = turns.next_section(self._newest_index)
         self._asked = asyncio.Event()
         self._may_take = asyncio.Event()
@@ -138,11 +138,11 @@ class Snapshots:
     def on_applied(self, applied: Applied) -> None:
         """Note an applied entry. If it makes a snapshot due, ask for it when it is this member's turn."""
         index = applied.position.index
-        turned = any(record.transition_name in self._into_reverb for record, _ in applied.records)
-        if (turned or index >= self._due) and self._turn is None:
-            self._turn = self._clock.call_later(self._until_turn(index), self.request)
+        turned = any(record.transition_name in self._reverb_transitions for record, _ in applied.records)
+        if (turned or index >= self._due) and self._scheduled is None:
+            self._scheduled = self._clock.call_later(self._seconds_until_turn(index), self.request)
 
-    def _until_turn(self, index: int) -> float:
+    def _seconds_until_turn(self, index: int) -> float:
         return self._apart * self._turns.order(index)
 
     def request(self) -> None:
@@ -150,13 +150,14 @@ class Snapshots:
         self._asked.set()
 
     def order(self) -> None:
-        """Ask for a snapshot that somebody waits for. It waits for the minimum interval, but not for a check."""
+        """Ask for a snapshot on behalf of an operator, as for a backup. It waits for the minimum interval, but not for
+        a check."""
         self._asked.set()
         self._may_take.set()
 
     async def run(self, machine: Machine) -> None:
         """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
-        await self._clock.sleep(self._first_after + self._until_turn(machine.position.index))
+        await self._clock.sleep(self._first_after + self._seconds_until_turn(machine.position.index))
         self.order()
         await until_one_ends(self._keep_taking(machine), self._keep_checking())
 
@@ -198,9 +199,9 @@ class Snapshots:
         ``machine`` must be the one that commits to the store.
         """
         self._due = self._turns.next_section(machine.position.index)
-        if self._turn is not None:
-            self._turn.cancel()
-            self._turn = None
+        if self._scheduled is not None:
+            self._scheduled.cancel()
+            self._scheduled = None
         await self._shelf.prepare(self._store.kv)
         while not self._may_write():
             await self._clock.sleep(STALLED_SECONDS)
@@ -228,7 +229,7 @@ class Snapshots:
 
 
 class DirectoryShelf:
-    """The real shelf: one directory per snapshot, named by its index.
+    """Stores snapshots on disk: one directory per snapshot, named by its index.
 
     Other files in the directory are left alone: an operator may have configured a directory that is used for more.
     """
@@ -372,7 +373,7 @@ class MemoryShelf:
 
 
 Shelf = DirectoryShelf | MemoryShelf
-"""Where snapshots are stored."""
+"""Where snapshots are stored: in a directory, or in memory."""
 
 
 def is_ours(path: Path) -> bool:
@@ -418,7 +419,7 @@ def remove_copies(directory: Path, process: int) -> None:
         shutil.rmtree(copy, ignore_errors=True)
 
 
-def _into_reverb(chart: Chart) -> Iterator[str]:
+def _reverb_transitions(chart: Chart) -> Iterator[str]:
     """Transitions that move a project's execution into REVERB."""
     for transition in (row for each in chart.every() for row in each.transitions()):
         entered = {target for source, target in transition.targets.items() if source != target}

@@ -1,9 +1,10 @@
 """The witness: a plain file beside the store that records how far the store has synced.
 
 RocksDB's recovery keeps all records up to the first bad one and does not report the rest. So a flipped bit in the
-middle of the write-ahead log looks like a shorter log with an older vote, and the node would break its promises. To
-detect that, every batch that syncs a promise has a number, which is written here after the sync returns. If a store
-starts with a smaller number than its witness, it has lost promises.
+middle of the write-ahead log looks like a shorter log with an older vote, and the node would forget its promises: the
+votes that it gave and the entries that it acknowledged. To detect that, every batch that syncs a promise has a number,
+which is written here after the sync returns. If a store starts with a smaller number than its witness, it has lost
+promises.
 
 The file has two slots, written in turn, each in its own disk sector. An interrupted write damages only one of them, and
 the other is at most one batch behind. The file is written without a sync and synced only now and then: an old witness

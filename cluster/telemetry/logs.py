@@ -40,7 +40,7 @@ LIST_ITEMS_MAX = 32
 DEPTH_MAX = 4
 HIDDEN = "[HIDDEN]"
 _CHOSEN = ("project", "signer", "idem_key", "window_id")
-"""What callers choose in the line of a transition."""
+"""The fields of a transition's line whose text comes from callers."""
 _SECRET = ("signature", "token", "secret", "password", "private", "authorization", "credential", "votes")
 
 _outputs: list[_Output] = []
@@ -127,7 +127,7 @@ class _Output:
             system.begin_write_back(self.stream)  # else minutes of log go out at once, and delay the store's syncs
 
     def _run(self, queue: SimpleQueue[str | threading.Event], descriptor: int) -> None:
-        """Write past the stream: the interpreter cannot end while a thread waits in one."""
+        """Write to the file descriptor directly: the interpreter cannot exit while a thread is blocked in a stream."""
         while True:
             if queue.empty():
                 stand_still(TOGETHER_SECONDS)
