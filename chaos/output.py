@@ -33,15 +33,12 @@ class Teller:
         print(f"  {text}", file=sys.stderr, flush=True)
 
 
-def markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]], *, text_columns: int = 1) -> list[str]:
-    """The lines of a table. The first columns hold text; the others hold numbers, which are aligned to the right."""
-    widths = [max(3, *map(len, column)) for column in zip(head, *rows, strict=True)]
-    aligned = [str.ljust if number < text_columns else str.rjust for number in range(len(head))]
-    rule = ["---" if align is str.ljust else "--:" for align in aligned]
-    return [
-        f"| {' | '.join(align(cell, width) for align, cell, width in zip(aligned, row, widths, strict=True))} |"
-        for row in (head, rule, *rows)
-    ]
+def markdown_table(head: Sequence[str], alignments: str, body: Sequence[Sequence[str]]) -> list[str]:
+    """The lines of a Markdown table, and an empty one. ``alignments`` has ``<`` or ``>`` for each column."""
+    rows = [head, ["--:" if each == ">" else "---" for each in alignments], *body]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    formats = [f"{alignment}{width}" for alignment, width in zip(alignments, widths, strict=True)]
+    return [*(f"| {' | '.join(map(format, row, formats))} |" for row in rows), ""]
 
 
 def append(kind: str, measured: object) -> None:

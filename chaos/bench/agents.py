@@ -144,10 +144,10 @@ def report(rows: Sequence[Row], comparisons: Sequence[Comparison]) -> list[str]:
         figures = [
             (row.title, *map(_number, (row.measured, row.limit, row.goal)), _verdict(row), row.detail) for row in rows
         ]
-        lines += table(("", "measured", "at least", "goal", "reached", ""), "<>>><<", figures)
+        lines += markdown_table(("", "measured", "at least", "goal", "reached", ""), "<>>><<", figures)
     if comparisons:
         head = ("agents", "tasks an hour", "serial queue", "times", "checks / tasks", "serial", "cores", "serial")
-        lines += table(head, ">" * len(head), [_compared(each) for each in comparisons])
+        lines += markdown_table(head, ">" * len(head), [_compared(each) for each in comparisons])
         lines.append(f"An agent takes {PACE.work_seconds:g} s for a task, and the check {PACE.check_seconds:g} s.")
     return lines
 
@@ -169,11 +169,3 @@ def _compared(found: Comparison) -> tuple[str, ...]:
 
 def _number(value: float) -> str:
     return f"{value:.3g}"
-
-
-def table(head: Sequence[str], alignments: str, body: Sequence[Sequence[str]]) -> list[str]:
-    """The lines of a Markdown table, and an empty one. ``alignments`` has ``<`` or ``>`` for each column."""
-    rows = [head, ["--:" if each == ">" else "---" for each in alignments], *body]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    formats = [f"{alignment}{width}" for alignment, width in zip(alignments, widths, strict=True)]
-    return [*(f"| {' | '.join(map(format, row, formats))} |" for row in rows), ""]

@@ -220,7 +220,7 @@ async def conduct(names: Sequence[str], rounds: int, directory: Path) -> Ending:
     append("floods", {"costs": costs})
     misses = [miss for cost in costs for miss in missed(cost)]
     ending = Ending.VIOLATED if misses else Ending.HELD
-    print("", *table(costs), "", *misses, f"floods: {ending.name}", sep="\n")
+    print("", *table(costs), *misses, f"floods: {ending.name}", sep="\n")
     return ending
 
 
@@ -228,7 +228,7 @@ def table(costs: Sequence[Cost]) -> list[str]:
     """The other callers' median latency under each flood, as docs/benchmarks.md has it."""
     limited = {cost.title: f"{cost.median_ms:,.0f} ms" for cost in costs if cost.limit}
     rows = [[cost.title, f"{cost.median_ms:,.0f} ms", limited.get(cost.title, "-")] for cost in costs if not cost.limit]
-    return markdown_table(["flood", "others' median, default settings", "with a rate limit"], rows)
+    return markdown_table(["flood", "others' median, default settings", "with a rate limit"], "<>>", rows)
 
 
 def missed(cost: Cost) -> Iterator[str]:

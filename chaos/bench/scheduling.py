@@ -14,8 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 
-from chaos.bench.agents import table
-from chaos.output import Ending, append
+from chaos.output import Ending, append, markdown_table
 from chaos.simulation.agents import schedules
 from chaos.simulation.agents.schedules import CONFLICTS, FINISH_SECONDS, TASK_SECONDS
 from chaos.simulation.many import run_all
@@ -121,9 +120,9 @@ def main() -> Ending:
     times, conflicts = list(_times()), list(_conflicts())
     append("scheduling", {"times": times, "conflicts": conflicts})
     rows = [(family, str(agents), f"{now:.1%}", f"{before:.1%}") for family, agents, now, before in times]
-    lines = table(("graphs", "agents", "above the lower bound", "in the order of addition"), "<>>>", rows)
+    lines = markdown_table(("graphs", "agents", "above the lower bound", "in the order of addition"), "<>>>", rows)
     head = ("agents", "tasks", "conflicts with hints", "without", "seconds with hints", "without")
-    lines += table(head, ">" * len(head), [[str(each) for each in row] for row in conflicts])
+    lines += markdown_table(head, ">" * len(head), [[str(each) for each in row] for row in conflicts])
     print(*lines, f"This took {time.monotonic() - began:.0f} s.", sep="\n")
     return Ending.HELD if all(now <= EXCESS_MAX for family, _, now, _ in times if family == "all") else Ending.VIOLATED
 

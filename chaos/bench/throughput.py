@@ -20,7 +20,7 @@ BUSY_CORES = 0.2
 SDK_RATIO_MIN = 0.95
 """The share of the bare requests' rate that the SDK's requests must reach."""
 PATH_PAIRS_SHARE = 0.2
-"""The other paths get fewer pairs, since they have more rows and no limit to be told from 1."""
+"""The other paths get fewer pairs: they have more rows, and need less precision."""
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 
 
@@ -44,15 +44,14 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
     if Part.PATHS in parts:
         paths = await request_paths.paths_against_leader(math.ceil(pairs * PATH_PAIRS_SHARE), directory / Part.PATHS)
     append("bench", {"seconds": seconds, "systems": results and results._asdict(), "headers": headers, "paths": paths})
-    if headers:
-        print("", *summary_table(headers, results), sep="\n")
+    lines = summary_table(headers, results) if headers else []
     if results:
-        print("", *systems_table(results), "", *systems_notes(results), sep="\n")
+        lines += [*systems_table(results), *systems_notes(results), ""]
     if paths:
-        print("", *paths_table(paths), sep="\n")
+        lines += paths_table(paths)
     misses = list(missed(headers))
     ending = Ending.VIOLATED if misses else Ending.HELD
-    print("", *misses, f"bench: {ending.name}", sep="\n")
+    print("", *lines, *misses, f"bench: {ending.name}", sep="\n")
     return ending
 
 
@@ -70,7 +69,9 @@ def summary_table(headers: Mapping[str, Ratio], results: Results | None) -> list
         + [_with_range(results.ratios(title, other) if results else []) for other in (ETCD, RESTATE)]
         for title, ratio in headers.items()
     ]
-    return markdown_table(["rate of the SDK's requests", "÷ bare requests", INTERVAL, "÷ etcd", "÷ Restate"], rows)
+    return markdown_table(
+        ["rate of the SDK's requests", "÷ bare requests", INTERVAL, "÷ etcd", "÷ Restate"], "<>>>>", rows
+    )
 
 
 def systems_table(results: Results) -> list[str]:
@@ -82,7 +83,7 @@ def systems_table(results: Results) -> list[str]:
             is_ours = name == SWOOSH
             rows.append([title * is_ours, name, *values, "" if is_ours else _with_range(results.ratios(title, name))])
     head = ["", "", "a second", "median ms", "99 % ms", "CPU µs each", "SWOOSH ÷ this"]
-    return markdown_table(head, rows, text_columns=2)
+    return markdown_table(head, "<<>>>>>", rows)
 
 
 def systems_notes(results: Results) -> Iterator[str]:
@@ -97,7 +98,7 @@ def systems_notes(results: Results) -> Iterator[str]:
 def paths_table(paths: Mapping[str, Ratio]) -> list[str]:
     """The rate on each path, and its ratio to that of the SDK's requests to the leader."""
     rows = [[title, _number(ratio.rate), f"{ratio.median:.2f}", ratio.interval] for title, ratio in paths.items()]
-    return markdown_table(["path and workload", "a second", "÷ SDK to the leader", INTERVAL], rows)
+    return markdown_table(["path and workload", "a second", "÷ SDK to the leader", INTERVAL], "<>>>", rows)
 
 
 def _with_range(ratios: Sequence[float]) -> str:

@@ -256,7 +256,7 @@ def test_the_time_of_child_processes_is_charged_as_background() -> None:
 
 
 def cells(lines):
-    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:]]
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines[2:-1]]
 
 
 def test_the_tables_have_swoosh_s_rate_divided_by_that_of_each_other_system():
@@ -269,7 +269,7 @@ def test_the_tables_have_swoosh_s_rate_divided_by_that_of_each_other_system():
         ["", "Restate", "0.0", "-", "-", "-", "-"],
         ["", "etcd", "1,000", "2.0", "8.0", "500", "0.50 (0.40 to 0.90)"],
     ]
-    assert len({len(line) for line in lines}) == 1
+    assert len({len(line) for line in lines[:-1]}) == 1
     assert "30.0 (etcd) ms" in next(throughput.systems_notes(results))
     headers = {"reads": ratios.Ratio(500.0, 0.97, 0.94, 0.99, 150)}
     assert cells(throughput.summary_table(headers, results)) == [
