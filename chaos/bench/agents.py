@@ -18,7 +18,7 @@ import msgspec
 from chaos.bench import agents_measurements as measure
 from chaos.bench.agents_measurements import Costs, Pace, Throughput
 from chaos.bench.agents_project import BATCHED, SERIAL
-from chaos.output import Ending, Teller, append
+from chaos.output import Ending, Teller, append, markdown_table
 
 ROUNDS = 3
 POOLS = (5, 20, 100)
