@@ -1008,8 +1008,41 @@ cluster:
       by: [admin]
       guards: [identity_known, admin_remains]
       inputs: IdentityName
-      effect: revoke_identity
-      why: A key loses every right at this log position; its facts, claims and votes count in no later decision.
+      effect: revoke_identity_v2
+      why: A key loses every right at this log position, as do an invited key's agents; their facts, claims and votes count in no later decision.
+    INVITATION_ISSUED:
+      region: identities
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      guards: [key_new, name_free]
+      inputs: Invitation
+      unseen: true
+      logged: [name, roles, project]
+      effect: issue_invitation
+      why: An admin lets whoever has the invitation register one key, with these roles in one project.
+    INVITATION_ACCEPTED:
+      region: identities
+      from: [OPEN]
+      to: OPEN
+      by: [invitation]
+      guards: [invitation_open, key_new]
+      inputs: InvitedKey
+      unseen: true
+      logged: [principal]
+      effect: accept_invitation
+      why: Whoever was invited registers a key of their own, and the invitation is used up.
+    AGENT_REGISTERED:
+      region: identities
+      from: [OPEN]
+      to: OPEN
+      by: [registrar]
+      guards: [agent_fits, key_new]
+      inputs: AgentKey
+      unseen: true
+      logged: [name]
+      effect: register_agent
+      why: An invited key lets one of its agents sign in its project.
     FLAG_SET:
       region: flags
       from: [OPEN]

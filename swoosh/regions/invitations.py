@@ -1,0 +1,167 @@
+"""Invitations in ``@cluster``: how a colleague or another machine gets a key of its own, and keys for its agents.
+
+An invitation is a key pair that an admin registers and hands over. It can sign one step, once: the one that registers
+the key of whoever joins. swoosh/delegation.py says which name, roles and projects each key gets.
+
+A key that is registered here has ``registered_by``, and is revoked together with that key. It is never an admin.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Annotated, Any
+
+from msgspec import Meta
+from msgspec.structs import replace
+
+from swoosh import delegation, limits, principal, proposal
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.errors import Malformed
+from swoosh.hlc import duration_text
+from swoosh.inputs import Inputs, Principal, Word, check_distinct, check_names
+from swoosh.merkle import MerkleMap
+from swoosh.state import Identity
+
+_ASK_AGAIN = "ask for a new one"
+
+
+@inputs
+class Invitation(Inputs, frozen=True):
+    """The invitation's public key, the name and roles of whoever joins, and for how long it can be used."""
+
+    principal: Principal
+    name: Annotated[str, Meta(max_length=limits.INVITED_NAME_CHARS_MAX)]
+    roles: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.IDENTITY_ROLES_MAX)]
+    project: str
+    valid_ms: Annotated[int, Meta(ge=1, le=limits.INVITATION_MS_MAX)]
+
+    def __post_init__(self) -> None:
+        check_names("name", self.name)
+        check_distinct("roles", self.roles)
+        if not all(role in delegation.GRANTABLE for role in self.roles):
+            raise ValueError(f"roles: an invitation can only give {', '.join(delegation.GRANTABLE)}")
+        try:
+            if proposal.project_id(self.project) == proposal.CLUSTER:
+                raise ValueError(f"project: an invitation is for one project, and {proposal.CLUSTER} is none")
+        except Malformed as error:
+            raise ValueError(error.reason) from None
+
+
+@inputs
+class InvitedKey(Inputs, frozen=True):
+    """The public key of whoever joins."""
+
+    principal: Principal
+
+
+@inputs
+class AgentKey(Inputs, frozen=True):
+    """An agent's public key, and its name, to which that of the signer is appended."""
+
+    principal: Principal
+    name: Word
+
+    def __post_init__(self) -> None:
+        check_names("name", self.name)
+
+
+@guard
+def key_new(c: Context) -> Verdict:
+    """Reads the identities; refuses a malformed key, one that was ever registered, and any key in a full registry."""
+    entries = _entries(c)
+    if principal.key_of(c.inputs.principal) is None:
+        return refused(f"{c.inputs.principal!r} is not a public key; write it as {principal.CANONICAL}<64 hex digits>")
+    if held := entries.get(principal.normalise(c.inputs.principal)):
+        return refused(f"this key was registered before, as {held.name}; use a new key")
+    if len(entries) >= limits.IDENTITIES_MAX:
+        return refused(f"{len(entries)} identities are registered, which is the limit")
+    return passed("the key is new")
+
+
+@guard
+def name_free(c: Context) -> Verdict:
+    """Reads the identities; refuses a name that a key has, unless that key is revoked or an invitation."""
+    name = c.inputs.name
+    if any(held.name == name and not held.revoked and not held.expires_ms for _, held in _entries(c).entries()):
+        return refused(f"{name} has a key already; choose another name, such as {name}-2, or revoke that key first")
+    return passed(f"no key is named {name}")
+
+
+@guard
+def invitation_open(c: Context) -> Verdict:
+    """Reads the signer's identity and the stamp; refuses an invitation that was used or has expired."""
+    held = _entries(c).get(c.signer)
+    if held is None or not held.expires_ms:
+        return refused(f"{c.signer} is no invitation")
+    if held.used_by:
+        return refused(f"the invitation for {held.name} has been used already, and works only once; {_ASK_AGAIN}")
+    if held.expires_ms <= c.now_ms:
+        ago = duration_text(c.now_ms - held.expires_ms)
+        return refused(f"the invitation for {held.name} expired {ago} ago; {_ASK_AGAIN}")
+    return passed(f"the invitation for {held.name} is open")
+
+
+@guard
+def agent_fits(c: Context) -> Verdict:
+    """Reads the identities; refuses too long a name, and a signer that has registered as many agents as it may."""
+    held = _entries(c).get(c.signer)
+    if held is None or not held.registered_by:
+        return refused(f"{c.signer} did not join by an invitation")
+    if len(delegation.agent_of(held, c.inputs.name).name) > limits.NAME_CHARS_MAX:
+        return refused(f"with -{held.name}, the name has more than {limits.NAME_CHARS_MAX} characters; shorten it")
+    count = sum(1 for _ in _registered_by(_entries(c), c.signer))
+    if count >= limits.INVITED_AGENTS_MAX:
+        return refused(f"{held.name} has registered {count} agents, which is the limit; use one of their names again")
+    return passed(f"{held.name} has registered {count} agents")
+
+
+@effect
+def issue_invitation(c: Context) -> Mapping[str, Any]:
+    """Register the invitation, and revoke unused ones for the same name."""
+    sent = c.inputs
+    new = replace(delegation.invitation(sent.name, sent.roles, sent.project), expires_ms=c.now_ms + sent.valid_ms)
+    replaced = {
+        key: replace(held, revoked=True)
+        for key, held in _entries(c).entries()
+        if held.name == sent.name and held.expires_ms and not held.used_by and not held.revoked
+    }
+    return _with(c, {**replaced, principal.normalise(sent.principal): new})
+
+
+@effect
+def accept_invitation(c: Context) -> Mapping[str, Any]:
+    """Register the key with what the invitation gives, and mark the invitation as used."""
+    held, key = _entries(c)[c.signer], principal.normalise(c.inputs.principal)
+    joined = replace(delegation.invited_by(held), registered_by=c.signer)
+    return _with(c, {c.signer: replace(held, used_by=key), key: joined})
+
+
+@effect
+def register_agent(c: Context) -> Mapping[str, Any]:
+    """Register the key as an agent of the signer, in the signer's project."""
+    agent = delegation.agent_of(_entries(c)[c.signer], c.inputs.name)
+    return _with(c, {principal.normalise(c.inputs.principal): replace(agent, registered_by=c.signer)})
+
+
+@effect
+def revoke_identity_v2(c: Context) -> Mapping[str, Any]:
+    """Mark the key as revoked, and those that it has registered as an invitation or an invited key. All stay in the
+    registry, so that their earlier signatures can still be attributed."""
+    entries, keys = _entries(c), [principal.normalise(c.inputs.principal)]
+    for key in keys:  # the list grows while it is walked
+        if key == keys[0] or delegation.REGISTRAR in entries[key].roles:
+            keys += _registered_by(entries, key)
+    return _with(c, {key: replace(entries[key], revoked=True) for key in keys})
+
+
+def _registered_by(entries: MerkleMap[Identity], key: str) -> Iterator[str]:
+    return (other for other, held in entries.entries() if held.registered_by == key)
+
+
+def _entries(c: Context) -> MerkleMap[Identity]:
+    return c.registry.cluster.identities.entries
+
+
+def _with(c: Context, changed: Mapping[str, Identity]) -> Mapping[str, Any]:
+    held = c.registry.cluster.identities
+    return {"identities": replace(held, entries=held.entries.update(changed.items()))}
