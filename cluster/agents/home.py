@@ -5,6 +5,8 @@ It lies in the repository's own git folder, so every worktree finds it, no file 
 
     .git/swoosh/cluster.toml    endpoints, project, key: what commands need that run inside the repository
     .git/swoosh/key.pem         the person's key
+    .git/swoosh/token           that key's read token, if the nodes ask for one
+    .git/swoosh/keys/*.pem      the key that was made for each invitation, and the person's earlier keys
     .git/swoosh/admins          the public keys of the admins of a cluster that was joined, which `swoosh audit` trusts
     .git/swoosh/agents/*.pem    one key per agent, made when it first comes
     .git/swoosh/cluster/        the nodes, if `swoosh up` runs them
@@ -30,11 +32,11 @@ import msgspec
 from cluster.agents.git.command import GitError, git
 from cluster.agents.interfaces import Identity
 from cluster.agents.names import is_held, word_of
-from cluster.agents.receipts.registry import register
+from cluster.agents.receipts.registry import read_identities, register, with_certificate
 from cluster.runtime.durable import new_file
 from cluster.security.secret_files import write_private
-from swoosh import state, text
-from swoosh.client import Accepted, Board, Client, Key, Policy, Refused, Unavailable
+from swoosh import delegation, state, text
+from swoosh.client import Accepted, Client, Key, Policy, Refused, Unavailable
 from swoosh.hashing import digest_hex
 from swoosh.outcome import Code
 
@@ -152,11 +154,29 @@ class Home(NamedTuple):
             raise FileNotFoundError(f"{self.top} belongs to no cluster yet; run `swoosh up` there first")
         return Membership.read(self.file)
 
-    def join(self, membership: Membership, key: Key) -> None:
-        """Record the cluster and the person's key, in place of earlier ones."""
-        self.folder.mkdir(mode=0o700, exist_ok=True)
+    def join(self, membership: Membership, key: Key, token: str | None = None) -> None:
+        """Record the cluster, the person's key and that key's own read ``token``, in place of earlier ones."""
         _write(self.folder / "key.pem", key.pem())  # the person may have no other copy
+        if token is not None:
+            _write(self.folder / _TOKEN_FILE, token.encode())
+            membership = msgspec.structs.replace(membership, token_file=_TOKEN_FILE)
         _write(self.file, msgspec.structs.replace(membership, key="key.pem").toml())
+
+    def key_for_invitation(self, invitation: str) -> Key:
+        """The key with which this repository joins by the invitation with this principal. It is made only once."""
+        return _stored_key(self._kept_key(invitation))
+
+    def retire_keys(self, *, but: Key) -> None:
+        """Prepare for another key of the person: keep a copy of the present one, and delete those of its agents, which
+        are revoked together with it."""
+        present = self.folder / "key.pem"
+        if present.exists() and (key := Key.load(present)).principal != but.principal:
+            _write(self._kept_key(key.principal), key.pem())
+            for path in (self.folder / "agents").glob("*.pem"):
+                path.unlink()
+
+    def _kept_key(self, principal: str) -> Path:
+        return self.folder / "keys" / f"{principal[-16:]}.pem"
 
     def trust(self, admins: Iterable[str]) -> None:
         """Record the public keys of the cluster's admins, in place of earlier ones."""
@@ -221,25 +241,26 @@ class Home(NamedTuple):
 
     async def agent_key(self, name: str, client: Client, project: str) -> tuple[Key, str]:
         """The key of an agent of this machine, and the name under which the cluster knows it. A new agent gets a key,
-        and ``client``, which signs as an admin, registers it for the project. If an agent elsewhere has the same name,
-        the name of this machine is appended.
+        and ``client`` registers it for the project. An invited key appends its own name. An admin appends that of this
+        machine if an agent elsewhere has the same name.
 
         Raises:
             PermissionError: the cluster did not register it; the text says why.
             Unavailable: no node answered in time.
         """
-        path = self.key_file(name)
-        path.parent.mkdir(mode=0o700, exist_ok=True)
-        if not path.exists() or not path.stat().st_size:  # older versions left it empty when they were killed
-            _write(path, Key.generate().pem())
-        key = Key.load(path)
-        known = await Board(client, project).names()
+        key, known = _stored_key(self.key_file(name)), await read_identities(client)
         if key.principal in known:
-            return key, known[key.principal]
-        if name in known.values():
-            name = f"{name}-{word_of(platform.node())}"
+            return key, known[key.principal].name
         propose = partial(client.propose, idem_key=f"agent:{key.principal[-64:]}", on_stale="resubmit")
-        outcome = await register(client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose)
+        person = known.get(client.principal)
+        if person is not None and delegation.REGISTRAR in person.roles:
+            agent = delegation.agent_of(person, name)
+            step = partial(propose, "AGENT_REGISTERED", inputs={"principal": key.principal, "name": name})
+            name, outcome = agent.name, await with_certificate(client, key.principal, agent, step)
+        else:
+            if any(each.name == name for each in known.values()):
+                name = f"{name}-{word_of(platform.node())}"
+            outcome = await register(client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose)
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:
             add = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
             raise PermissionError(f"the agent {name} is not registered: {outcome}. An admin lets it in: {add}")
@@ -248,8 +269,16 @@ class Home(NamedTuple):
         return key, name
 
 
+def _stored_key(path: Path) -> Key:
+    """The key in a file, which is made if there is none."""
+    if not path.exists() or not path.stat().st_size:  # older versions left it empty when they were killed
+        _write(path, Key.generate().pem())
+    return Key.load(path)
+
+
 def _write(path: Path, data: bytes) -> None:
     """Replace a file that only its owner may read. It is on the disk when this returns: the cluster knows the key."""
+    path.parent.mkdir(mode=0o700, exist_ok=True)
     with new_file(path) as draft:
         draft.unlink(missing_ok=True)
         write_private(draft, data)

@@ -37,6 +37,8 @@ _GROUPS = {
         "target": "target",
         "agent": "agent",
         "mcp": "mcp",
+        "invite": "invite",
+        "join": "join",
         "helper": "helper",
         "doctor": "doctor",
         "clean": "clean",

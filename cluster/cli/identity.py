@@ -6,12 +6,14 @@ Both changes go through the log, so they take effect at the same position on eve
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
 import click
+import msgspec
 
-from cluster.agents.receipts.registry import Registry, register
+from cluster.agents.receipts.registry import Registry, read_identities, register
 from cluster.agents.receipts.trust import RECEIPT_ROLES
 from cluster.cli.inspect import survey
 from cluster.cli.propose import Step, report, signs
@@ -28,7 +30,10 @@ from cluster.cli.shared import (
     submit,
     yes_option,
 )
+from cluster.runtime.clock import SystemClock
+from swoosh import delegation
 from swoosh.client import Accepted, Client, Key, Outcome
+from swoosh.hlc import duration_text
 from swoosh.principal import key_of, normalise
 from swoosh.proposal import CLUSTER
 from swoosh.state import Identity
@@ -36,7 +41,7 @@ from swoosh.state import Identity
 
 @click.group()
 def identity() -> None:
-    """List, add, certify and revoke identities."""
+    """List, add, certify and revoke identities, invitations among them."""
 
 
 @identity.command(
@@ -82,6 +87,7 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
         for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
         if not each.revoked
         and "node" not in each.roles
+        and not _is_delegated(each, registry.identities)
         and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
         and key.principal not in (principal, *registry.certificates(principal))
     }
@@ -99,6 +105,12 @@ def certify(connection: Connection, yes: bool, key: Key) -> None:
         state_hash = outcome.state_post_hash
     rows = [(each.name, ", ".join(each.roles), principal) for principal, each in due.items()]
     connection.show(due, ("NAME", "ROLES", "PRINCIPAL"), rows, f"Certified now: {len(due)}. No other key needs it.")
+
+
+def _is_delegated(identity: Identity, identities: Mapping[str, Identity]) -> bool:
+    """Whether an invitation or an invited key vouches for it. If it were registered again, it would outlive them."""
+    issuer = identities.get(identity.registered_by or "")
+    return issuer is not None and delegation.may_register(issuer, identity)
 
 
 async def _certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
@@ -120,21 +132,21 @@ def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:
 @yes_option
 def revoke(connection: Connection, principal: str, yes: bool) -> Step:
     """Remove every right of PRINCIPAL, a public key or the name of one identity. Its claims, votes and facts no longer
-    count.
+    count. The agents of an invited key are revoked with it. An invitation is revoked by its name too.
     """
     who, principal = principal, normalise(principal)
     if key_of(principal) is None:
-        principal = _principal_of(principal, connection.ask(identities))
+        principal = _principal_of(principal, connection.ask(read_identities))
         who = f"{who} ({principal})"
     if not yes:
         click.confirm(f"Revoke {who} for good?", abort=True, err=True)
     return Step("IDENTITY_REVOKED", {"principal": principal})
 
 
-def _principal_of(name: str, entries: dict[str, Any]) -> str:
+def _principal_of(name: str, entries: Mapping[str, Identity]) -> str:
     """The key of the only identity with this name, or with the end of a key that `swoosh log` shows. Revoked identities
-    do not count."""
-    named = {principal: each["Name"] for principal, each in entries.items() if not each["Revoked"]}
+    and used invitations do not count."""
+    named = {principal: each.name for principal, each in entries.items() if not each.revoked and not each.used_by}
     found = [principal for principal, each in named.items() if each == name]
     found = found or [principal for principal in named if signer_end(principal) == name]
     if len(found) != 1:
@@ -148,11 +160,13 @@ def _principal_of(name: str, entries: dict[str, Any]) -> str:
 @identity.command(name="list", epilog="Example: swoosh identity list --output json")
 @connected
 def list_(connection: Connection) -> None:
-    """List identities with their roles."""
-    entries = connection.ask(identities)
+    """List identities with their roles, and invitations that were not used."""
+    entries, now_ms = connection.ask(identities), SystemClock().wall_us() // 1000
+    known = msgspec.convert(entries, dict[str, Identity])
     rows = [
-        (each["Name"], ", ".join(each["Roles"]), ", ".join(each["Projects"]) or "every project", _mark(each), principal)
-        for principal, each in sorted(entries.items(), key=lambda entry: entry[1]["Name"])
+        (each.name, _roles_text(each, now_ms), _projects_text(each), "yes" if each.revoked else None, principal)
+        for principal, each in sorted(known.items(), key=lambda entry: entry[1].name)
+        if not each.used_by
     ]
     connection.show(entries, ("NAME", "ROLES", "PROJECTS", "REVOKED", "PRINCIPAL"), rows)
 
@@ -222,5 +236,15 @@ async def identities(client: Client) -> dict[str, Any]:
     return found
 
 
-def _mark(entry: dict[str, Any]) -> str | None:
-    return "yes" if entry["Revoked"] else None
+def _roles_text(identity: Identity, now_ms: int) -> str:
+    if not identity.expires_ms:
+        return ", ".join(identity.roles)
+    left_ms = identity.expires_ms - now_ms
+    state = "" if identity.revoked else f" ({duration_text(left_ms)} left)" if left_ms > 0 else " (expired)"
+    return f"invitation for {', '.join(delegation.invited_by(identity).roles)}{state}"
+
+
+def _projects_text(identity: Identity) -> str:
+    """Invitations and invited keys have ``@cluster`` only to register keys there, so it is left out."""
+    is_invited = identity.expires_ms or identity.registered_by
+    return ", ".join(each for each in identity.projects if each != CLUSTER or not is_invited) or "every project"

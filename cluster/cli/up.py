@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -34,6 +35,13 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
     if not value.isdecimal() or len(value) > 9:
         raise click.BadParameter(f"expected a number such as 10, or any, and not {value}")
     return int(value)
+
+
+def _ip_address(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
+    try:
+        return value and str(ip_address(value))
+    except ValueError:
+        raise click.BadParameter(f"expected an IP address without a port, such as 10.0.0.7, and not {value}") from None
 
 
 @click.command(epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude")
@@ -130,6 +138,12 @@ def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | 
     help="Let the nodes answer to this name too, such as that of a tunnel. May be repeated. Default: only localhost "
     "and IP addresses.",
 )
+@click.option(
+    "--listen",
+    metavar="ADDRESS",
+    callback=_ip_address,
+    help="Let invited machines reach the nodes at this IP address: docs/teams.md. It is remembered; '' for none.",
+)
 @click.option("--join", metavar="URL", help="Use the cluster there instead of running one; several URLs with commas.")
 @key_option(
     "With --join: a key with the roles operator and admin, for councils also proposer:*", required=False, known=False
@@ -166,6 +180,7 @@ def up(
     port: int | None,
     page_port: int | None,
     hosts: tuple[str, ...],
+    listen: str | None,
     join: str | None,
     key: Key | None,
     token_file: Path | None,
@@ -197,13 +212,14 @@ def up(
         raise click.UsageError(f"--cache takes a folder inside the repository, such as .cache, and not {outside[0]}")
     if join and (nodes or port):
         raise click.UsageError("--join uses nodes that run elsewhere: leave out --nodes and --port")
-    if join and hosts:
-        raise click.UsageError("--allow-host belongs to the `swoosh up` that runs the nodes: leave it out with --join")
+    if join and (hosts or listen):
+        option = "--allow-host" if hosts else "--listen"
+        raise click.UsageError(f"{option} belongs to the `swoosh up` that runs the nodes: leave it out with --join")
     if wrong := [name for name in hosts if not is_host_name(name)]:
         raise click.UsageError(f"--allow-host takes a name without a port, such as pat.example.org, and not {wrong[0]}")
     if join and key is None:
         raise click.UsageError("--join needs --key: a key that the cluster knows as operator and admin")
-    cluster: OwnCluster | Join = OwnCluster(int(nodes) if nodes else None, port, hosts)
+    cluster: OwnCluster | Join = OwnCluster(int(nodes) if nodes else None, port, hosts, listen)
     try:
         if join and key:
             cluster = Join(tuple(map(address, join.replace(",", " ").split())), key, token_file, project)

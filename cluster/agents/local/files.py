@@ -27,6 +27,11 @@ def no_check_file(home: Home) -> Path:
     return home.folder / "no-check"
 
 
+def listen_file(home: Home) -> Path:
+    """The address of ``--listen``, while the repository's own nodes listen for other machines."""
+    return home.folder / "listen"
+
+
 def plans_file(home: Home) -> Path:
     """The plans as they were when the board last followed them."""
     return home.folder / "plans.json"

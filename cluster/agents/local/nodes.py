@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from cluster.agents.local.sharing import Address, local_endpoint, node_variables
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.exits import ExitCode
@@ -29,16 +30,27 @@ class LocalNodes:
     """Runs the nodes of the cluster in ``folder``, and restarts any that ends by itself.
 
     A node that ends on a full disk is started again only when there is room, however long that takes. The nodes answer
-    only to localhost, IP addresses and the names in ``hosts``.
+    only to localhost, IP addresses and the names in ``hosts``. With ``listen``, they serve callers at that address in
+    place of their own, and every read needs a token.
     """
 
-    def __init__(self, folder: Path, clock: Clock, say: Callable[[str], None], hosts: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        clock: Clock,
+        say: Callable[[str], None],
+        hosts: Sequence[str] = (),
+        listen: Address | None = None,
+    ) -> None:
         self._folder, self._clock, self._say = folder, clock, say
-        self._variables = {"SWOOSH_HTTP_HOSTS": ",".join(["localhost", *hosts])}
         document = json.loads((folder / "cluster.json").read_text())
         self.cluster_id: str = document["cluster_id"]
         nodes = document["nodes"]
-        self.endpoints: tuple[str, ...] = tuple(node["http"] for node in nodes)
+        self.endpoints: tuple[str, ...] = tuple(local_endpoint(node["http"], listen) for node in nodes)
+        self._variables = {
+            node["id"]: {"SWOOSH_HTTP_HOSTS": ",".join(["localhost", *hosts]), **node_variables(node["http"], listen)}
+            for node in nodes
+        }
         self.names: tuple[str, ...] = tuple(node["id"] for node in nodes)
         self.ports = [int(node[way].rpartition(":")[2]) for node in nodes for way in ("http", "peer")]
         self._configs: dict[str, Path] = {node["id"]: folder / node["config"] for node in nodes}
@@ -81,7 +93,7 @@ class LocalNodes:
             return await asyncio.create_subprocess_exec(
                 *(sys.executable, "-m", "cluster", "serve", "--config", str(self._configs[node])),
                 stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
-                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES, env=os.environ | self._variables,
+                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES, env=os.environ | self._variables[node],
             )  # fmt: skip
 
     async def _stop(self, process: asyncio.subprocess.Process) -> None:

@@ -28,7 +28,9 @@ from cluster.agents.local.monitor import Display, Log, Monitor
 from cluster.agents.local.nodes import LocalNodes, NodeFailed
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import load, report_on
+from cluster.agents.local.rights import Rights, rights_of
 from cluster.agents.local.server import Server
+from cluster.agents.local.sharing import share_branches
 from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import TriedRules, first_commit, missing_commit, try_rules
 from cluster.agents.merging.merger import Merger
@@ -113,6 +115,8 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
             await join(home, own)
             own = OwnCluster()
         nodes = own_nodes(home, own, server, clock, log.say)
+        if own.listen:
+            home = await share_branches(home, log.say)
         stopped = asyncio.ensure_future(stop_signal())
         running = [stopped]
         if nodes:
@@ -157,6 +161,7 @@ class _Run:
     notifier: Notifier
     plans: PlanSync
     merger_has_spoken: bool = False
+    rights: Rights = Rights.COLLEAGUE
 
     @property
     def board(self) -> Board:
@@ -166,10 +171,14 @@ class _Run:
         """Make the project, store its rules and tasks, and tell the user what comes next. The report repeats
         ``warnings``, and those of the trial run."""
         home, board, say = self.home, self.board, self.log.say
-        options, agents = self.request.rules, self.request.agents
         if nodes:
             await project.activate_chart(self.client, self.server, nodes.names)
-        await project.create_project(self.client, home, board.project)
+        self.rights = await rights_of(self.client, board.project)
+        if self.rights.may_merge:
+            await project.create_project(self.client, home, board.project)
+        else:
+            await self._keep_to_agents()
+        options, agents = self.request.rules, self.request.agents
         stored = (await board.read()).rules
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
         if tried.rules.base != stored.base:
@@ -184,7 +193,8 @@ class _Run:
             await project.store_follow_ups(board, stored, self.request.follow_ups)
         if options.check == "":
             no_check_file(home).touch()
-        await project.accept_approved(self.client, board, say)  # before the merger starts, so that they share a batch
+        if self.rights.may_merge:  # before the merger starts, so that they share a batch
+            await project.accept_approved(self.client, board, say)
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := self.request.goal:
             say(standing(goal.id, await add_goal(board, goal)))
@@ -205,6 +215,17 @@ class _Run:
             warnings=(*warnings, *tried.warnings),
         )
 
+    async def _keep_to_agents(self) -> None:
+        """Take from the request all that a key may not do if it may only run agents, and say so."""
+        asked = self.request
+        self.request = replace(
+            asked, plans=(), rules=RuleOptions(), task_budget=None, day_budget=None, follow_ups=UNSET, goal=None
+        )
+        self.plans = await PlanSync.read(self.home, (), None, self.clock)
+        self.log.say("This machine may only run agents. Another one merges their work.")
+        if self.request != asked:
+            self.log.say("So the options for tasks, rules and budgets are ignored; those of the board count.")
+
     async def work(
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
     ) -> RunRecord:
@@ -215,7 +236,7 @@ class _Run:
         self.page.why_left_out = merger.why_left_out
         self.page.plan_notices = lambda: self.plans.notices
         parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
-        if not self.request.plan_only:
+        if self.rights.may_merge and not self.request.plan_only:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._explain),
                 merger.run(),
@@ -261,7 +282,7 @@ class _Run:
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await first_commit(Workspaces(self.home, self.clock, self.sandbox), rules)
             teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))
-        elif await missing_commit(self.home, rules):
+        elif self.rights.may_merge and await missing_commit(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
             while not self.merger_has_spoken and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)

@@ -36,7 +36,7 @@ class _Part(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 class Certificate(_Part, frozen=True):
-    """An admin's signature on a key's name, roles and projects: ``swoosh.statements.identity``."""
+    """The issuer's signature on a key's name, roles and projects: ``swoosh.statements.identity``."""
 
     issuer: Index
     signature: bytes

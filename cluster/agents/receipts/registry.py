@@ -1,8 +1,8 @@
-"""The cluster's identities, and the certificates by which admins vouch for them in receipts.
+"""The cluster's identities, and the certificates that vouch for them in receipts.
 
-A certificate is an admin's signature on a key's name, roles and projects. It is sent as evidence with IDENTITY_ADDED,
-and read back from the WAL of ``@cluster``. The WAL is never pruned and survives a restore, and nodes of every release
-keep evidence. The proposal's own signature would not do: the WAL lacks it.
+A certificate is a signature on a key's name, roles and projects, by whoever registers the key. It is sent as evidence
+with that step, and read back from the WAL of ``@cluster``. The WAL is never pruned and survives a restore, and nodes of
+every release keep evidence. The proposal's own signature would not do: the WAL lacks it.
 """
 
 from __future__ import annotations
@@ -26,26 +26,46 @@ _CERTIFICATE = re.compile(_ADDRESS.format(newest="[^/]+", key="([0-9a-f]{64})", 
 
 
 async def register(client: Client, key: str, identity: Identity, propose: Callable[..., Awaitable[Outcome]]) -> Outcome:
-    """Register a key with the client's certificate for it. ``propose`` takes the step, as ``Client.propose`` does.
+    """Register a key with the client's certificate for it. ``propose`` takes the step, as ``Client.propose`` does."""
+    step = partial(propose, "IDENTITY_ADDED", inputs=_inputs(key, identity))
+    return await with_certificate(client, key, identity, step)
+
+
+def registration(client: Client, key: str, identity: Identity) -> dict[str, Any]:
+    """The ``inputs`` and ``evidence`` of an IDENTITY_ADDED, with the client's certificate for the key."""
+    return {"inputs": _inputs(key, identity), "evidence": _certificate(client, key, identity)}
+
+
+def _inputs(key: str, identity: Identity) -> dict[str, Any]:
+    return {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
+
+
+async def with_certificate(
+    client: Client, key: str, identity: Identity, step: Callable[..., Awaitable[Outcome]]
+) -> Outcome:
+    """Take a step of ``@cluster`` that gives a key this identity, with the client's certificate as its evidence.
 
     A cluster may insist on one of two grammars for evidence. Reading which one could need a token, so both are tried.
     """
-    step = partial(propose, "IDENTITY_ADDED", project=CLUSTER)
-    outcome = await step(**registration(client, key, identity))
+    outcome = await step(project=CLUSTER, evidence=_certificate(client, key, identity))
     if isinstance(outcome, Refused) and outcome.code == Code.MALFORMED:
-        return await step(**registration(client, key, identity, Grammar.RUST))
+        return await step(project=CLUSTER, evidence=_certificate(client, key, identity, Grammar.RUST))
     return outcome
 
 
-def registration(client: Client, key: str, identity: Identity, grammar: Grammar = Grammar.GO) -> dict[str, Any]:
-    """The ``inputs`` and ``evidence`` of an IDENTITY_ADDED, with the client's certificate for the key."""
-    inputs = {"principal": key, "name": identity.name, "roles": identity.roles, "projects": identity.projects}
+def _certificate(client: Client, key: str, identity: Identity, grammar: Grammar = Grammar.GO) -> list[str]:
+    """The client's certificate for a key, as the evidence of a step."""
     raw = principal.key_of(key)
     if raw is None:
-        return {"inputs": inputs}  # the cluster refuses it, and says why
+        return []  # the cluster refuses the step, and says why
     signature = client.sign_statement(_statement(principal.name_of(raw), identity))
-    address = _ADDRESS.format(newest="^^" if grammar is Grammar.RUST else "*^", key=raw.hex(), signature=signature)
-    return {"inputs": inputs, "evidence": [address]}
+    return [_ADDRESS.format(newest="^^" if grammar is Grammar.RUST else "*^", key=raw.hex(), signature=signature)]
+
+
+async def read_identities(client: Client) -> dict[str, Identity]:
+    """All registered keys by principal, revoked ones too."""
+    state = await client.state(CLUSTER, projection=["Identities"])
+    return msgspec.convert(state.projection["Identities"]["Entries"] if state else {}, dict[str, Identity])
 
 
 class Registry:

@@ -1,7 +1,8 @@
 """Which of the keys in a receipt an audit believes, and with which roles. Pure.
 
 Trust comes only from the keys that the user names. It passes from an admin to the keys that the admin has certified,
-and from a merger that is an admin to every key in its receipt. Nothing is believed because a history says so.
+and from a merger that is an admin to every key in its receipt. An invitation and an invited key pass it on only as far
+as swoosh/delegation.py allows. Nothing is believed because a history says so.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 from cluster.agents.receipts.format import Identity
-from swoosh import principal, statements
+from swoosh import delegation, principal, statements
 from swoosh.proposal import CLUSTER
 
 ADMIN, OPERATOR, AGENT = "admin", "operator", "agent"
@@ -64,7 +65,20 @@ def proven_roles(identities: Sequence[Identity], trust: Trust) -> dict[int, froz
                 proven[index] = proven.get(index, frozenset()) | {*each.roles}
                 if is_admin(each) and index not in admins:
                     admins.append(index)
+    issuers = list(proven)
+    for issuer in issuers:  # this list grows too
+        for index, each in enumerate(identities):
+            if _is_delegated(each, issuer, identities[issuer], proven[issuer]):
+                proven[index] = proven.get(index, frozenset()) | {*each.roles}
+                if index not in issuers:
+                    issuers.append(index)
     return proven
+
+
+def _is_delegated(identity: Identity, index: int, issuer: Identity, proven: frozenset[str]) -> bool:
+    """Whether an invitation or an invited key, all of whose roles are proven, has rightly certified this identity."""
+    may_register = proven.issuperset(issuer.roles) and delegation.may_register(issuer, identity)
+    return may_register and _has_certificate(identity, index, issuer.principal)
 
 
 def is_admin(identity: Identity) -> bool:

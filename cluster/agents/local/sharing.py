@@ -1,0 +1,111 @@
+"""Opens a repository's own cluster to other machines: `swoosh up --listen`.
+
+While the nodes listen for others, every read needs a token, also from this machine: what comes through a tunnel looks
+like a local request. Commands in the repository find the token in ``cluster.toml``.
+"""
+
+from __future__ import annotations
+
+import errno
+import socket
+from collections.abc import Callable, Sequence
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from urllib.parse import urlsplit
+
+from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.home import Home
+from cluster.agents.local.files import listen_file, nodes_folder
+from cluster.runtime.durable import new_file
+
+Address = IPv4Address | IPv6Address
+HOW_TO_LISTEN = (
+    "Stop `swoosh up`, and start it with --listen ADDRESS: this machine's IP address in your network or VPN, 0.0.0.0 "
+    "for all of them, or 127.0.0.1 behind a tunnel"
+)
+
+
+def listen_address(home: Home) -> Address | None:
+    """Where the repository's nodes listen for other machines; None if they do not.
+
+    Raises:
+        ValueError: the file is damaged.
+    """
+    return ip_address(listen_file(home).read_text().strip()) if listen_file(home).exists() else None
+
+
+def choose_address(home: Home, wanted: str | None) -> Address | None:
+    """Where the nodes listen in this run. ``wanted`` is remembered: an IP address, or empty to stop listening.
+
+    Raises:
+        OSError: this machine does not have the address.
+    """
+    if wanted == "":
+        listen_file(home).unlink(missing_ok=True)
+    address = ip_address(wanted) if wanted else listen_address(home)
+    if address is not None and not _is_of_this_machine(address):
+        raise OSError(f"this machine has no address {address}; name another with --listen, or none: --listen ''")
+    if wanted:
+        with new_file(listen_file(home)) as draft:
+            draft.write_text(f"{address}\n")
+    return address
+
+
+def node_variables(endpoint: str, listen: Address | None) -> dict[str, str]:
+    """The settings that make the node with this endpoint listen for other machines."""
+    return {"SWOOSH_HTTP_LISTEN": _with_port_of(endpoint, listen), "SWOOSH_HTTP_READERS": "keys"} if listen else {}
+
+
+def local_endpoint(endpoint: str, listen: Address | None) -> str:
+    """Where this machine reaches the node with this endpoint, while it listens for others at ``listen``."""
+    if listen is not None and listen.is_unspecified:
+        listen = ip_address("127.0.0.1" if listen.version == 4 else "::1")
+    return f"http://{_with_port_of(endpoint, listen)}" if listen else endpoint
+
+
+def _with_port_of(endpoint: str, address: Address) -> str:
+    host = str(address) if address.version == 4 else f"[{address}]"
+    return f"{host}:{urlsplit(endpoint).port}"
+
+
+def endpoints_for_others(home: Home, endpoints: Sequence[str]) -> tuple[str, ...]:
+    """The addresses at which other machines probably reach the cluster that this one reaches at ``endpoints``.
+
+    Raises:
+        ValueError: the repository's own nodes do not listen for others.
+    """
+    address = listen_address(home)
+    if address is None and nodes_folder(home).exists():
+        raise ValueError(f"no other machine can reach this cluster yet. {HOW_TO_LISTEN}. Then invite again")
+    if address is not None and address.is_unspecified:
+        return tuple(f"http://{socket.gethostname()}:{urlsplit(each).port}" for each in endpoints)
+    return tuple(endpoints)
+
+
+async def share_branches(home: Home, say: Callable[[str], None], remote: str = "origin") -> Home:
+    """Make ``remote`` the one where machines share their branches, and push the work so far. Nothing changes if they
+    share one already, or the repository lacks this one.
+
+    Raises:
+        GitError: the work cannot be pushed. The setting is then not made.
+    """
+    if home.remote or not await succeeds(home.top, "remote", "get-url", remote):
+        return home
+    if await git(home.top, "for-each-ref", "--count=1", "refs/heads/swoosh/"):
+        try:
+            await git(home.top, "push", "--quiet", "--atomic", remote, "refs/heads/swoosh/*:refs/heads/swoosh/*")
+        except GitError as error:
+            raise GitError(
+                f"the branches swoosh/* cannot be pushed to {remote}, where machines share them. {error}"
+            ) from None
+    await git(home.top, "config", "swoosh.remote", remote)
+    say(f"The branches swoosh/* are on {remote} from now on. Agents see only those of your commits that you push.")
+    return home._replace(remote=remote)
+
+
+def _is_of_this_machine(address: Address) -> bool:
+    try:
+        with socket.socket(socket.AF_INET if address.version == 4 else socket.AF_INET6) as probe:
+            probe.bind((str(address), 0))
+    except OSError as error:
+        return error.errno not in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+    return True

@@ -1,0 +1,114 @@
+"""``swoosh invite``: prints the command with which a colleague or another machine joins a project."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import click
+
+from cluster.agents.git.command import GitError
+from cluster.agents.home import Home, home_of
+from cluster.agents.local.invitation import SEED_BYTES, Invitation, issue
+from cluster.agents.local.project import address_of
+from cluster.agents.local.rights import Rights
+from cluster.agents.local.sharing import endpoints_for_others
+from cluster.agents.names import word_of
+from cluster.cli.join import address_option
+from cluster.cli.shared import Connection, connected, fail, key_option, print_json, project_option, say, state_of
+from cluster.runtime.randomness import SystemEntropy
+from swoosh import limits
+from swoosh.client import Client, Key
+from swoosh.hlc import duration_text
+
+HOUR_MS = 3_600_000
+
+
+@click.command(epilog="Example: swoosh invite grace")
+@click.argument("name")
+@click.option(
+    "--rights",
+    type=click.Choice([each.value for each in Rights]),
+    default=Rights.COLLEAGUE.value,
+    show_default=True,
+    help=f"A colleague may {Rights.COLLEAGUE.text}. With agents, the machine may only {Rights.AGENTS.text}.",
+)
+@click.option(
+    "--hours",
+    type=click.FloatRange(0, limits.INVITATION_MS_MAX // HOUR_MS, min_open=True),
+    default=24,
+    show_default=True,
+    help="For how long the invitation can be used.",
+)
+@address_option("Where the other machine reaches the cluster, such as a tunnel or a load balancer")
+@project_option
+@key_option("An admin's key")
+@connected
+def invite(
+    connection: Connection, name: str, rights: str, hours: float, addresses: tuple[str, ...], project: str, key: Key
+) -> None:
+    """Print the command with which the colleague or machine NAME joins this project. It works once.
+
+    Another invitation for the same name replaces an unused one. `swoosh identity revoke NAME` takes it back, before or
+    after it was used.
+    """
+    if name != word_of(name) or len(name) > limits.INVITED_NAME_CHARS_MAX:
+        raise click.UsageError(
+            f"NAME is up to {limits.INVITED_NAME_CHARS_MAX} lower-case letters, digits and hyphens, such as build-2"
+        )
+    valid_ms = max(1, round(hours * HOUR_MS))
+
+    async def make(client: Client) -> Invitation:
+        home = await _home_of(connection, project)
+        endpoints = endpoints_for_others(home, connection.endpoints) if home else connection.endpoints
+        repository = await _repository(client, home, project)
+        cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().token(SEED_BYTES)
+        made = Invitation(seed, name, Rights(rights), project, repository, cluster_id, addresses or endpoints)
+        await issue(client, made, valid_ms)
+        return made
+
+    try:
+        invitation = connection.ask(make, key)
+    except (OSError, ValueError) as error:
+        fail(str(error))
+    command = f"swoosh join {invitation.text()} --agent claude"
+    if connection.as_json:
+        print_json({"name": name, "invitation": invitation.text(), "command": command})
+        return
+    say(f"Send this to {name} as you would a password. It works once, within {duration_text(valid_ms)}:\n")
+    click.echo(command)
+    say(f"\n{name} may then {invitation.rights.text} in {project}.")
+    say(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
+    if all(map(_is_loopback, invitation.endpoints)):
+        say("The latter works only here or through an SSH tunnel. For another address, invite again with --address.")
+
+
+def _is_loopback(url: str) -> bool:
+    host = urlsplit(url).hostname or ""
+    return host in ("localhost", "::1") or host.startswith("127.")
+
+
+async def _home_of(connection: Connection, project: str) -> Home | None:
+    """The repository around the present folder, if it belongs to this cluster and project."""
+    with suppress(GitError, OSError, ValueError):
+        home = await home_of(Path.cwd())
+        member = home.membership()
+        if member.project == project and {*member.endpoints} & {*connection.endpoints}:
+            return home
+    return None
+
+
+async def _repository(client: Client, home: Home | None, project: str) -> str:
+    """The address of the remote where machines share the project's branches."""
+    if home is not None and not home.remote:
+        raise ValueError(
+            "machines share their work on a git remote, and none is set for that. Push this repository to one, then "
+            "type `git config swoosh.remote origin` and start `swoosh up` again"
+        )
+    if home is not None:
+        return await address_of(home)
+    named: str = (await state_of(client, project, "Meta")).projection["Meta"]["Repository"]
+    if not named:
+        raise ValueError(f"the project {project} names no repository; invite from a clone, or name another --project")
+    return named

@@ -1,0 +1,80 @@
+"""``swoosh join``: takes this machine into a project with an invitation, and then runs `swoosh up` if asked to."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from shlex import quote
+
+import click
+import msgspec
+
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.local.invitation import Invitation
+from cluster.agents.local.joining import find_or_clone, join_by_invitation
+from cluster.cli.shared import Command, address, fail, run, say
+from cluster.cli.up import up
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Invalid, Policy
+
+ANSWER_SECONDS = 10.0
+_NOT_WITH_INVITATION = ("join", "key", "token_file", "project", "nodes", "port", "hosts", "listen")
+
+
+def address_option(what: str) -> Callable[[Command], Command]:
+    """The option --address URL, checked; the command gets ``addresses``."""
+
+    def check(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
+        try:
+            return tuple(address(part) for text in texts for part in text.replace(",", " ").split())
+        except Invalid as error:
+            raise click.BadParameter(str(error)) from None
+
+    return click.option(
+        "--address", "addresses", multiple=True, metavar="URL", callback=check, help=f"{what}. May be repeated."
+    )
+
+
+@click.command(
+    context_settings={"ignore_unknown_options": True}, epilog="Example: swoosh join swoosh-invite-… --agent claude"
+)
+@click.argument("text", metavar="INVITATION")
+@click.argument("options", nargs=-1, type=click.UNPROCESSED, metavar="[OPTIONS OF swoosh up]")
+@address_option("Where this machine reaches the cluster, if not where the invitation says")
+@click.option("--remote", metavar="NAME", help="The git remote that is the project's repository. Default: by address.")
+@click.pass_context
+def join(
+    context: click.Context, text: str, options: tuple[str, ...], addresses: tuple[str, ...], remote: str | None
+) -> None:
+    """Join a project with the INVITATION that `swoosh invite` has printed.
+
+    Run it in a clone of the project's repository, or outside any repository to get one. It makes a key that never
+    leaves this machine. With options of `swoosh up`, such as --agent claude, it goes on to run that. If it is
+    interrupted, run it again.
+    """
+    try:
+        invitation = Invitation.parse(text)
+    except ValueError as error:
+        fail(str(error))
+    invitation = msgspec.structs.replace(invitation, endpoints=addresses or invitation.endpoints)
+    starting = up.make_context("up", list(options), parent=context.parent)
+    for option in up.params:
+        if option.name in _NOT_WITH_INVITATION and starting.params[option.name] not in (None, ()):
+            raise click.UsageError(f"the invitation says which cluster and project to use: leave out {option.opts[0]}")
+
+    async def enter() -> Path:
+        home = await find_or_clone(starting.params["repository"].absolute(), invitation, say)
+        await join_by_invitation(home, invitation, remote, Policy(budget=ANSWER_SECONDS), SystemClock())
+        return home.top
+
+    try:
+        top = starting.params["repository"] = run(enter())
+    except (RepositoryError, OSError, ValueError) as error:
+        fail(str(error))
+    say(f"Joined {invitation.project} as {invitation.name}, who may {invitation.rights.text}.")
+    if not any(each.startswith("-") for each in options):
+        say(f"Start agents: cd {quote(str(top))} && swoosh up --agent claude")
+        return
+    say(f"From now on, `swoosh up` in {top} is enough.")
+    with starting:
+        up.invoke(starting)
