@@ -33,11 +33,11 @@ from swoosh.quorum import Vote
 MESSAGES_IN_FLIGHT = 4
 SECONDS_EACH = 0.008
 """What a call is expected to take while few wait. The leader serves its own callers and other nodes as well."""
-LATER_MESSAGES, LATER_ITEMS_MAX = 3, 32
-"""Messages in flight, and items in each, for callers that have had their turn and still wait for an answer. A message
-is answered as a whole, so all others have messages of their own."""
+BUSY_MESSAGES, BUSY_ITEMS_MAX = 3, 32
+"""Messages in flight, and items in each, for busy callers: those that send a large batch, or another call before the
+last is answered. A message is answered as a whole, so light callers have messages of their own."""
 TURNS_IN_FLIGHT = 96
-"""Callers that may wait for their turn at the leader. Each takes a connection; the others do without."""
+"""Calls with `Prefer: turn` that may wait at the leader. Each takes a connection; more are sent as ordinary calls."""
 TRAVEL_SECONDS = 1.0
 """How long before its deadline a caller that waits for its turn is answered, or half of its time if that is less."""
 DEPOSED_SECONDS = 0.25
@@ -201,9 +201,9 @@ class Lane:
         self._peers = peers
         self._clock = clock
         self._ranks, self._numbers = Ranks(), count()
-        self._early = Track(MESSAGES_IN_FLIGHT, MESSAGE_ITEMS_MAX)
-        self._later = Track(LATER_MESSAGES, LATER_ITEMS_MAX, self._ranks.serve)
-        """Only these move the turn on. Else a quick caller would make a flood of many keys seem early."""
+        self._light = Track(MESSAGES_IN_FLIGHT, MESSAGE_ITEMS_MAX)
+        self._busy = Track(BUSY_MESSAGES, BUSY_ITEMS_MAX, self._ranks.serve)
+        """Only these calls advance the round. Otherwise one fast caller would make a flood of many keys look light."""
         self._turns = Track(TURNS_IN_FLIGHT, 1)
         self._woken = False
         self._pace = Pace(clock, SECONDS_EACH)
@@ -229,7 +229,7 @@ class Lane:
         flight is done. One that waits for its turn goes alone.
         """
         rank = self._ranks.next(call.caller)
-        has_had_turn = rank >= self._ranks.turn and call.caller in self._ranks.waiting
+        is_busy = call.size >= BUSY_ITEMS_MAX or (rank >= self._ranks.turn and call.caller in self._ranks.waiting)
         if not call.in_turn:
             call.since, call.ahead = self._clock.monotonic(), self._ahead(call.caller)
             self._unanswered += 1
@@ -237,7 +237,7 @@ class Lane:
         if call.in_turn and self._turns.is_free:
             self._post(self._turns, [call], IN_TURN)
             return
-        track = self._later if has_had_turn else self._early
+        track = self._busy if is_busy else self._light
         heapq.heappush(track.waiting, (rank, next(self._numbers), call))
         if not self._woken:
             self._woken = True
@@ -245,7 +245,7 @@ class Lane:
 
     def stop(self) -> None:
         """Settle all calls: those not yet sent as "not admitted", those in flight as "unknown"."""
-        for track in (self._early, self._later, self._turns):
+        for track in (self._light, self._busy, self._turns):
             waiting, track.waiting = track.waiting, []
             for *_, call in waiting:
                 call.lose(self._given_up)
@@ -254,7 +254,7 @@ class Lane:
 
     def _wake(self) -> None:
         self._woken = False
-        for track in (self._early, self._later):
+        for track in (self._light, self._busy):
             while track.waiting and track.is_free:
                 self._post(track, track.take(), SUBMIT)
 

@@ -36,6 +36,7 @@ from cluster.node.submitter import Submitter
 from cluster.node.unfit_leader import UnfitLeader
 from cluster.proposals import chart_support
 from cluster.proposals.admission import Admission
+from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.chart_support import Objection
 from cluster.proposals.disk_check import Disk
 from cluster.proposals.project_quota import ProjectQuota
@@ -146,7 +147,7 @@ class Node:
         self.refusals = RefusalNotes(store.reject, clock, lambda: self.raft.stalled_s is None)
         self.health = self._health(gate)
         self.reader = Reader(self.raft, self.checkpoints, self.disk)
-        self.submitter = self._submitter()
+        self.submitter, self.batch_limit = self._submitter(), BatchLimit(clock)
         self.secret_check = SecretCheck(scanner, self.signer, self.reader.read, self.submitter.submit)
         self._add_listeners(gate, quota)
 

@@ -15,9 +15,9 @@ certain. If its entry is in flight, the answer is "unknown"; the same goes for a
 
 Each tick judges a limited number of items, refused ones included, so that a flood of requests cannot delay heartbeats.
 
-Items are served by rank (ranks.py), and refused by what they would have to wait themselves, so a flood is turned away
-while the others are served as always. They also wait for the entry before theirs, so a flood makes only short ones
-while others are about.
+Items are served by rank (ranks.py), and an item is refused if its own wait would be too long. So a flood is refused
+while light callers, which send little, are served as usual. They still wait for the entry before theirs, so entries are
+kept short while there are light callers.
 """
 
 from __future__ import annotations
@@ -60,20 +60,19 @@ QUEUE_BYTES_MAX = 64 << 20
 SECONDS_EACH = 0.004
 """What an item is expected to take while the queue is short."""
 CLOCKS_SECONDS = 0.05
-"""After a look at the clocks, items are queued for this long without another. Consensus looks again before each entry.
-"""
+"""How long a check of the clocks is trusted when items are queued. Consensus checks again before each entry."""
 JUDGED_MAX = 128
 """Proposals and facts judged in one tick, about 30 ms. A batch is one item and is judged as a whole."""
 
-CROWD_MAX = 16
-"""An entry this long takes no more of a crowd while others are about, because they wait until it is done."""
-ABOUT_SECONDS = 10.0
-"""For so long after somebody has overtaken a crowd, others count as being about."""
+SHORT_ENTRY_MAX = 16
+"""While there are light callers, an entry with this many proposals takes no more from busy callers."""
+LIGHT_CALLER_SECONDS = 10.0
+"""Entries stay short for this long after a light caller has overtaken at least `SHORT_ENTRY_MAX` proposals."""
 
 
 @dataclass(slots=True, eq=False)
 class Ticket:
-    """One item, and who is told its answers (one per proposal or fact in it).
+    """One queued item, and the callback for its answers (one per proposal or fact in it).
 
     ``in_flight``: it may still be applied, by its own entry or by that of an earlier proposal with the same key.
     """
@@ -97,7 +96,7 @@ class Ticket:
         return answer_count(self.item)
 
     def settle(self, answers: Sequence[Answer]) -> None:
-        """Tell the answers, unless some were told already."""
+        """Pass the answers to the callback, unless it was called already."""
         if self.is_answered:
             return
         self.is_answered = True
@@ -145,11 +144,11 @@ class Proposals:
         self._queue: list[tuple[int, int, Ticket]] = []
         """A heap, by rank and then by arrival."""
         self._ranks, self._numbers = Ranks(), count()
-        self._queued_bytes = 0
+        self._queued_bytes = self._queued_proposals = 0
         self._moved_at = float("-inf")
         """When an item was last taken from the queue, or found it empty."""
         self._overtaken_at = float("-inf")
-        """When somebody last came before all others of a long queue."""
+        """When a light caller last went ahead of a long queue."""
         self._pace = Pace(clock, SECONDS_EACH)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[Fate, object], None]] = (0, 0, lambda fate, applied: None)
@@ -194,11 +193,11 @@ class Proposals:
         if not self._queue:
             self._moved_at = now
         for item, weight, tell in zip(items, weights, told, strict=True):
-            if len(self._queue) >= CROWD_MAX and self._ranks.next(whose) < self._ranks.turn:
-                self._overtaken_at = now
+            is_long = self._queued_proposals >= SHORT_ENTRY_MAX
             ticket = Ticket(item, whose, weight, deadline, dry_run, now, self._ahead(whose), tell)
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.expire)
-            self._add(ticket)
+            if self._add(ticket) < self._ranks.turn and is_long:
+                self._overtaken_at = now
         self._raft.kick()
         return None
 
@@ -214,7 +213,7 @@ class Proposals:
         return min(len(self._queue), self._ranks.ahead(caller))
 
     def _make_room(self, items: int, weight: int, rank: int) -> Unavailable | None:
-        """Turn away whoever stands behind this rank until so much fits into the queue. Why it does not, or None."""
+        """Refuse items of a higher rank until the new items fit into the queue. Returns why they do not, or None."""
         while len(self._queue) + items > QUEUE_ITEMS_MAX or self._queued_bytes + weight > QUEUE_BYTES_MAX:
             full = f"{len(self._queue)} items of {self._queued_bytes} bytes wait already"
             last = max(self._queue, default=None)
@@ -226,13 +225,19 @@ class Proposals:
             last[-1].settle_all(not_admitted(Code.OVERLOADED, f"{full}, most of them before this one"))
         return None
 
-    def _add(self, ticket: Ticket) -> None:
-        heapq.heappush(self._queue, (self._ranks.join(ticket.caller), next(self._numbers), ticket))
+    def _add(self, ticket: Ticket) -> int:
+        """Queue a ticket, and return its rank."""
+        size = ticket.size
+        rank = self._ranks.join(ticket.caller, is_large=size > 1)
+        heapq.heappush(self._queue, (rank, next(self._numbers), ticket))
         self._queued_bytes += ticket.weight
+        self._queued_proposals += size
+        return rank
 
     def _left(self, ticket: Ticket) -> None:
         self._ranks.leave(ticket.caller)
         self._queued_bytes -= ticket.weight
+        self._queued_proposals -= ticket.size
 
     def note(self, note: Note, done: Callable[[bool], None]) -> None:
         """Add a note to the next entry, even if nothing else waits. ``done`` is called with True if this leader knows
@@ -318,10 +323,10 @@ class Proposals:
         verdicts: list[Verdict] = []
         in_flight = Counter(self._quota.of(step.record for step in self._machine.pending.steps()))
         size = 0
-        turn, others = self._ranks.turn, self._clock.monotonic() - self._overtaken_at < ABOUT_SECONDS
+        turn, keep_short = self._ranks.turn, self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
         while self._queue:
             rank, _, ticket = self._queue[0]
-            most = CROWD_MAX if others and rank >= turn else JUDGED_MAX
+            most = SHORT_ENTRY_MAX if keep_short and rank >= turn else JUDGED_MAX
             if (size and size + ticket.size > most) or (weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX):
                 break
             self._take()

@@ -1,8 +1,9 @@
-"""In which order those that wait are served: each caller in its turn, so that nobody waits because another sends much.
+"""Fair queuing: the order in which a queue serves its callers, so that nobody waits because another sends much.
 
-The first item of a caller ranks with the first items of all others, its second one with their second ones, and so on.
-Whoever has had less than its turn goes before all others. So a flood waits behind the rest, whether it comes from one
-caller or from many. Nobody is overtaken for ever: the rank rises with each turn. The items of one caller stay in order.
+Each item gets a rank, and lower ranks are served first. A caller's first item has the same rank as the first items of
+all others, its second the next rank, and so on: round robin. A caller that was not served in the last round goes before
+all others. So a flood waits behind light callers, whether it comes from one caller or from many. Nobody is overtaken
+for ever, because the rank of new items rises with each round. The items of one caller stay in order.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from swoosh.errors import UNREADABLE
 from swoosh.principal import normalise
 
 REMEMBERED = 1_024
-"""Those who have had less than their turn are forgotten once more callers than this are known."""
+"""Once more callers than this are known, those that were not served in the last round are forgotten."""
 
 
 class _Sent(msgspec.Struct):
@@ -37,11 +38,11 @@ def caller(item: Item) -> str:
 
 
 class Ranks:
-    """The ranks in one queue. Each that joins must leave."""
+    """The ranks in one queue. Call `leave` once for each `join`."""
 
     def __init__(self) -> None:
         self.turn = 1
-        """The highest rank that was served."""
+        """The current round: the highest rank that was served."""
         self.waiting: Counter[str] = Counter()
         self._newest: dict[str, int] = {}
         """For each caller, the rank of its newest item."""
@@ -54,11 +55,11 @@ class Ranks:
         """About how many would be served before the next item: one of each caller in each rank."""
         return max(0, self.next(caller) - self.turn + 1) * len(self.waiting)
 
-    def join(self, caller: str) -> int:
-        """The rank of a new item."""
+    def join(self, caller: str, *, is_large: bool = False) -> int:
+        """The rank of a new item. A large one waits for the next round, even if its caller has sent nothing else."""
         if len(self._newest) > REMEMBERED + len(self.waiting):  # newcomers alone raise no rank, and overtake the others
             self.serve(self.turn + 1)
-        self._newest[caller] = rank = self.next(caller)
+        self._newest[caller] = rank = max(self.next(caller), self.turn + 1) if is_large else self.next(caller)
         self.waiting[caller] += 1
         return rank
 
@@ -67,11 +68,11 @@ class Ranks:
         self.waiting[caller] -= 1
         if not self.waiting[caller]:
             del self.waiting[caller]
-            if self._newest.get(caller, 0) > self.turn:  # its items were turned away, so they count for nothing
+            if self._newest.get(caller, 0) > self.turn:  # its items were refused, so they do not count
                 self._newest[caller] = self.turn
 
     def serve(self, rank: int) -> None:
-        """It is the turn of this rank."""
+        """An item of this rank is served now."""
         if rank > self.turn:
             self.turn = rank
             if len(self._newest) > REMEMBERED + len(self.waiting):

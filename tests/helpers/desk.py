@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cluster.network.outbound import OutboundRules
 from cluster.node.refusal_notes import RefusalNotes
 from cluster.proposals.admission import Admission
+from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.secret_check import SecretCheck
 from cluster.providers.hmmm_votes import Polled, Votes
 from cluster.providers.issue_settings import NO_SECRETS, Issues
@@ -104,6 +105,7 @@ class Desk:
         self.cluster_id = genesis.cluster_id(self.genesis)
         self.chart = CHART
         self.submitter = self.reader = self.health = self
+        self.batch_limit = BatchLimit(self.clock)
         rates = {name: getattr(self, name) for name in ("rate_per_signer", "rate_per_project", "rate_per_ip")}
         self.config = SimpleNamespace(
             node_id="n1",
@@ -325,6 +327,8 @@ class Desk:
 
 class FakeSnapshots:
     """Makes no snapshots, and counts the orders for one."""
+
+    check_running_s = 0.0
 
     newest = None
 

@@ -12,10 +12,10 @@ import pytest
 
 from cluster.network.outbound import Unreachable
 from cluster.node.forwarder import (
+    BUSY_ITEMS_MAX,
+    BUSY_MESSAGES,
     DEPOSED_SECONDS,
     IN_TURN,
-    LATER_ITEMS_MAX,
-    LATER_MESSAGES,
     MESSAGE_BYTES_MAX,
     MESSAGE_ITEMS_MAX,
     MESSAGES_IN_FLIGHT,
@@ -206,14 +206,14 @@ async def test_items_wait_for_the_next_message_while_all_lanes_are_busy(
 
 
 async def test_a_message_is_bounded(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
-    half = BatchItem("s", "s", (item("x"),) * (MESSAGE_ITEMS_MAX // 2))
-    calls = [submit(forwarder, half) for _ in range(3)]
+    batches = [BatchItem("s", "s", (by(f"key {number}", 0),) * 16) for number in range(MESSAGE_ITEMS_MAX // 16 + 1)]
+    calls = [submit(forwarder, batch) for batch in batches]
     await wake(clock)
     sizes = []
     for post in line.posts:
         data = b"".join([part async for part in post._body])
         sizes.append([sum(map(answer_count, unpack_items(packed))) for _, _, packed in msgspec.msgpack.decode(data)])
-    assert sizes == [[MESSAGE_ITEMS_MAX // 2] * 2, [MESSAGE_ITEMS_MAX // 2]]
+    assert sizes == [[16] * (MESSAGE_ITEMS_MAX // 16), [16]]
     for call in calls:
         call.cancel()
 
@@ -233,16 +233,16 @@ async def test_more_calls_than_the_leader_answers_in_time_are_refused_at_once(fo
     assert forwarder.overload("n2", "flood") is None
 
 
-async def test_who_has_had_its_turn_leaves_a_message_free(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
+async def test_a_busy_caller_leaves_a_message_free(line: Line, forwarder: Forwarder, clock: ManualClock) -> None:
     """A message is answered as a whole, so nobody else may wait for its answer."""
-    flood = [submit(forwarder, by("flood", number)) for number in range(1 + (LATER_MESSAGES + 1) * LATER_ITEMS_MAX)]
+    flood = [submit(forwarder, by("flood", number)) for number in range(1 + (BUSY_MESSAGES + 1) * BUSY_ITEMS_MAX)]
     await wake(clock)
     await line.posts[0].take()
     line.posts[0].answer()
     await wake(clock)
-    assert len(line.posts) == 1 + LATER_MESSAGES
+    assert len(line.posts) == 1 + BUSY_MESSAGES
     other = submit(forwarder, by("other", 0))
-    post = await line.came(2 + LATER_MESSAGES)
+    post = await line.came(2 + BUSY_MESSAGES)
     assert len(await post.take()) == 1
     post.answer()
     assert isinstance((await other)[0], Accepted)
@@ -250,15 +250,26 @@ async def test_who_has_had_its_turn_leaves_a_message_free(line: Line, forwarder:
     await asyncio.gather(*flood)
 
 
+async def test_a_large_batch_shares_no_message_with_a_light_caller(
+    line: Line, forwarder: Forwarder, clock: ManualClock
+) -> None:
+    batch = submit(forwarder, *(by("first batch of this key", number) for number in range(BUSY_ITEMS_MAX)))
+    other = submit(forwarder, by("other", 0))
+    await wake(clock)
+    assert sorted([list(map(len, await post.take())) for post in line.posts]) == [[1], [BUSY_ITEMS_MAX]]
+    forwarder.stop()
+    await asyncio.gather(batch, other)
+
+
 @pytest.mark.parametrize("keys", [1, 8])
 async def test_who_sends_one_call_after_another_never_waits_for_a_flood(
     line: Line, forwarder: Forwarder, clock: ManualClock, keys: int
 ) -> None:
     """The flood's messages are not answered, so the turn stands still."""
-    calls = (LATER_MESSAGES + 2) * LATER_ITEMS_MAX
+    calls = (BUSY_MESSAGES + 2) * BUSY_ITEMS_MAX
     flood = [submit(forwarder, by(f"flood {number % keys}", number)) for number in range(calls)]
     await wake(clock)
-    for number in range(LATER_ITEMS_MAX):
+    for number in range(BUSY_ITEMS_MAX):
         sent = len(line.posts)
         other = submit(forwarder, by("other", number))
         flood.append(submit(forwarder, by("flood 0", number)))

@@ -16,7 +16,14 @@ from chaos.workload import steer
 from chaos.workload.solo import TERM, Solo, next_build, next_chart, the_chart
 from cluster.proposals.pace import WAIT_SECONDS_MAX
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.proposals.queue import ABOUT_SECONDS, CROWD_MAX, JUDGED_MAX, QUEUE_ITEMS_MAX, SECONDS_EACH, Proposals
+from cluster.proposals.queue import (
+    JUDGED_MAX,
+    LIGHT_CALLER_SECONDS,
+    QUEUE_ITEMS_MAX,
+    SECONDS_EACH,
+    SHORT_ENTRY_MAX,
+    Proposals,
+)
 from cluster.proposals.ranks import caller
 from cluster.raft.driver import Fate, NoQuorum, NotLeader
 from cluster.raft.wire import COMMAND_BYTES_MAX
@@ -369,15 +376,25 @@ async def test_what_comes_in_one_request_stays_in_order_whoever_signed_it(leader
     assert (await projects(leader))[-2:] == ["first", "second"]
 
 
-async def test_a_flood_makes_short_entries_only_while_others_are_about(leader: Leader) -> None:
+async def test_a_flood_makes_short_entries_only_while_there_are_light_callers(leader: Leader) -> None:
     _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(4 * JUDGED_MAX)))
     assert len(await projects(leader)) == JUDGED_MAX
     _ = await leader.ask(by(leader, "ivy", "ivy"))
     served = await projects(leader)
-    assert "ivy" in served[:2] and len(served) == CROWD_MAX
-    assert len(await projects(leader)) == CROWD_MAX
-    leader.clock.advance(ABOUT_SECONDS)
+    assert "ivy" in served[:2] and len(served) == SHORT_ENTRY_MAX
+    assert len(await projects(leader)) == SHORT_ENTRY_MAX
+    leader.clock.advance(LIGHT_CALLER_SECONDS)
     assert len(await projects(leader)) == JUDGED_MAX
+
+
+async def test_a_light_caller_overtakes_the_first_batch_of_another(leader: Leader) -> None:
+    names = [f"batch-{number}" for number in range(SHORT_ENTRY_MAX)]
+    documents = [leader.solo.document("PROJECT_CREATED", {"brief": "b"}, project=name, signer="op") for name in names]
+    batch = await leader.ask(leader.solo.batch(documents, "op"))
+    _ = await leader.ask(by(leader, "ivy", "ivy"))
+    assert await projects(leader) == ["ivy"] and not batch.done()
+    await projects(leader)
+    assert [answer.project for answer in await batch if accepted(answer)] == names
 
 
 async def test_only_those_who_have_much_waiting_are_refused(leader: Leader) -> None:

@@ -1,0 +1,99 @@
+"""Limits how many batches (`POST /transitions`) a node works on at once.
+
+Parsing and verifying a batch takes up to a fifth of a second, before the leader's queue can rank or refuse it. A node
+that began every batch as it arrived would leave no time for other requests or for consensus. So a batch counts against
+this limit from before it is parsed until it is decided, even if its caller has hung up. Batches over the limit wait
+unparsed, and callers take turns (ranks.py).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from bisect import bisect_left, insort
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from itertools import count
+from typing import NamedTuple
+
+from cluster.proposals.ranks import Ranks
+from cluster.runtime.clock import Clock, done_by
+from swoosh.outcome import Code, Unavailable, not_admitted
+
+RUNNING_BYTES_MAX = 128 << 10
+"""About 256 proposals, enough to fill the next log entry while one is committed. A larger batch runs alone."""
+WAITING_MAX, WAITING_BYTES_MAX = 1_024, 64 << 20
+
+
+class _Batch(NamedTuple):
+    """A batch that waits. ``verdict`` becomes None when it may start, or else its refusal."""
+
+    rank: int
+    arrival: int
+    caller: str
+    size: int
+    verdict: asyncio.Future[Unavailable | None]
+
+
+class BatchLimit:
+    """The batches of one node."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._waiting: list[_Batch] = []
+        """Sorted by rank, and then by arrival."""
+        self._ranks, self._arrivals = Ranks(), count()
+        self._running_bytes = self._waiting_bytes = 0
+        self._is_start_scheduled = False
+
+    @asynccontextmanager
+    async def slot(self, caller: str, size: int, deadline: float) -> AsyncIterator[Unavailable | None]:
+        """Wait until a batch of ``size`` bytes may start, and count it while the block runs.
+
+        Yields None, or the refusal if too much waits or ``deadline`` (monotonic seconds) has passed first.
+        """
+        verdict: asyncio.Future[Unavailable | None] = asyncio.get_running_loop().create_future()
+        batch = _Batch(self._ranks.join(caller), next(self._arrivals), caller, size, verdict)
+        insort(self._waiting, batch)
+        self._waiting_bytes += batch.size
+        self._start_next()
+        while len(self._waiting) > WAITING_MAX or self._waiting_bytes > WAITING_BYTES_MAX:
+            last = self._waiting[-1]  # it is of the caller that has sent most
+            self._refuse(last, "too many batches wait on this node already")
+        try:
+            if not await done_by(self._clock, deadline, verdict):
+                self._refuse(batch, "the deadline passed while this batch waited for earlier ones")
+            yield verdict.result()
+        finally:
+            if not verdict.done():
+                self._remove(batch)
+            elif verdict.result() is None:
+                self._running_bytes -= batch.size
+            self._start_next()
+
+    def _start_next(self) -> None:
+        """Start the first batch if it fits. At most one starts in each iteration of the event loop, so that other
+        requests are read in between."""
+        if self._is_start_scheduled or not self._waiting:
+            return
+        first = self._waiting[0]
+        if self._running_bytes and self._running_bytes + first.size > RUNNING_BYTES_MAX:
+            return
+        self._ranks.serve(first.rank)
+        self._remove(first)
+        self._running_bytes += first.size
+        first.verdict.set_result(None)
+        self._is_start_scheduled = True
+        asyncio.get_running_loop().call_soon(self._on_next_iteration)
+
+    def _on_next_iteration(self) -> None:
+        self._is_start_scheduled = False
+        self._start_next()
+
+    def _refuse(self, batch: _Batch, reason: str) -> None:
+        self._remove(batch)
+        batch.verdict.set_result(not_admitted(Code.OVERLOADED, f"{reason}; send fewer or smaller batches at a time"))
+
+    def _remove(self, batch: _Batch) -> None:
+        del self._waiting[bisect_left(self._waiting, batch)]
+        self._ranks.leave(batch.caller)
+        self._waiting_bytes -= batch.size

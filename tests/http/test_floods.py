@@ -1,0 +1,98 @@
+"""A caller cannot make a node work without bound by not waiting for its answers. The tests control the clock."""
+
+import asyncio
+import json
+
+import pytest
+
+from cluster.http.rate import OVERLOAD_PAUSE_SECONDS
+from cluster.http.request import WAIT_SECONDS_MIN
+from cluster.proposals import batch_limit
+from cluster.runtime.clock import ManualClock
+from swoosh.outcome import Code, not_admitted
+from tests.helpers.desk import Desk
+from tests.helpers.running import turns
+
+NO_WAIT = {"Prefer": "wait=0"}
+
+
+@pytest.fixture
+def desk():
+    return Desk(clock=ManualClock())
+
+
+async def until(holds):
+    async with asyncio.timeout(20):
+        while not holds():
+            await asyncio.sleep(0.001)
+    await turns(10)
+
+
+def hold_submissions(desk, monkeypatch):
+    """Keep submitted items undecided until the event is set. Returns it, and the seconds that each one had left."""
+    decide, seconds, submit = asyncio.Event(), [], desk.submit
+
+    async def held(items, deadline, **how):
+        seconds.append(deadline - desk.clock.monotonic())
+        await decide.wait()
+        return await submit(items, deadline, **how)
+
+    monkeypatch.setattr(desk, "submit", held)
+    return decide, seconds
+
+
+def note_batches(desk, monkeypatch):
+    """Returns a list that grows by one with each batch that reaches the limit."""
+    arrived, slot = [], desk.batch_limit.slot
+    monkeypatch.setattr(desk.batch_limit, "slot", lambda *given: arrived.append(given) or slot(*given))
+    return arrived
+
+
+@pytest.mark.parametrize("path", ["/transition", "/transitions"])
+async def test_a_step_with_no_wait_still_gets_time_to_be_decided(desk, ask, monkeypatch, path):
+    decide, seconds = hold_submissions(desk, monkeypatch)
+    decide.set()
+    step = desk.created("apollo")
+    reply = await ask.post(path, step if path == "/transition" else [step], headers=NO_WAIT)
+    assert reply.status == 200 and desk.head("apollo") in reply.text
+    assert seconds == [WAIT_SECONDS_MIN]
+
+
+async def test_no_wait_does_not_shorten_the_delay_of_a_refusal(desk, ask, monkeypatch):
+    desk.crowded, delays, sleep = not_admitted(Code.OVERLOADED, "many wait"), [], desk.clock.sleep
+    monkeypatch.setattr(desk.clock, "sleep", lambda seconds: delays.append(seconds) or sleep(0))
+    reply = await ask.post("/transition", desk.created("apollo"), headers=NO_WAIT)
+    assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)
+    assert OVERLOAD_PAUSE_SECONDS in delays
+
+
+async def test_a_batch_counts_until_it_is_decided_even_if_its_caller_hangs_up(desk, ask, monkeypatch):
+    monkeypatch.setattr(batch_limit, "RUNNING_BYTES_MAX", 1)
+    decide, submitted = hold_submissions(desk, monkeypatch)
+    arrived = note_batches(desk, monkeypatch)
+    for number in range(1, 6):
+        body = json.dumps([desk.created(f"p{number}")])
+        _, writer = await asyncio.open_connection("127.0.0.1", ask.listener.port)
+        writer.write(f"POST /transitions HTTP/1.1\r\nHost: h\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        await until(lambda number=number: len(arrived) == number)
+        writer.close()
+        await writer.wait_closed()
+    assert (await ask.get("/health/live")).status == 200 and len(submitted) == 1
+    decide.set()
+    await until(lambda: desk.head("p5") != "genesis")
+
+
+async def test_a_batch_that_waited_in_vain_is_told_what_to_do(desk, ask, monkeypatch):
+    monkeypatch.setattr(batch_limit, "RUNNING_BYTES_MAX", 1)
+    decide, _ = hold_submissions(desk, monkeypatch)
+    arrived = note_batches(desk, monkeypatch)
+    first = asyncio.ensure_future(ask.post("/transitions", [desk.created("first")]))
+    await until(lambda: arrived)
+    late = asyncio.ensure_future(ask.post("/transitions", [desk.created("late")], headers=NO_WAIT))
+    await until(lambda: len(arrived) == 2)
+    desk.clock.advance(WAIT_SECONDS_MIN)
+    reply = await late
+    assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)
+    assert "send fewer or smaller batches" in reply.text and "Retry-After" in reply.headers
+    decide.set()
+    assert (await first).status == 200 and desk.head("late") == "genesis"
