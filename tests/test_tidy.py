@@ -263,6 +263,7 @@ PLACES = (
         homes=(
             "cluster/network/outbound.py",
             "swoosh/client/",
+            "cluster/agents/forges/transport.py",
             "cluster/standins/agent.py",
             "cluster/from_whoosh/simulated.py",
         ),  # stand-ins are callers, no nodes
@@ -285,7 +286,6 @@ PLACES = (
         names=r"(?:threading|asyncio|multiprocessing)\.(?:Lock|RLock|Semaphore|BoundedSemaphore|Condition|Barrier)",
         homes=(
             "cluster/storage/syncer.py",
-            "cluster/http/request.py",
             "cluster/http/whoosh/webhooks.py",
             "cluster/node/look_back.py",
         ),

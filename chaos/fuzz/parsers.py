@@ -29,7 +29,6 @@ from cluster.agents.receipts.audit import Demands, History, audit
 from cluster.agents.receipts.format import TRAILER, VERSION, Commit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import audit_lines
 from cluster.agents.receipts.trust import parse_trust
-from cluster.http import fast_path
 from cluster.http.whoosh.forges import FORGES, Forge
 from cluster.integrity.stored import fields_of
 from cluster.providers import hmmm_votes, lenient
@@ -243,7 +242,6 @@ PARSERS = {
     "JSON of a request": Parser(canonical.parse, _proposals),
     "proposal": Parser(lambda data: proposal.normal(proposal.decode(data)), _proposals, OF_THE_REDUCER),
     "fact": Parser(facts.decode, _facts, OF_THE_REDUCER),
-    "headers of a request": Parser(fast_path.ordinary, lambda: [b"Host: x\r\nContent-Length: 12\r\nAccept: */*"]),
     "time": Parser(_text(hlc.parse_time), lambda: [b"2026-12-22T03:20:15.409+00:00", b"2026-12-22T03:20:15Z"]),
     "logical time": Parser(_text(hlc.HLC.parse), lambda: [b"2026-12-22T03:20:15.409+00:00#0"]),
     "name of a signer": Parser(_text(principal.key_of), lambda: [b"hmmm:pubkey:ed25519:" + b"ab" * 32]),

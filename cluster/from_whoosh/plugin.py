@@ -19,8 +19,8 @@ from cluster.from_whoosh.record import Summary, nothing_compared
 from cluster.from_whoosh.stop_signs import StopSigns
 from cluster.from_whoosh.to_whoosh import ToWhoosh
 from cluster.http import responses
-from cluster.http.app import UNCHECKED
 from cluster.http.members import Roll
+from cluster.http.middleware import UNCHECKED
 from cluster.http.request import METRICS
 from cluster.network.outbound import Http
 from cluster.network.peer_calls import Peers
@@ -54,7 +54,7 @@ class Plugin:
     def add_to(self, app: web.Application) -> None:
         """As `cluster.node.plugin.Plugin.add_to`."""
         app[METRICS].add(self._metrics)
-        app[UNCHECKED].append(mirror.PREFIX)
+        app[UNCHECKED] += (mirror.PREFIX,)
         app.router.add_routes([*self.mirror.routes(), web.get("/rollout", self.get_rollout)])
         if self.url:
             self.to_whoosh.stand_before(app)

@@ -14,7 +14,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.rate import charge_caller
-from cluster.http.request import LIMITS, NODE, Handler, hand_over
+from cluster.http.request import LIMITS, NODE, hand_over
 from cluster.security.bearer_tokens import ANONYMOUS, ROLES, Caller, Unknown, identify
 from cluster.security.webhook_seals import Seal
 from swoosh.inputs import is_printable
@@ -159,25 +159,25 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
 # --- browsers ---------------------------------------------------------------------------------------------------------
 
 
-@web.middleware
-async def cross_origin(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Answer CORS preflight requests for WHOOSH's routes.
+def answer_preflight(request: web.Request) -> None:
+    """Answer an OPTIONS request if it is a CORS preflight for one of WHOOSH's routes. Others go to their handler.
 
-    The router says which methods a path has, so a new route needs no code here. Other OPTIONS requests go to their
-    handler.
+    The router says which methods a path has, so a new route needs no code here.
+
+    Raises:
+        Ended: with the answer to the preflight.
     """
-    asks = request.method == "OPTIONS" and "Access-Control-Request-Method" in request.headers
     methods = responses.methods_of(request.match_info.http_exception)
-    if not (asks and methods and is_of_whoosh(request.path)):
-        return await handler(request)
+    if not ("Access-Control-Request-Method" in request.headers and methods and is_of_whoosh(request.path)):
+        return
     origin = request.headers.get("Origin", "")
     if not _is_listed(request, origin):
         charge_caller(request, "")
         raise _foreign(origin)
-    return responses.preflight(methods, _MAY_BE_SENT)
+    raise responses.Ended(responses.preflight(methods, _MAY_BE_SENT))
 
 
-async def add_headers(request: web.Request, response: web.StreamResponse) -> None:
+def add_headers(request: web.Request, response: web.StreamResponse) -> None:
     """Add the headers that every response carries, errors included."""
     headers = response.headers
     for name, value in TO_BROWSERS.items():

@@ -46,7 +46,7 @@ replayed.
 
 async def post_command(request: web.Request) -> web.Response:
     """Submit a signed proposal on `@cluster`; its transition must belong to this path."""
-    document = await transition.read_proposal(request)
+    document = transition.parse_proposal(request, await transition.read_proposal(request))
     if isinstance(document, dict):
         _check_belongs(request, document)
     [answer] = await transition.propose(request, [document])

@@ -43,7 +43,7 @@ class Handler(web.RequestHandler):
     __slots__ = ()
 
     @property
-    def rests(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether it has answered every request that it was given."""
         return self._waiter is not None and not self._waiter.done()
 

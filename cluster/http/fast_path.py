@@ -1,250 +1,153 @@
-"""The fast path: the two most frequent requests are answered without aiohttp.
+"""The fast path: the most frequent requests reach their handlers with less work by aiohttp.
 
-For such a request, aiohttp and the layers of the application cost more than everything else on this node. So each
-connection offers its requests to this module first. It takes one proposal, or the question for the whole state of a
-project, if every header is ordinary. `checks`, the node, `state` and `responses` do the same for it as for the
-application, which gets everything else, from an unknown header to a body that cannot be parsed, as if this module did
-not exist. Tests check that both paths give the same answers.
+A complete request to one of `ROUTES` is given to the application's own middleware and handler, so its answer, limits
+and checks are those of any other request. Three things differ: parsed heads are cached, the handler starts at once
+instead of in a new task, and a plain response is written directly. Every other request goes through aiohttp as usual.
+
+Why there are two paths: a read of a state costs the node about 45 µs here and 85 µs through aiohttp, not counting
+system calls and consensus, and aiohttp takes 30 µs of that for an empty handler. Also, request_admission.py can limit
+the time spent on a flood only if the work starts when the request is admitted.
+
+The middleware of plugins and that of shared_answers.py do not run here, so `ROUTES` must have no route that a plugin
+handles. tests/http/test_both_paths.py checks that both paths give the same answers.
 """
 
 from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable, Coroutine, Generator, Mapping
+from collections.abc import Coroutine
 from email.utils import formatdate
 from functools import lru_cache, partial
-from http import HTTPStatus
-from typing import Any, Generic, TypeVar
+from typing import Any, NamedTuple
 
-import msgspec
 import structlog
 from aiohttp import web
+from aiohttp.base_protocol import BaseProtocol
+from aiohttp.http import HttpProcessingError, HttpRequestParser, HttpVersion11, RawRequestMessage, StreamWriter
+from aiohttp.streams import EMPTY_PAYLOAD
 
-from cluster.http import access, checks, hosts, responses, state, transition
+from cluster.http.access import REQUEST_ID_HEADER
+from cluster.http.connections import Handler
 from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.rate import METERS, network
-from cluster.http.request import LIMITS, METRICS, NODE, TRACES, Asked, head_of, node_headers
-from cluster.http.request_admission import claimed_caller
-from swoosh import canonical, limits, proposal
-from swoosh.entry import ProposalItem
-from swoosh.errors import Corrupt
-from swoosh.outcome import Answer, Code, Refused, Unavailable, not_admitted
+from cluster.http.middleware import add_own_headers, check_and_handle
+from cluster.http.request import BODY, NODE
+from swoosh import limits
 
-PROPOSAL = b"POST /transition HTTP/1.1"
-STATE = re.compile(rb"GET /state\?project=([A-Za-z0-9_-]+) HTTP/1\.1")
-END = b"\r\n\r\n"
-_ORDINARY = re.compile(
-    rb"(host|user-agent|accept|accept-encoding|accept-language|traceparent|tracestate): ?[\x21-\x7e][\x20-\x7e]*"
-    rb"|(connection): ?keep-alive|(content-type): ?application/json(?:; ?charset=utf-8)?|(content-length): ?(\d{1,7})",
-    re.IGNORECASE,
-)
-HEADERS_BYTES_MAX = 4_096
-"""Of all headers together, because `ordinary` remembers many requests'. Only aiohttp has a limit for each."""
-_TO_BROWSERS = "".join(f"{name}: {value}\r\n" for name, value in access.TO_BROWSERS.items())
+ROUTES = frozenset({("POST", "/transition"), ("GET", "/state"), ("GET", "/board"), ("GET", "/board/excerpt")})
+HEAD_BYTES_MAX = 4_096
+HEADERS_MAX = 48
+"""Both are below the listener's limits. The first also bounds the memory of the cache."""
+
+_PREFIXES = tuple(f"{method} {path}{end}".encode() for method, path in ROUTES for end in " ?")
+_REQUEST_ID = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]++)(?=\r\n)")
+_LEFT_TO_AIOHTTP = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control")
+"""The last is read by the middleware of shared_answers.py."""
+_NO_TASK: Any = None
 _log = structlog.get_logger(__name__)
 
-T = TypeVar("T")
-Send = Callable[[bytes], None]
-Answering = Callable[[], Coroutine["Found[Any]", Any, bytes]]
-"""Makes the whole response to a request, for `run`."""
+
+class Head(NamedTuple):
+    """The parsed head of a request, and where its body starts and ends in the received bytes."""
+
+    message: RawRequestMessage
+    body_start: int
+    body_end: int
 
 
-class Found(Generic[T]):
-    """What a response may wait for. ``begin`` gets a function that takes the result, once and from anywhere."""
+def parse_head(data: bytes) -> Head | None:
+    """The head with which ``data`` begins. None if it is incomplete, or if the request is not one for the fast path."""
+    end = data.find(b"\r\n\r\n", 0, HEAD_BYTES_MAX)
+    if end < 0 or not data.startswith(_PREFIXES):
+        return None
+    head = data[: end + 4]
+    # A proxy gives each request its own id. Without that line, a caller's heads repeat, so the cache has them.
+    request_id = _REQUEST_ID.search(head)
+    parsed = _parse(head[: request_id.start()] + head[request_id.end() :] if request_id else head)
+    if parsed is None:
+        return None
+    message, length = parsed
+    if request_id:
+        if REQUEST_ID_HEADER in message.headers:  # twice, so their order matters
+            return None
+        headers = message.headers.copy()
+        headers[REQUEST_ID_HEADER] = request_id[1].decode()
+        message = message._replace(headers=type(message.headers)(headers))
+    return Head(message, len(head), len(head) + length)
 
-    def __init__(self, begin: Callable[[Callable[[Any], None]], object]) -> None:
-        self.begin = begin
 
-    def __await__(self) -> Generator[Found[T], T, T]:
-        return (yield self)
-
-
-def run(answering: Coroutine[Found[Any], Any, bytes], send: Send, found: object = None) -> None:
-    """Make a response and send it, without a task: where something is found, the coroutine goes on at once."""
+@lru_cache(maxsize=1_024)
+def _parse(head: bytes) -> tuple[RawRequestMessage, int] | None:
+    """A head as aiohttp parses it, and the length of its body. None if the request is not one for the fast path."""
+    loop = asyncio.get_running_loop()
+    parser = HttpRequestParser(BaseProtocol(loop), loop, HEAD_BYTES_MAX, max_headers=HEADERS_MAX, auto_decompress=False)
     try:
-        waits_for = answering.throw(found) if isinstance(found, Exception) else answering.send(found)
-    except StopIteration as done:
-        send(done.value)
-    else:
-        waits_for.begin(partial(run, answering, send))
-
-
-def quickly(ask: Callable[[Callable[[T], None]], bool], otherwise: T) -> Found[T]:
-    """What a node tells from within a tick of consensus; ``otherwise`` if it takes no question now."""
-
-    def begin(told: Callable[[T], None]) -> None:
-        if not ask(told):
-            told(otherwise)
-
-    return Found(begin)
+        [(message, _)], _, _ = parser.feed_data(head)
+    except (HttpProcessingError, ValueError):
+        return None
+    if message.version != HttpVersion11 or any(name in message.headers for name in _LEFT_TO_AIOHTTP):
+        return None
+    length = int(message.headers.get("Content-Length", 0))
+    return (message, length) if length <= limits.BODY_BYTES_MAX else None
 
 
 class FastPath:
     """The fast path of one listener."""
 
     def __init__(self, app: web.Application) -> None:
-        self._app, self._node, self._metrics, self._traces = app, app[NODE], app[METRICS], app[TRACES]
-        self._meters, self._seconds = app[METERS], app[LIMITS].answer
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._loop, self._clock = asyncio.get_running_loop(), app[NODE].clock
+        self._routes: dict[tuple[str, str], web.UrlMappingMatchInfo] = {}
+        for route in app.router.routes():
+            if route.resource is not None and (key := (route.method, route.resource.canonical)) in ROUTES:
+                self._routes[key] = web.UrlMappingMatchInfo({}, route)
+                self._routes[key].add_app(app)
 
-    @property
-    def stopping(self) -> bool:
-        """Whether connections end with the answer, so that the next request goes to a node that stays."""
-        return self._node.health.stopping
-
-    def read(self, address: str, request: bytes) -> Answering | None:
-        """What answers a request; None leaves it to the application, and has changed nothing."""
-        if not request.startswith((b"POST /transition ", b"GET /state?")) or not self._node.health.caught_up:
-            return None
-        head, end, body = request.partition(END)
-        line, _, rest = head.partition(b"\r\n")
-        headers = ordinary(rest) if end and len(rest) <= HEADERS_BYTES_MAX else None
-        if headers is None or int(headers.get(b"content-length", 0)) != len(body) or len(body) > limits.BODY_BYTES_MAX:
-            return None
-        if (admitted := self._node.config.hosts) and hosts.is_foreign(headers[b"host"].decode(), admitted):
-            return None
-        if line == PROPOSAL and body:
-            return self._read_proposal(address, headers, body)
-        found = STATE.fullmatch(line)
-        return self._read_question(found[1].decode()) if found and not body else None
-
-    def _read_proposal(self, address: str, headers: Mapping[bytes, bytes], body: bytes) -> Answering | None:
-        node, meters, received = self._node, self._meters, self._node.clock.monotonic()
-        if node.config.trusted_proxies or (self._traces is not None and b"traceparent" in headers):
-            return None  # only the application reads in the headers who the caller is, and whose trace it is
-        asked = Asked(received + self._seconds)
-        caller = network(address)
-        refusal = node.submitter.overload(claimed_caller(body, address))
-        if refusal is None:
-            asked.project, refusal = proposal.DEFAULT_PROJECT, meters.address.charge(caller, 1)
-        if refusal is not None:  # it must not spend its time on reading
-            return partial(self._safely, "POST /transition", "", self._propose, asked, received, refusal)
+    async def answer(self, connection: Handler, head: Head, data: bytes) -> bool:
+        """Handle a complete request and write its response. Returns whether the connection stays open."""
+        message, loop = head.message, self._loop
+        route, writer = self._routes[message.method, message.url.raw_path], StreamWriter(connection, loop)
+        request = web.Request(message, EMPTY_PAYLOAD, connection, writer, _NO_TASK, loop)
+        request._match_info = route  # what aiohttp's router would do
+        if message.method == "POST":
+            request[BODY] = data[head.body_start :]
         try:
-            document = canonical.parse(body)
-            asked.project = proposal.project_id(document.get("project", proposal.DEFAULT_PROJECT))
-            verdict = checks.check(self._app, asked, node.admission.proposal, document)
-        except Exception:  # the application meets the same error, and has an answer to it
-            meters.address.give_back(caller, 1)
-            return None
-        return partial(
-            self._safely, "POST /transition", asked.project, partial(self._propose, asked, received, verdict)
-        )
-
-    def _read_question(self, name: str) -> Answering | None:
-        if self._node.config.read_tokens:
-            return None
-        try:
-            project = self._node.machine.project(name)
-        except Corrupt:  # the application meets the same error, and stops the node
-            return None
-        if project is None or state.is_large(project):
-            return None
-        return partial(self._safely, "GET /state", name, self._show, name)
-
-    async def _propose(self, asked: Asked, received: float, verdict: checks.Soon[ProposalItem]) -> bytes:
-        """The answer to a proposal, submitted if it is admitted."""
-        item = await self._in_task(verdict) if isinstance(verdict, Coroutine) else verdict
-        if isinstance(item, Refused | Unavailable):
-            answer = transition.with_head(self._node, item)
-        else:
-            answer = await self._submit(item, asked.due)
-        transition.count(self._app, answer, received)
-        if isinstance(answer, Unavailable) and (seconds := self._meters.brake.pause([answer], asked.due)):
-            await Found(lambda told: self._node.clock.call_later(seconds, partial(told, None)))
-        return self._told(answer, asked.project)
-
-    async def _submit(self, item: ProposalItem, due: float) -> Answer:
-        """A leader answers within the tick of consensus that applies the entry. Only what cannot be decided there takes
-        a task."""
-        node, traces = self._node, self._traces
-        if traces is not None:
-            traces.on_received([item], {})
-        first: Answer | None = await quickly(partial(node.submitter.submit_quickly, item, due), None)
-        if first is None or isinstance(first, Unavailable):
-            [first] = await self._in_task(node.submitter.submit([item], due, first=[] if first is None else [first]))
-        return first
-
-    async def _show(self, name: str) -> bytes:
-        """The state once this node has applied everything committed before the request. A leader knows that within a
-        tick of consensus."""
-        node, due = self._node, self._node.clock.monotonic() + self._seconds
-        is_current = await quickly(partial(node.reader.read_quickly, due), False)
-        missing = None if is_current else await self._in_task(node.reader.read("linearizable", due))
-        project = head_of(node, name)
-        if missing is not None or project is None:
-            return self._told(missing or not_admitted(Code.COLD, "; ".join(node.health.missing)), name)
-        text = b"".join(state.written(node, project, node.machine.position.index))
-        return self._written(HTTPStatus.OK, text, state.headers(project))
-
-    def _in_task(self, work: Coroutine[Any, Any, T]) -> Found[T]:
-        """The result of what takes longer."""
-
-        def begin(told: Callable[[T | Exception], None]) -> None:
-            async def wait() -> None:
-                try:
-                    found: T | Exception = await work
-                except Exception as error:
-                    found = error
-                told(found)
-
-            task = asyncio.ensure_future(wait())
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
-
-        return Found(begin)
-
-    # --- responses ----------------------------------------------------------------------------------------------------
-
-    async def _safely(
-        self, route: str, name: str, make: Callable[..., Coroutine[Found[Any], Any, bytes]], *arguments: Any
-    ) -> bytes:
-        """A response about a project. After a bug, the same as that of the application."""
-        try:
-            return await make(*arguments)
-        except Exception as error:
-            method, _, path = route.partition(" ")
-            stop_if_fatal(error, path)
-            _log.error("handler raised", method=method, path=path, exc_info=error)
-            return self._told(responses.failure(method), name, HTTPStatus.INTERNAL_SERVER_ERROR)
-
-    def _told(self, answer: Answer, project_id: str, failed: HTTPStatus | None = None) -> bytes:
-        """The whole response for an answer of the node, about a project if it is known."""
-        status, document = responses.document(answer)
-        if "code" in document:
-            self._metrics.on_refusal(document["code"])
-        project = head_of(self._node, project_id) if project_id else None
-        headers = {responses.STATE_HASH: "" if project is None else project.state_hash} | responses.headers(answer)
-        return self._written(failed or status, msgspec.json.encode(document), headers)
-
-    def _written(self, status: int, body: bytes, headers: Mapping[str, object]) -> bytes:
-        """The whole response, with the headers that every response has."""
-        node = self._node
-        every = {
-            "Content-Type": responses.JSON,
-            **node_headers(node),
-            **headers,
-            "Content-Length": len(body),
-            "Date": _date(node.clock.wall_us() // 1_000_000),
-        }
-        if node.health.stopping:
-            every["Connection"] = "close"
-        lines = "".join([f"{name}: {value}\r\n" for name, value in every.items()])
-        return f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n{lines}{_TO_BROWSERS}\r\n".encode() + body
-
-
-@lru_cache(maxsize=1_024)
-def ordinary(headers: bytes) -> dict[bytes, bytes] | None:
-    """{lower-case name: value} if every header is ordinary and appears once; else None."""
-    seen: dict[bytes, bytes] = {}
-    for line in headers.split(b"\r\n"):
-        name, _, value = line.partition(b":")
-        if not _ORDINARY.fullmatch(line) or name.lower() in seen:
-            return None
-        seen[name.lower()] = value.strip()
-    return seen if b"host" in seen else None
+            response = await check_and_handle(request, route.handler)
+            body = response.body if isinstance(response, web.Response) else None
+            if isinstance(body, bytes) and response.keep_alive is None and not message.should_close:
+                add_own_headers(request, response)
+                response.headers["Content-Length"] = str(len(body))
+                response.headers["Date"] = _date(self._clock.wall_us() // 1_000_000)
+                await writer.write_headers(f"HTTP/1.1 {response.status} {response.reason}", response.headers)
+                await writer.write_eof(body)
+            else:  # it is chunked, has no body, or ends the connection
+                await response.prepare(request)
+                await response.write_eof()
+        except ConnectionError:
+            return False
+        except Exception as error:  # a part of the response may have been sent
+            stop_if_fatal(error, request.path)
+            _log.exception("handler raised", method=request.method, path=request.path)
+            return False
+        return response.keep_alive is not False
 
 
 @lru_cache(maxsize=1)
 def _date(seconds: int) -> str:
     return formatdate(seconds, usegmt=True)
+
+
+def run_eagerly(coroutine: Coroutine[Any, Any, None], _resumed_by: object = None) -> None:
+    """Run a coroutine up to its first wait now, and on from there whenever what it waits for is done.
+
+    Unlike a task, it starts within the caller's time slice (request_admission.py). It cannot be cancelled, and must not
+    raise or use `asyncio.current_task`.
+    """
+    try:
+        future = coroutine.send(None)
+    except StopIteration:
+        return
+    if future is None:  # sleep(0)
+        asyncio.get_running_loop().call_soon(run_eagerly, coroutine)
+    else:
+        future._asyncio_future_blocking = False  # as a task does, so that others can await it too
+        future.add_done_callback(partial(run_eagerly, coroutine))

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.request import NODE, head_of, in_turn, number, project_of
+from cluster.http.request import NODE, READ_THROTTLE, head_of, number, project_of
 from cluster.node.node import Node
 from cluster.providers.outbox import Outbox
 from cluster.providers.provider import Counting
@@ -48,7 +48,7 @@ async def get_health(request: web.Request) -> web.Response:
     """The node's health, with the fields of the brief and of v1.0.0. Fields are null until the node has verified their
     values.
     """
-    await in_turn(request)
+    await request.app[READ_THROTTLE].wait()
     node = request.app[NODE]
     raft = node.raft
     quorum, snapshot = quorum_of(node), node.snapshots.newest
@@ -169,6 +169,7 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         certificate_seconds_left=certificate_seconds_left(node),
         log_writes_dropped=logs.dropped(),
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
+        snapshot_check_running_s=node.snapshots.check_running_s,
         providers_well={provider.name: provider.trouble is None for provider in node.providers} if leads(node) else {},
         providers_counts={
             provider.name: provider.counts for provider in node.providers if isinstance(provider, Counting)

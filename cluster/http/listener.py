@@ -1,14 +1,15 @@
 """The public port, with limits on the number and duration of connections.
 
 aiohttp waits without limit for the end of a request's headers. So a `GuardedConnection` wraps each connection and
-closes it if it is idle or takes too long to send its headers. After the headers, `request` limits the body. Ordinary
-proposals and reads are answered without aiohttp (fast_path.py).
+closes it if it is idle or takes too long to send its headers. After the headers, `request` limits the body. It also
+decides whether a request takes the fast path (fast_path.py) or goes to aiohttp.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import dataclass
 from functools import partial
 from typing import cast
 
@@ -17,7 +18,7 @@ from aiohttp.abc import AbstractAccessLogger
 
 from cluster.http import responses
 from cluster.http.connections import Handler, handlers
-from cluster.http.fast_path import FastPath, run
+from cluster.http.fast_path import FastPath, Head, parse_head, run_eagerly
 from cluster.http.request import Limits
 from cluster.http.request_admission import RequestAdmission
 from cluster.network.closing import close_port
@@ -29,6 +30,8 @@ HEAD_LINES = 64
 LINGER_SECONDS = 1.0
 NEVER_SECONDS = 1e9
 """Turns off aiohttp's own timeout, which does not see every request. `GuardedConnection` closes idle connections."""
+BODY_WAIT_SECONDS = 0.1
+"""How long the fast path waits for a body that arrives after its head. Slower requests are passed on to aiohttp."""
 DRAIN_SECONDS = 0.02
 FAREWELL_SECONDS = 1.0
 """How long responses may take to finish when the port closes. The node has stopped, so no request waits for it."""
@@ -48,18 +51,7 @@ class Listener:
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
         await self._runner.setup()
-        made = handlers(
-            self._runner,
-            access_log_class=_Over,
-            access_log=logging.getLogger(__name__),  # aiohttp needs one, and nothing is written to it
-            keepalive_timeout=NEVER_SECONDS,
-            lingering_time=LINGER_SECONDS,
-            max_line_size=HEAD_LINE_BYTES,
-            max_field_size=HEAD_LINE_BYTES,
-            max_headers=HEAD_LINES,
-            auto_decompress=False,
-        )
-        self._server = await open_port(lambda: self._admit(made()), host, port)
+        self._server = await open_port(self._new_connection, host, port)
 
     @property
     def port(self) -> int:
@@ -86,10 +78,30 @@ class Listener:
             await close_port(self._server)
         await self._runner.cleanup()
 
-    def _admit(self, handler: Handler) -> asyncio.BaseProtocol:
+    def _new_connection(self) -> GuardedConnection:
+        handler = handlers(
+            self._runner,
+            access_log_class=_RequestEnd,
+            access_log=logging.getLogger(__name__),  # aiohttp needs one, and nothing is written to it
+            keepalive_timeout=NEVER_SECONDS,
+            lingering_time=LINGER_SECONDS,
+            max_line_size=HEAD_LINE_BYTES,
+            max_field_size=HEAD_LINE_BYTES,
+            max_headers=HEAD_LINES,
+            auto_decompress=False,
+        )()
         return GuardedConnection(
             handler, self._clock, self._limits, self._connections, self._fast_path, self._admission
         )
+
+
+@dataclass(slots=True)
+class _Incomplete:
+    """A request for the fast path whose body is still arriving."""
+
+    head: Head
+    data: bytearray
+    timer: Handle
 
 
 class GuardedConnection(asyncio.Protocol):
@@ -109,18 +121,25 @@ class GuardedConnection(asyncio.Protocol):
         self._limits = limits
         self._connections = connections
         self._transport: asyncio.Transport | None = None
-        self._unused: Handle | None = None
-        """Runs until the first byte. Such a connection is not idle: a request may be on its way."""
-        self._timer: Handle | None = None
-        self._idle: Handle | None = None
-        self._unread: Handle | None = None
-        self._busy = False
         self._fast_path, self._admission = fast_path, admission
         self._address = ""
-        self._answering = False
-        """Whether a request waits for admission, or is answered without aiohttp."""
-        self._next = bytearray()
-        """Data received while that answer is in progress, or while the request waits for admission."""
+        self._unused_timer: Handle | None = None
+        """Runs until the first byte. Such a connection is not idle: a request may be on its way."""
+        self._head_timer: Handle | None = None
+        """Runs while aiohttp waits for the rest of a head."""
+        self._idle_timer: Handle | None = None
+        self._idle_since: float | None = None
+        """When the last request was answered; None before the first request and during each."""
+        self._unread_timer: Handle | None = None
+        """Runs while the client does not read its responses."""
+        self._in_aiohttp = False
+        """Whether aiohttp is handling a request."""
+        self._holds_request = False
+        """Whether a request that aiohttp does not know of is in progress: it waits for its body or for admission, or is
+        on the fast path."""
+        self._incomplete: _Incomplete | None = None
+        self._backlog = bytearray()
+        """Data that arrived after the held request."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         if len(self._connections) >= self._limits.connections and not self._replace_idle():
@@ -130,12 +149,12 @@ class GuardedConnection(asyncio.Protocol):
         self._connections.add(self)
         peer = self._transport.get_extra_info("peername")
         self._address = peer[0] if isinstance(peer, tuple) else ""
-        self._unused = self._clock.call_later(self._limits.idle, self._transport.close)
+        self._unused_timer = self._clock.call_later(self._limits.idle, self._transport.close)
         self._handler.connection_made(transport)
 
     def _replace_idle(self) -> bool:
         """Close a connection that waits for its next request. Returns whether there was one."""
-        idle = next((each for each in self._connections if each._idle is not None), None)
+        idle = next((each for each in self._connections if each._idle_since is not None), None)
         if idle is None or idle._transport is None:
             return False
         self._connections.discard(idle)
@@ -145,57 +164,69 @@ class GuardedConnection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if self not in self._connections or self._transport is None:
             return
-        self._stop_unused_timer()
-        if self._answering:
-            self._next += data
+        if self._incomplete is not None:
+            self._incomplete.data += data
+            if len(self._incomplete.data) >= self._incomplete.head.body_end:
+                self._stop_waiting_for_body()
+        elif self._holds_request:
+            self._backlog += data
             self._transport.pause_reading()
-            return
-        is_between = self._idle is not None and not self._handler.rests  # two requests that came together
-        if self._busy or self._timer is not None or is_between:
+        elif self._in_aiohttp or self._head_timer is not None or self._has_queued_requests():
             self._handler.data_received(data)
-            return
-        self._stop_idle_timer()
-        self._answering = True
-        self._admission.enter(self._address, data, partial(self._read, data))
+        else:
+            self._begin_request(data)
 
-    def _read(self, data: bytes) -> None:
-        """Read a new request, or its beginning."""
-        if self not in self._connections or self._transport is None:
-            return
-        if self._next:  # it came meanwhile
-            data, self._next = data + self._next, bytearray()
-            self._transport.resume_reading()  # first, because aiohttp pauses it when it has enough
-        answer = self._fast_path.read(self._address, data)
-        if answer is not None:
-            self._busy = True
-            run(answer(), self._send)
-            return
-        self._timer = self._clock.call_later(self._limits.head, self._time_out)
-        self._answering = False
-        self._handler.data_received(data)
+    def _has_queued_requests(self) -> bool:
+        """Whether aiohttp has answered one of several pipelined requests and not yet begun the next."""
+        return self._idle_since is not None and not self._handler.is_idle
 
-    def _send(self, response: bytes) -> None:
-        """Send the answer in progress. The next request waits until the running callback is done: it may be a tick of
-        consensus."""
-        self._answering = False
-        if self._transport is None or self._transport.is_closing():
+    def _begin_request(self, data: bytes) -> None:
+        self._unused_timer = _cancel(self._unused_timer)
+        self._idle_since, self._holds_request = None, True
+        head = parse_head(data)
+        if head is not None and len(data) < head.body_end:
+            timer = self._clock.call_later(BODY_WAIT_SECONDS, self._stop_waiting_for_body)
+            self._incomplete = _Incomplete(head, bytearray(data), timer)
+        else:
+            self._admission.enter(self._address, data, partial(self._dispatch, head, data))
+
+    def _stop_waiting_for_body(self) -> None:
+        assert self._incomplete is not None
+        self._incomplete.timer.cancel()
+        head, data, self._incomplete = self._incomplete.head, bytes(self._incomplete.data), None
+        self._admission.enter(self._address, data, partial(self._dispatch, head, data))
+
+    def _dispatch(self, head: Head | None, data: bytes) -> None:
+        """Start an admitted request: on the fast path if ``data`` is exactly one request for it, else in aiohttp."""
+        if self not in self._connections or self._transport is None or self._transport.is_closing():
             return
-        self._transport.write(response)
-        if self._fast_path.stopping:
-            self._transport.close()
+        if head is not None and len(data) == head.body_end:
+            run_eagerly(self._answer(self._transport, head, data))
+            return
+        self._holds_request = False
+        self._head_timer = self._clock.call_later(self._limits.head, self._time_out)
+        self._handler.data_received(data + self._take_backlog())
+
+    async def _answer(self, transport: asyncio.Transport, head: Head, data: bytes) -> None:
+        if not await self._fast_path.answer(self._handler, head, data):
+            transport.close()
             return
         self.answered()
-        if self._next:
-            self._answering = True
-            self._clock.call_later(0, self._go_on)
+        if self._backlog:
+            self._clock.call_later(0, self._continue_with_backlog)  # other connections come first
+        else:
+            self._holds_request = False
 
-    def _go_on(self) -> None:
-        """Handle what arrived while an answer was in progress."""
-        self._answering = False
-        waiting, self._next = bytes(self._next), bytearray()
-        if waiting and self._transport is not None and not self._transport.is_closing():
+    def _continue_with_backlog(self) -> None:
+        self._holds_request = False
+        self.data_received(self._take_backlog())
+
+    def _take_backlog(self) -> bytes:
+        """Empty the backlog and resume reading. This comes before aiohttp gets the data, since it may pause again."""
+        data, self._backlog = bytes(self._backlog), bytearray()
+        if data and self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
-            self.data_received(waiting)
+        return data
 
     def eof_received(self) -> None:
         self._handler.eof_received()
@@ -203,77 +234,69 @@ class GuardedConnection(asyncio.Protocol):
     def pause_writing(self) -> None:
         """Start a timeout when the client stops reading: its answers take up this node's memory."""
         if self._transport is not None:
-            self._unread = self._clock.call_later(self._limits.unread, self._transport.abort)
+            self._unread_timer = self._clock.call_later(self._limits.unread, self._transport.abort)
         self._handler.pause_writing()
 
     def resume_writing(self) -> None:
-        self._stop_unread_timer()
+        self._unread_timer = _cancel(self._unread_timer)
         self._handler.resume_writing()
 
-    def _stop_unread_timer(self) -> None:
-        if self._unread is not None:
-            self._unread.cancel()
-            self._unread = None
-
     def connection_lost(self, error: Exception | None) -> None:
-        self._stop_unused_timer()
-        self._stop_head_timer()
-        self._stop_idle_timer()
-        self._stop_unread_timer()
+        body_timer = None if self._incomplete is None else self._incomplete.timer
+        for timer in (self._unused_timer, self._head_timer, self._idle_timer, self._unread_timer, body_timer):
+            _cancel(timer)
         self._connections.discard(self)
-        if self._transport is not None:  # else it was never let in
+        if self._transport is not None:  # else it was over the limit of connections
             self._handler.connection_lost(error)
 
     @property
     def busy(self) -> bool:
         """Whether a request on this connection is being handled."""
-        return self._busy or self._answering
+        return self._in_aiohttp or self._holds_request
 
     def head_complete(self) -> bool:
-        """Called when a request's headers are complete: stops their timeout. False if the connection has been closed
+        """Called when aiohttp has a request's whole head: stops its timeout. False if the connection has been closed
         meanwhile.
         """
-        self._busy = True
-        self._stop_head_timer()
-        self._stop_idle_timer()  # of the request before, if both came together
+        self._in_aiohttp, self._idle_since = True, None
+        self._head_timer = _cancel(self._head_timer)
         return self._transport is not None and not self._transport.is_closing()
 
     def answered(self) -> None:
         """Called when a request is over: starts the idle timeout."""
-        self._busy = False
-        if self in self._connections:
-            self._idle = self._clock.call_later(self._limits.idle, self._end_idle)
+        self._in_aiohttp, self._idle_since = False, self._clock.monotonic()
+        if self._idle_timer is None and self in self._connections:
+            self._idle_timer = self._clock.call_later(self._limits.idle, self._check_idle)
 
-    def _end_idle(self) -> None:
+    def _check_idle(self) -> None:
+        """Close the connection if it has been idle for too long. Requests do not reset the timer, which saves time."""
         assert self._transport is not None
-        if self._transport.get_write_buffer_size():
+        self._idle_timer = None
+        if self._idle_since is None:
+            return
+        left = self._idle_since + self._limits.idle - self._clock.monotonic()
+        if left > 0:
+            self._idle_timer = self._clock.call_later(left, self._check_idle)
+        elif self._transport.get_write_buffer_size():
             self.answered()  # a long answer is still being read
         else:
             self._transport.close()
 
-    def _stop_unused_timer(self) -> None:
-        if self._unused is not None:
-            self._unused.cancel()
-            self._unused = None
-
-    def _stop_idle_timer(self) -> None:
-        if self._idle is not None:
-            self._idle.cancel()
-            self._idle = None
-
-    def _stop_head_timer(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-
     def _time_out(self) -> None:
-        self._timer = None
+        self._head_timer = None
         if self._transport is not None and not self._transport.is_closing():
             self._transport.write(responses.timeout_head(self._limits.head))
             self._transport.close()
 
 
-class _Over(AbstractAccessLogger):
+def _cancel(timer: Handle | None) -> Handle | None:
+    """Cancel a timer if there is one. Returns None, for the attribute that held it."""
+    if timer is not None:
+        timer.cancel()
+    return None
+
+
+class _RequestEnd(AbstractAccessLogger):
     """Tells a connection when a request that aiohttp handled is over: its answer is written, and its body has arrived.
     A refusal may come before the body. Read as a new request, that body could ask for an answer of its own."""
 

@@ -18,7 +18,7 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.http import health, responses
-from cluster.http.request import METRICS, NODE, in_turn
+from cluster.http.request import METRICS, NODE, READ_THROTTLE
 from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
 from cluster.node.node import Node
@@ -165,7 +165,7 @@ async def report_here(request: web.Request, peer: str, question: str) -> Report:
 @routes.get("/members")
 async def get_members(request: web.Request) -> web.Response:
     """The verdict on the cluster as this node sees it, and its members."""
-    await in_turn(request)
+    await request.app[READ_THROTTLE].wait()
     return responses.ok(await document(request.app))
 
 

@@ -17,11 +17,11 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import access
+from cluster.http.request import asked
 from swoosh.errors import Malformed
 
 OPENAPI = files("cluster.http").joinpath("openapi.json")
 """The description of all routes."""
-_IGNORED = web.RequestKey("ignored", str)
 
 
 def check(request: web.Request, *, lenient: bool) -> None:
@@ -32,35 +32,35 @@ def check(request: web.Request, *, lenient: bool) -> None:
     """
     resource = request.match_info.route.resource
     known = _parameters().get(resource.canonical if resource else "")
-    if not request.query_string or known is None:
+    if known is None or known.issuperset(request.query):
         return
     if request.method == "POST" and "dry_run" not in known and request.query.get("dry_run", "false") != "false":
         raise Malformed("there is no dry run of this request, so nothing was done; leave out dry_run to do it")
     unknown = next((name for name in request.query if name not in known and not name.startswith("_")), None)
     if unknown is None:
         return
-    reason = f"there is no query parameter {unknown[:40]!r} here; known: {', '.join(known) or 'none'}"
+    reason = f"there is no query parameter {unknown[:40]!r} here; known: {', '.join(sorted(known)) or 'none'}"
     everywhere = {name for names in _parameters().values() for name in names}
     if known and unknown not in everywhere and not lenient and not access.is_of_whoosh(request.path):
         raise Malformed(reason)
-    request[_IGNORED] = reason
+    asked(request).warning = reason
 
 
 def add_warning(request: web.Request, response: web.StreamResponse) -> None:
     """Name an ignored parameter in the answer (RFC 7234 §5.5)."""
-    if _IGNORED in request:
-        response.headers["Warning"] = f"299 - {json.dumps(request[_IGNORED])}"
+    if warning := asked(request).warning:
+        response.headers["Warning"] = f"299 - {json.dumps(warning)}"
 
 
 @cache
-def _parameters() -> dict[str, list[str]]:
+def _parameters() -> dict[str, frozenset[str]]:
     """{path: its query parameters}, from the description."""
     described = msgspec.json.decode(OPENAPI.read_bytes())
     shared = described["components"]["parameters"]
 
-    def names(item: dict[str, Any]) -> list[str]:
+    def names(item: dict[str, Any]) -> frozenset[str]:
         listed = [each for method in item.values() for each in method.get("parameters", ())]
         every = [shared[each["$ref"].rpartition("/")[2]] if "$ref" in each else each for each in listed]
-        return sorted({each["name"] for each in every if each["in"] == "query"})
+        return frozenset(each["name"] for each in every if each["in"] == "query")
 
     return {path: names(item) for path, item in described["paths"].items()}

@@ -181,7 +181,7 @@ def client_address(request: web.Request) -> str:
     further left and are never reached.
     """
     trusted = request.app[NODE].config.trusted_proxies
-    peer = _address(request.remote or "")
+    peer = _address(request.remote or "") if trusted else None
     if peer is None or not _is_in(peer, trusted):
         return request.remote or ""
     nearest = peer

@@ -6,15 +6,17 @@ length that the client states is never trusted.
 
 from __future__ import annotations
 
-import asyncio
 import codecs
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.read_throttle import ReadThrottle
 from cluster.http.responses import Ended
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock, within
@@ -57,9 +59,10 @@ LIMITS = web.AppKey("limits", Limits)
 METRICS = web.AppKey("metrics", Metrics)
 TRACES: web.AppKey[Traces | None] = web.AppKey("traces")
 LINEARIZABLE = "linearizable"
-READS_A_TURN = 16
-TURN = web.AppKey("turn", asyncio.Semaphore)
-"""Limits how many reads begin in one turn of the event loop. It protects no data."""
+WAIT_SECONDS_MIN = 1.0
+"""A POST may wait this long even with `Prefer: wait=0`. Otherwise it would be verified only to be refused as late, and
+its caller could repeat that without a pause (docs/decisions/0039-only-a-limit-stops-a-flood.md)."""
+READ_THROTTLE = web.AppKey("read_throttle", ReadThrottle)
 BODY = web.RequestKey("body", bytes)
 """The whole body, once it was read."""
 PASSED_ON = web.RequestKey("passed_on", bool)
@@ -78,6 +81,7 @@ class Asked:
         dry_run: nothing may change, and nothing is recorded.
         is_current: everything committed when the request came is applied here.
         is_foreign: it names a foreign host and has no token, so a refusal tells nothing about a project.
+        warning: the text for the response's `Warning` header, if any.
     """
 
     due: float
@@ -87,6 +91,7 @@ class Asked:
     dry_run: bool = False
     is_current: bool = False
     is_foreign: bool = False
+    warning: str = ""
 
 
 ASKED = web.RequestKey("asked", Asked)
@@ -94,14 +99,24 @@ ASKED = web.RequestKey("asked", Asked)
 
 def asked(request: web.Request) -> Asked:
     """What a request asks for. `Prefer: wait=SECONDS` can shorten the time for the answer, which begins now."""
-    if ASKED not in request:
-        parts = ",".join(request.headers.getall("Prefer", ())).split(",")
-        pairs = (part.partition(";")[0].partition("=") for part in parts)
-        preferences = {name.strip().lower(): value.strip().strip('"') for name, _, value in pairs if name.strip()}
-        longest, wait = request.app[LIMITS].answer, preferences.get("wait", "")
-        seconds = min(longest, float(wait)) if wait.isascii() and wait.isdigit() else longest
-        request[ASKED] = Asked(request.app[NODE].clock.monotonic() + seconds, preferences)
-    return request[ASKED]
+    try:
+        return request[ASKED]
+    except KeyError:
+        app = request.app
+    preferences, wait = _preferences(",".join(request.headers.getall("Prefer", ())))
+    if request.method == "POST":
+        wait = max(wait, WAIT_SECONDS_MIN)
+    found = request[ASKED] = Asked(app[NODE].clock.monotonic() + min(wait, app[LIMITS].answer), preferences)
+    return found
+
+
+@lru_cache(maxsize=32)
+def _preferences(header: str) -> tuple[Mapping[str, str], float]:
+    """A `Prefer` header as {name: value}, and the seconds of its `wait`; infinite if it has no valid one."""
+    pairs = (part.partition(";")[0].partition("=") for part in header.split(","))
+    preferences = {name.strip().lower(): value.strip().strip('"') for name, _, value in pairs if name.strip()}
+    wait = preferences.get("wait", "")
+    return preferences, float(wait) if wait.isascii() and wait.isdigit() else inf
 
 
 def deadline(request: web.Request) -> float:
@@ -170,7 +185,10 @@ async def hand_over(request: web.Request, take: Callable[[bytes], None], clock: 
         Malformed: TOO_SLOW, or the body broke off.
     """
     try:
-        await within(clock, seconds, _read(request, take))
+        if request.content.is_eof():  # all of it has arrived, so it needs neither a task nor a timer
+            await _read(request, take)
+        else:
+            await within(clock, seconds, _read(request, take))
     except TimeoutError:
         raise Malformed(f"the body took longer than {seconds:g} s", Code.TOO_SLOW) from None
     except (ConnectionError, web.RequestPayloadError):
@@ -179,7 +197,7 @@ async def hand_over(request: web.Request, take: Callable[[bytes], None], clock: 
 
 async def _read(request: web.Request, take: Callable[[bytes], None]) -> None:
     take(request.get(BODY, b""))
-    async for piece in request.content.iter_any():
+    while piece := await request.content.readany():
         take(piece)
 
 
@@ -262,7 +280,7 @@ async def consistent(request: web.Request) -> None:
         missing = not_admitted(Code.STALE_READ, reason)
     if missing is not None:
         raise Ended(missing)
-    await in_turn(request)
+    await request.app[READ_THROTTLE].wait()
 
 
 async def project_read(request: web.Request) -> state.Project:
@@ -284,33 +302,9 @@ def existing(project: state.Project | None, name: str) -> state.Project:
     return project
 
 
-def turn() -> asyncio.Semaphore:
-    """Create the semaphore for `TURN`."""
-    return asyncio.Semaphore(READS_A_TURN)
-
-
-async def in_turn(request: web.Request) -> None:
-    """Let only a few reads begin in one turn of the event loop.
-
-    One round of consensus releases hundreds of reads at once. All together, they would delay a leader's heartbeats.
-    """
-    async with request.app[TURN]:
-        await request.app[NODE].clock.sleep(0)
-
-
 def head_of(node: Node, project_id: str) -> state.Project | None:
     """The committed project. None if it does not exist or this node has not caught up."""
     return node.machine.project(project_id) if node.health.caught_up else None
-
-
-def node_headers(node: Node) -> dict[str, str]:
-    """The headers that name this node, the leader and the last applied entry."""
-    return {
-        "Server": "SWOOSH",
-        "X-Swoosh-Node": node.config.node_id,
-        "X-Swoosh-Leader": node.raft.leader or "",
-        responses.INDEX: str(node.machine.position.index),
-    }
 
 
 def provenance(request: web.Request) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from itertools import chain
+from typing import NamedTuple
 
 import msgspec
 from aiohttp import web
@@ -39,8 +40,19 @@ PAGE = 50
 PAGE_MAX = 200
 SLICE_BYTES = 64 * 1024
 """How much is written before other requests get a turn: about a millisecond of work."""
-ENTRIES_A_SLICE = 64
-"""A state with more entries in its collections may need more than one slice."""
+ENCODED_MAX = 256
+"""How many encoded states are kept. Each is shorter than a slice, so together they take at most 16 MiB."""
+
+
+class Encoded(NamedTuple):
+    """The part of an answer to `GET /state` that depends only on the state and the projection."""
+
+    state_hash: str
+    text: bytes
+
+
+ENCODED: web.AppKey[dict[tuple[str, str], Encoded]] = web.AppKey("encoded_states")
+"""The last encoded state, by project and projection."""
 
 
 @routes.get("/state")
@@ -57,10 +69,10 @@ async def get_state(request: web.Request) -> web.Response:
         index, found = node.machine.position.index, node.machine.project(wanted_id)
     project = existing(found, wanted_id)
     said = headers(project)
-    if _held(request.headers.get("If-None-Match", ""), project.state_hash):
+    if (tags := request.headers.get("If-None-Match")) and _matches(tags, project.state_hash):
         return responses.not_modified(said["ETag"])
-    pieces = written(node, project, index, names, asked(request).consistency)
-    return responses.record(sliced(node.clock, pieces), said)
+    head = _head(node, project, index, asked(request).consistency)
+    return responses.record(_body(request.app, head, project, names), said)
 
 
 def headers(project: state.Project) -> dict[str, str]:
@@ -68,21 +80,8 @@ def headers(project: state.Project) -> dict[str, str]:
     return {"ETag": f'W/"{project.state_hash}"', responses.STATE_HASH: project.state_hash}
 
 
-def is_large(project: state.Project) -> bool:
-    """Whether a state may need more than one slice."""
-    collections = state.COLLECTIONS[type(project.regions)].items()
-    held = (getattr(getattr(project.regions, region), name) for region, names in collections for name in names)
-    return sum(map(len, held)) > ENTRIES_A_SLICE
-
-
-def written(
-    node: Node,
-    project: state.Project,
-    index: int,
-    names: Sequence[str] = (),
-    consistency: str = LINEARIZABLE,
-) -> Iterator[bytes]:
-    """The text of a state as of a log index, in pieces: all regions, or those in ``names``."""
+def _head(node: Node, project: state.Project, index: int, consistency: str) -> bytes:
+    """The beginning of the JSON of a state: who answers, and as of which log index."""
     head = {
         "project": project.id,
         "state_hash": project.state_hash,
@@ -90,12 +89,26 @@ def written(
         "hlc_last": project.regions.hlc_last.hlc,
         **as_of(node, consistency),
         "index": index,
-        "region_hashes": project.region_hashes,
-        "collections": state.collection_paths(project),
     }
     if consistency != LINEARIZABLE:
         head["age_ms"] = int(node.health.age_s() * 1000)
-    return _pieces(head, project, names or _shown(project.regions))
+    return msgspec.json.encode(head)[:-1] + b","
+
+
+def _body(
+    app: web.Application, head: bytes, project: state.Project, names: Sequence[str]
+) -> bytes | AsyncIterator[bytes]:
+    """The JSON of a state. Encoding it is most of the work of a read, so a short one is kept for the next reader."""
+    cache, key = app[ENCODED], (project.id, ",".join(names))
+    known = cache.get(key)
+    if known is not None and known.state_hash == project.state_hash:
+        return head + known.text
+    body = sliced(app[NODE].clock, chain((head,), _pieces(project, names or _shown(project.regions))))
+    if isinstance(body, bytes):
+        cache[key] = Encoded(project.state_hash, body[len(head) :])
+        if len(cache) > ENCODED_MAX:
+            del cache[next(iter(cache))]
+    return body
 
 
 def _shown(regions: state.Regions) -> list[str]:
@@ -111,6 +124,8 @@ def _known(kind: type[object]) -> list[str]:
 
 def _projection(text: str, project: str) -> list[str]:
     """The regions in a comma-separated list. Case does not matter."""
+    if not text:
+        return []
     known = _known(state.regions_type(project))
     folded = {name.lower(): name for name in known}
     asked = [name.strip() for name in text.split(",") if name.strip()]
@@ -118,11 +133,13 @@ def _projection(text: str, project: str) -> list[str]:
     if unknown:
         reason = f"no region {unknown[0][:64]!r}; there are {', '.join(known)}"
         raise Malformed(reason, Code.UNKNOWN_PROJECTION)
-    return [folded[name.lower()] for name in asked]
+    return list(dict.fromkeys(folded[name.lower()] for name in asked))
 
 
-def _pieces(head: dict[str, object], project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
-    yield msgspec.json.encode(head)[:-1]
+def _pieces(project: state.Project, names: Sequence[str]) -> Iterator[bytes]:
+    """The JSON of a state after its `_head`."""
+    hashes = {"region_hashes": project.region_hashes, "collections": state.collection_paths(project)}
+    yield msgspec.json.encode(hashes)[1:-1]
     opening = b',"projection":{'
     for name in names:
         yield opening + msgspec.json.encode(name) + b":"
@@ -160,7 +177,7 @@ async def _paced(clock: Clock, slices: Iterable[bytes]) -> AsyncIterator[bytes]:
         await clock.sleep(0)
 
 
-def _held(if_none_match: str, state_hash: str) -> bool:
+def _matches(if_none_match: str, state_hash: str) -> bool:
     """Whether one of the entity tags matches this state (RFC 9110 §13.1.2, weak comparison)."""
     tags = (tag.strip().removeprefix("W/").strip('"') for tag in if_none_match.split(","))
     return any(tag in ("*", state_hash) for tag in tags)

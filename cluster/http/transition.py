@@ -15,7 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
-from cluster.http.rate import charge, hold_back
+from cluster.http.rate import charge, client_address, hold_back
 from cluster.http.request import (
     METRICS,
     NODE,
@@ -29,6 +29,7 @@ from cluster.http.request import (
     project_of,
     read_body,
 )
+from cluster.http.request_admission import claimed_caller
 from cluster.http.responses import Ended
 from cluster.node.node import Node
 from swoosh import canonical, idempotency, limits, wal
@@ -46,7 +47,12 @@ PARSED_A_SLICE = 16 * 1024
 @routes.post("/transition")
 async def post_transition(request: web.Request) -> web.Response:
     """Submit one proposal (Brief §5). `?dry_run=true` judges it without committing it."""
-    document = await read_proposal(request)
+    body = await read_proposal(request)
+    # Parsing and verifying take most of the time, which an overloaded node does not have.
+    refusal = request.app[NODE].submitter.overload(claimed_caller(body, request.remote or ""))
+    if refusal is not None:
+        raise Ended(refusal)
+    document = parse_proposal(request, body)
     dry_run, preferred = asked(request).dry_run, asked(request).preferences
     [answer] = await propose(request, [document], in_turn="turn" in preferred and not dry_run)
     if isinstance(answer, Accepted) and "respond-async" in preferred and not dry_run:
@@ -54,14 +60,23 @@ async def post_transition(request: web.Request) -> web.Response:
     return responses.respond(answer)
 
 
-async def read_proposal(request: web.Request) -> Any:
+async def read_proposal(request: web.Request) -> bytes:
+    """The body of a request that holds one proposal. Notes whether it asks for a dry run.
+
+    Raises:
+        Malformed: as `read_body` does, or `dry_run` is no boolean.
+    """
+    asked(request).dry_run = flag(request, "dry_run")
+    return await read_body(request, limits.BODY_BYTES_MAX, responses.JSON)
+
+
+def parse_proposal(request: web.Request, body: bytes) -> Any:
     """The proposal in the body and the headers of a request.
 
     Raises:
         Malformed: the body is not strict JSON, or a header contradicts it.
     """
-    asked(request).dry_run = flag(request, "dry_run")
-    document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON))
+    document = canonical.parse(body)
     if isinstance(document, dict):
         _heed_headers(request, document)
         about(request, document.get("project", proposals.DEFAULT_PROJECT))
@@ -81,6 +96,15 @@ async def submit(
 
     Items that were already refused keep their place, and their answers get the project's current state.
     """
+    answers = await _decide(request, admitted, in_turn=in_turn)
+    await hold_back(request, answers)
+    return answers
+
+
+async def _decide(
+    request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
+) -> list[Answer]:
+    """As ``submit``, without the delay of refusals."""
     node, traces, dry_run = request.app[NODE], request.app[TRACES], asked(request).dry_run
     received = node.clock.monotonic()
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
@@ -98,7 +122,6 @@ async def submit(
         count(request.app, answer, received)
         if len(answers) > 1 and isinstance(answer, Refused | Unavailable):  # a single one is counted as a response
             request.app[METRICS].on_refusal(answer.code)
-    await hold_back(request, answers)
     return answers
 
 
@@ -175,12 +198,21 @@ async def post_transitions(request: web.Request) -> web.Response:
     body = await read_body(request, limits.BATCH_BODY_BYTES_MAX, responses.JSON, responses.NDJSON)
     asked(request).dry_run = flag(request, "dry_run")
     lines = request.content_type == responses.NDJSON
-    if not lines and body.lstrip()[:1] == b"{":
-        answers = await submit(request, [await _signed_batch(request, body)])
-    else:
-        members = [line for line in body.splitlines() if line.strip()] if lines else _members(body)
-        answers = await propose(request, await _parsed(request, members))
+    caller = claimed_caller(body, client_address(request))
+    async with request.app[NODE].batch_limit.slot(caller, len(body), deadline(request)) as refusal:
+        if refusal is not None:
+            raise Ended(refusal)
+        answers = await _decide(request, await _checked_batch(request, body, lines=lines))
+    await hold_back(request, answers)  # after the block, so that a delayed refusal keeps no other batch waiting
     return responses.outcomes(answers, lines=lines)
+
+
+async def _checked_batch(request: web.Request, body: bytes, *, lines: bool) -> Sequence[Item | Refused | Unavailable]:
+    """Parse and check a batch in any of its three forms."""
+    if not lines and body.lstrip()[:1] == b"{":
+        return [await _signed_batch(request, body)]
+    members = [line for line in body.splitlines() if line.strip()] if lines else _members(body)
+    return await checks.admit(request, request.app[NODE].admission.proposal, await _parsed(request, members))
 
 
 async def _signed_batch(request: web.Request, body: bytes) -> BatchItem:

@@ -1,28 +1,31 @@
-"""The fast path gives the same answers as the application, which handles all requests that are not ordinary."""
+"""Which requests take the fast path, and how a connection changes between it and aiohttp.
+
+test_both_paths.py compares the answers of the two paths.
+"""
 
 import asyncio
 import json
 import time
-from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import pytest
 
-from cluster.http import rate
-from cluster.http.fast_path import PROPOSAL
-from cluster.http.listener import GuardedConnection
+from cluster.http import listener, rate, state
+from cluster.http.fast_path import HEAD_BYTES_MAX, HEADERS_MAX, parse_head, run_eagerly
+from cluster.http.listener import BODY_WAIT_SECONDS, GuardedConnection
 from cluster.http.request import Limits
 from cluster.runtime.clock import ManualClock
 from cluster.telemetry.metrics import Metrics
-from swoosh import canonical
+from swoosh import canonical, limits
 from swoosh.outcome import Code, not_admitted
 from tests.helpers.desk import Desk
+from tests.helpers.fast_path import record_fast_requests, use_the_sdk
 from tests.http.conftest import Caller, Serve
 
+PROPOSAL = b"POST /transition HTTP/1.1"
 ORDINARY = b"Host: n1:8101\r\nContent-Type: application/json\r\nAccept: */*\r\nConnection: keep-alive\r\n"
 SLOW = ORDINARY + b"Cache-Control: no-cache\r\n"
-"""The application ignores this header, but the fast path must leave that decision to it."""
+"""The last header changes no answer, but sends a request through aiohttp."""
 READ = b"GET /state?project=apollo HTTP/1.1\r\nHost: n1:8101\r\n"
 
 
@@ -32,17 +35,15 @@ def request(document: dict[str, Any], headers: bytes = ORDINARY) -> bytes:
 
 
 class Line:
-    """A bare connection to a listener. It counts the requests that took the fast path."""
+    """A bare connection to a listener."""
 
     def __init__(self, caller: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.port, self.quick = caller.listener.port, 0
-        way = caller.listener._fast_path
-        monkeypatch.setattr(way, "read", partial(self._counted, way.read))
+        self.port, self._fast = caller.listener.port, record_fast_requests(caller.listener, monkeypatch)
 
-    def _counted(self, read: Callable[[str, bytes], Any], address: str, data: bytes) -> Any:
-        answering = read(address, data)
-        self.quick += answering is not None
-        return answering
+    @property
+    def fast(self) -> int:
+        """How many requests took the fast path."""
+        return len(self._fast)
 
     async def __aenter__(self) -> "Line":
         self.reader, self.writer = await asyncio.open_connection("127.0.0.1", self.port)
@@ -66,32 +67,76 @@ class Line:
 
 async def both_paths(line: Line, ordinary: bytes, slow: bytes) -> tuple[dict[str, str], bytes]:
     """The answer to a request, which must be the same on the fast path and from the application."""
-    before = line.quick
-    short = await line.ask(ordinary)
-    assert line.quick == before + 1
-    assert short == await line.ask(slow)
-    assert line.quick == before + 1
-    return short
+    before = line.fast
+    fast = await line.ask(ordinary)
+    assert line.fast == before + 1
+    assert fast == await line.ask(slow)
+    assert line.fast == before + 1
+    return fast
 
 
-async def test_proposals_get_the_same_answers_on_both_paths(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    created = desk.created("apollo")
-    async with Line(ask, monkeypatch) as line:
-        headers, _ = await line.ask(request(created))
-        assert headers["status"] == "HTTP/1.1 200 OK" and line.quick == 1
-        inputs = {"chart_hash": "sha256-" + "0" * 64}
-        for document, status in (
-            (created, 200),
-            (desk.signed(desk.draft("CONFIG_OK", "c", project="apollo", inputs=inputs)), 400),
-            (created | {"idem_key": "forged"}, 401),
-            (desk.created("gemini", by="stranger"), 401),
-            (desk.created("gemini", by="admin"), 403),
-            ({"neither": "signed", "nor": "a proposal"}, 400),
-        ):
-            headers, _ = await both_paths(line, request(document), request(document, SLOW))
-            assert headers["status"].startswith(f"HTTP/1.1 {status} ")
+@pytest.mark.parametrize("settings", [{}, {"read_tokens": ("sesame",), "trusted_proxies": ("127.0.0.1",)}])
+async def test_the_requests_of_the_sdk_take_the_fast_path(serve, monkeypatch, settings):
+    monkeypatch.setattr(listener, "BODY_WAIT_SECONDS", 60.0)  # however busy this machine is
+    desk = Desk(**settings)
+    ask = await serve(desk)
+    fast = record_fast_requests(ask.listener, monkeypatch)
+    sent = await use_the_sdk(desk, ask.base, "sesame" if settings else None)
+    assert [(message.method, message.url.path) for message in fast] == sent
+
+
+async def test_a_body_that_comes_after_its_head_takes_the_fast_path_unless_it_is_late(serve, monkeypatch):
+    desk = Desk(clock=(clock := ManualClock()))
+    ask = await serve(desk)
+    async with Line(ask, monkeypatch) as line, asyncio.timeout(20):
+        for name, delay, fast in (("soon", 0.0, 1), ("late", BODY_WAIT_SECONDS, 1), ("again", 0.0, 2)):
+            sent = request(desk.created(name))
+            line.writer.write(sent[:-100])
+            while not any(connection._incomplete for connection in ask.listener._connections):
+                await asyncio.sleep(0)
+            clock.advance(delay)
+            headers, _ = await line.ask(sent[-100:])
+            assert (headers["status"], line.fast) == ("HTTP/1.1 200 OK", fast)
+
+
+async def test_a_large_state_is_sent_in_chunks(desk, ask, monkeypatch):
+    whole = await ask.get("/state?projection=Boot,Policy")
+    monkeypatch.setattr(state, "SLICE_BYTES", 100)
+    fast = record_fast_requests(ask.listener, monkeypatch)
+    chunked = await ask.get("/state?projection=Policy,Boot")
+    assert len(fast) == 1 and chunked.headers["Transfer-Encoding"] == "chunked"
+    assert chunked.body == whole.body
+
+
+async def test_the_next_request_waits_while_a_client_does_not_read(desk, ask, monkeypatch):
+    """Otherwise its unread answers would fill this node's memory."""
+    async with Line(ask, monkeypatch) as line, asyncio.timeout(20):
+        await line.ask(READ + b"\r\n")
+        [connection] = ask.listener._connections
+        connection.pause_writing()
+        await line.ask(READ + b"\r\n")
+        line.writer.write(READ + b"\r\n")
+        while not connection._backlog:
+            await asyncio.sleep(0)
+        assert line.fast == 2
+        connection.resume_writing()
+        await line.answer()
+        assert line.fast == 3
+
+
+async def test_several_eager_coroutines_can_wait_for_one_future():
+    future, steps = asyncio.get_running_loop().create_future(), []
+
+    async def wait(name):
+        steps.append(name)
+        steps.append(await future)
+
+    run_eagerly(wait("a"))
+    run_eagerly(wait("b"))
+    assert steps == ["a", "b"]
+    future.set_result("done")
+    await asyncio.sleep(0)
+    assert steps == ["a", "b", "done", "done"]
 
 
 async def test_an_overloaded_node_refuses_without_reading(
@@ -117,25 +162,6 @@ async def test_an_address_over_its_limit_is_refused_without_reading(
         await line.ask(request(desk.created("apollo")))
         headers, _ = await both_paths(line, request({"no": "proposal"}), request(desk.created("gemini"), SLOW))
         assert headers["status"] == "HTTP/1.1 429 Too Many Requests"
-
-
-async def test_both_paths_share_the_limits(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    desk = Desk(rate_per_signer=2)
-    async with Line(await serve(desk), monkeypatch) as line:
-        sent = [request(desk.created(f"p{number}"), SLOW if number % 2 else ORDINARY) for number in range(4)]
-        statuses = [(await line.ask(each))[0]["status"] for each in sent]
-        assert statuses[0] == "HTTP/1.1 200 OK" and statuses[-1].startswith("HTTP/1.1 429") and line.quick == 2
-
-
-async def test_states_are_the_same_on_both_paths(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
-    async with Line(ask, monkeypatch) as line:
-        await line.ask(request(desk.created("apollo")))
-        slow = READ + b"Cache-Control: no-cache\r\n\r\n"
-        _, body = await both_paths(line, READ + b"\r\n", slow)
-        assert json.loads(body)["state_hash"] == desk.head("apollo")
-        desk.unreadable = not_admitted(Code.NO_QUORUM, "two of three are gone")
-        headers, _ = await both_paths(line, READ + b"\r\n", slow)
-        assert headers["status"].startswith("HTTP/1.1 503")
 
 
 async def test_a_bug_is_answered_as_by_the_application(
@@ -190,7 +216,7 @@ async def test_a_stopping_node_ends_the_connection_with_the_answer(
     desk.stopping = True
     async with Line(ask, monkeypatch) as line:
         headers, _ = await line.ask(request(desk.created("apollo")))
-        assert line.quick == 1 and headers["connection"] == "close"
+        assert line.fast == 1 and headers["connection"] == "close"
         assert await line.reader.read() == b""
 
 
@@ -202,48 +228,33 @@ async def test_an_idle_connection_is_closed(serve: Serve, monkeypatch: pytest.Mo
             assert await line.reader.read() == b""
 
 
-POST, LENGTH = PROPOSAL + b"\r\nHost: x\r\n", b"Content-Length: 2\r\n"
-MEDIA = b"Content-Type: application/json\r\n"
+POST = PROPOSAL + b"\r\nHost: x\r\n"
 
 
 @pytest.mark.parametrize(
-    "asked",
+    "head",
     [
-        PROPOSAL + b"\r\n" + MEDIA + LENGTH + b"\r\n{}",
-        POST + MEDIA + b"\r\n",
-        POST + MEDIA + LENGTH + b"\r\n{",
-        POST + MEDIA + LENGTH + b"\r\n{]",
-        POST + MEDIA + LENGTH + b"\r\n{}\r\n",
-        POST + MEDIA + LENGTH + LENGTH + b"\r\n{}",
-        POST + MEDIA + LENGTH + b" folded\r\n\r\n{}",
-        POST + LENGTH + b"Content-Type: text/plain\r\n\r\n{}",
-        POST + MEDIA + b"Content-Length: +2\r\n\r\n{}",
-        POST + MEDIA + b"Content-Length: 9999999\r\n\r\n{}",
-        POST + MEDIA + LENGTH + b"User-Agent: " + b"x" * 4_096 + b"\r\n\r\n{}",
-        *(
-            POST + MEDIA + LENGTH + header + b"\r\n\r\n{}"
-            for header in (b"Transfer-Encoding: chunked", b"Prefer: wait=1", b"Connection: close", b"X-Request-Id: 7")
-        ),
-        b"GET /state?project=gemini HTTP/1.1\r\nHost: x\r\n\r\n",
-        b"GET /state?project=default&consistency=local HTTP/1.1\r\nHost: x\r\n\r\n",
-        b"GET /state?project=default HTTP/1.1\r\nHost: x\r\nIf-None-Match: *\r\n\r\n",
-        b"GET /state?project=default HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n!",
+        PROPOSAL + b"\r\n",
+        POST.replace(b"1.1", b"1.0"),
+        POST.replace(b"/transition", b"/transitions"),
+        POST + b"Content-Length: 2\r\nContent-Length: 2\r\n",
+        POST + b"Content-Length: +2\r\n",
+        POST + b"Content-Length: %d\r\n" % (limits.BODY_BYTES_MAX + 1),
+        POST + b"X-Request-Id: 7\r\n folded\r\n",
+        POST + b"X-Request-Id: 7\r\nX-Request-Id: 8\r\n",
+        POST + b"User-Agent: " + b"x" * HEAD_BYTES_MAX + b"\r\n",
+        POST + b"Via: x\r\n" * HEADERS_MAX,
+        POST + b"Transfer-Encoding: chunked\r\n",
+        POST + b"Expect: 100-continue\r\n",
+        POST + b"Cache-Control: max-age=1\r\n",
     ],
 )
-async def test_other_requests_are_left_to_the_application(ask: Caller, asked: bytes) -> None:
-    fast_path = ask.listener._fast_path
-    assert fast_path.read("192.0.2.1", asked) is None
-    answering = fast_path.read(
-        "192.0.2.1", POST + b"content-type:application/json; charset=UTF-8\r\n" + LENGTH + b"\r\n{}"
-    )
-    assert answering is not None
+async def test_other_requests_are_left_to_aiohttp(head):
+    assert parse_head(POST + b"\r\n") is not None
+    assert parse_head(head + b"\r\n") is None
 
 
-async def test_reads_with_tokens_and_large_states_are_left_to_the_application(
-    serve: Serve, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    read = READ.replace(b"apollo", b"default") + b"\r\n"
-    assert (await serve(Desk())).listener._fast_path.read("192.0.2.1", read) is not None
-    assert (await serve(Desk(read_tokens=("secret",)))).listener._fast_path.read("192.0.2.1", read) is None
-    monkeypatch.setattr("cluster.http.state.ENTRIES_A_SLICE", -1)
-    assert (await serve(Desk())).listener._fast_path.read("192.0.2.1", read) is None
+async def test_heads_that_differ_only_in_their_request_id_are_parsed_once():
+    first, second = (parse_head(POST + b"x-request-id: %d\r\nVia: x\r\n\r\n" % number).message for number in (1, 2))
+    assert (first.headers["X-Request-Id"], second.headers["X-Request-Id"]) == ("1", "2")
+    assert first.url is second.url

@@ -8,7 +8,7 @@ from cluster.config.file import Http
 from cluster.http.hosts import is_foreign
 from cluster.providers.issue_settings import Issues
 from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRETS, delivery
+from tests.helpers.issues import SECRET_KEYS, delivery
 from tests.http.conftest import SPEC
 from tests.http.test_fast_path import Line, request
 
@@ -18,7 +18,7 @@ FOREIGN = {"Host": "site.example:8101"}
 
 @pytest.fixture
 def desk():
-    desk = Desk(hosts=HOSTS, issues=Issues(SECRETS))
+    desk = Desk(hosts=HOSTS, issues=Issues(**SECRET_KEYS))
     desk.begins("apollo", repository="git@github.example:Chorus/atlas.git")
     return desk
 
@@ -55,12 +55,12 @@ async def test_every_read_is_refused_and_the_refusal_names_the_option(ask):
     assert (await ask.get("/state?project=apollo", headers={"Host": "pat.example"})).status == 200
 
 
-async def test_the_fast_path_is_only_for_admitted_names(ask, monkeypatch):
+async def test_the_fast_path_checks_the_host(ask, monkeypatch):
     async with Line(ask, monkeypatch) as line:
         for host, status in ((b"site.example", "403"), (b"localhost:8101", "200")):
             headers, _ = await line.ask(b"GET /state?project=apollo HTTP/1.1\r\nHost: %b\r\n\r\n" % host)
             assert status in headers["status"]
-        assert line.quick == 1
+        assert line.fast == 2
 
 
 async def test_a_valid_token_is_enough(serve):

@@ -17,6 +17,7 @@ from tests.http.conftest import Serve
 
 DEADLINE = 20.0
 HEAD = b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n"
+READ = b"GET /state HTTP/1.1\r\nHost: x\r\n\r\n"
 POST = b"POST /transition HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 100\r\n\r\n"
 
 
@@ -133,6 +134,8 @@ async def test_a_body_that_never_ends_is_408(open_house: Open) -> None:
     slow = await house.dial()
     await slow.say(POST + b'{"a"')
     await house.arrived()
+    house.clock.advance(listener.BODY_WAIT_SECONDS)
+    await house.arrived()
     house.clock.advance(10.1)
     answer = await slow.answer()
     assert answer.startswith(b"HTTP/1.1 408 ") and b'"TOO_SLOW"' in answer and b"onnection: close" in answer
@@ -143,6 +146,8 @@ async def test_the_rest_of_a_refused_request_is_not_read_as_a_new_one(open_house
     caller, looks_like_one = await house.dial(), b"GET /state HTTP/1.1\r\nHost: x\r\n\r\n"
     head = POST.replace(b"application/json", b"text/plain").replace(b"100", str(len(looks_like_one)).encode())
     await caller.say(head)
+    await house.arrived()
+    house.clock.advance(listener.BODY_WAIT_SECONDS)
     assert (await caller.answer()).startswith(b"HTTP/1.1 415 "), "refused before the body is there"
     await caller.say(looks_like_one)
     await house.arrived()
@@ -188,6 +193,18 @@ async def test_an_idle_connection_stays_open_for_as_long_as_proxies_use_one_agai
         house.clock.advance(600)
 
 
+async def test_the_idle_timeout_counts_from_the_last_answer(open_house: Open) -> None:
+    house = await open_house()
+    caller = await house.dial()
+    for request in (HEAD, READ, READ):
+        house.clock.advance(Limits().idle - 1)
+        await caller.say(request)
+        assert (await caller.answer()).startswith(b"HTTP/1.1 200")
+        await house.arrived()
+    house.clock.advance(Limits().idle + 1)
+    assert await caller.end() == b""
+
+
 async def test_a_connection_that_never_sends_anything_is_closed(open_house: Open) -> None:
     """Enough of them would lock out everybody else."""
     house = await open_house()
@@ -215,7 +232,7 @@ async def test_a_caller_that_does_not_read_its_answers_is_disconnected(open_hous
     caller = await house.dial()
     caller.writer.write(b"GET /openapi.json HTTP/1.1\r\nHost: x\r\n\r\n" * 2_000)
     async with asyncio.timeout(DEADLINE):
-        while not any(connection._unread for connection in house.listener._connections):
+        while not any(connection._unread_timer for connection in house.listener._connections):
             await asyncio.sleep(0)
     house.clock.advance(Limits().unread + 1)
     async with asyncio.timeout(DEADLINE):
@@ -235,7 +252,7 @@ async def test_what_comes_while_a_request_waits_for_admission_is_not_taken_faste
             await asyncio.sleep(0)
         [connection] = house.listener._connections
         await caller.say(HEAD)
-        while not connection._next:
+        while not connection._backlog:
             await asyncio.sleep(0)
     admission._next()
     assert connection._transport is not None and not connection._transport.is_reading()

@@ -67,10 +67,10 @@ async def test_each_transition_is_reported_once(
     await traced.post("/transition?dry_run=true", desk.created("c"), headers=CALLER)
     async with Line(traced, monkeypatch) as line:
         answer, _ = await line.ask(request(desk.created("d")))
-        assert answer["status"] == "HTTP/1.1 200 OK" and line.quick == 1
+        assert answer["status"] == "HTTP/1.1 200 OK" and line.fast == 1
         with_a_trace = ORDINARY + f"Traceparent: {CALLER['traceparent']}\r\n".encode()
         await line.ask(request(desk.created("e"), with_a_trace))
-        assert line.quick == 1, "the application reads whose trace it is"
+        assert line.fast == 2
     desk.does("f", "PROJECT_CREATED", {"brief": "a brief"}, "node")
     found = {dict(span.attributes or {})["swoosh.project"]: span for span in spans.sent()}
     assert found.keys() == {"a", "b", "d", "e", "f"} and len(spans.sent()) == 5
@@ -89,12 +89,3 @@ async def test_a_refused_proposal_that_another_node_gets_accepted_is_that_nodes_
     assert isinstance(item, ProposalItem)
     await desk.submit([item], 0.0)
     assert spans.sent() == ()
-
-
-async def test_without_a_collector_a_caller_with_a_trace_takes_the_fast_path(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async with Line(ask, monkeypatch) as line:
-        headers = ORDINARY + "".join(f"{name}: {value}\r\n" for name, value in CALLER.items()).encode()
-        await line.ask(request(desk.created("apollo"), headers))
-        assert line.quick == 1

@@ -1,0 +1,39 @@
+"""Limits how many reads are answered in one iteration of the event loop.
+
+One round of consensus releases hundreds of reads at once. Answered all together, they would delay a leader's
+heartbeats.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+
+READS_PER_ITERATION = 16
+
+
+class ReadThrottle:
+    """The reads of one application. They go on in the order of their arrival."""
+
+    def __init__(self) -> None:
+        self._passed = 0
+        """How many reads have gone on since `_next_iteration` last ran. It is scheduled while this is not 0."""
+        self._waiting: deque[asyncio.Future[None]] = deque()
+
+    async def wait(self) -> None:
+        """Return at once, or in a later iteration if this one has had its share of reads."""
+        if self._passed >= READS_PER_ITERATION:
+            self._waiting.append(released := asyncio.get_running_loop().create_future())
+            await released
+            return
+        if not self._passed:
+            asyncio.get_running_loop().call_soon(self._next_iteration)
+        self._passed += 1
+
+    def _next_iteration(self) -> None:
+        self._passed = min(len(self._waiting), READS_PER_ITERATION)
+        for _ in range(self._passed):
+            if not (released := self._waiting.popleft()).cancelled():
+                released.set_result(None)
+        if self._passed:
+            asyncio.get_running_loop().call_soon(self._next_iteration)

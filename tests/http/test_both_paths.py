@@ -1,0 +1,186 @@
+"""The fast path and aiohttp give the same answers and charge the same rate limits, whatever is sent.
+
+The same generated requests go to two equal nodes, one of which has its fast path turned off. Connections are in memory
+and the clock is manual, so answers can be compared byte for byte.
+"""
+
+import asyncio
+from dataclasses import dataclass
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from chaos.simulation.http import Connection
+from cluster.http import listener
+from cluster.http.rate import Buckets
+from cluster.http.request import Limits
+from cluster.runtime.clock import ManualClock
+from cluster.telemetry.metrics import Metrics
+from swoosh import canonical
+from swoosh.outcome import Code, not_admitted
+from tests.helpers.desk import Desk
+from tests.helpers.fast_path import record_fast_requests
+from tests.helpers.terminal import port_of
+
+BODIES = {
+    "new": lambda desk: canonical.encode(desk.created(f"p{desk.machine.position.index}")),
+    "repeated": lambda desk: canonical.encode(desk.created("gemini", hlc=desk.first_hlc)),
+    "stale": lambda desk: canonical.encode(desk.created("apollo", idem_key="k", current_state_hash="genesis")),
+    "forged": lambda desk: canonical.encode(desk.created("gemini") | {"idem_key": "forged"}),
+    "stranger": lambda desk: canonical.encode(desk.created("gemini", by="stranger")),
+    "no right": lambda desk: canonical.encode(desk.created("gemini", by="admin")),
+    "no proposal": lambda _: b'{"project": "apollo"}',
+    "no object": lambda _: b"[1]",
+    "no JSON": lambda _: b'{"a": \xff',
+    "empty": lambda _: b"",
+}
+PARAMETERS = b"""project=apollo project=unknown project=%40cluster project=%ff project= consistency=local
+    consistency=linearizable consistency=soon projection=Tasks%2CBoot projection=Nothing min_index=2 min_index=-1
+    max_staleness=0 dry_run=true dry_run=1 since= tasks=a,b each=1 limit=1 misspelled=1 _=7 a+b #x""".split()
+HEADERS = [
+    *(b"Prefer: " + value for value in (b"wait=10", b"wait=0", b"wait=9, turn", b"respond-async", b"wait=x")),
+    *(
+        b"X-Forwarded-For: " + value
+        for value in (b"198.51.100.1", b"198.51.100.2, 192.0.2.9", b"[2001:db8::7]:1", b"?")
+    ),
+    *(b"Forwarded: " + value for value in (b"for=198.51.100.3;proto=https", b'for="[2001:db8::8]", for=192.0.2.9')),
+    *(b"X-Forwarded-Proto: https", b"X-Real-IP: 198.51.100.4", b"Via: 1.1 proxy", b"Origin: https://site.example"),
+    *(b"Idempotency-Key: create:gemini", b"X-HMMM-Signature: 00", b"If-None-Match: *", b'If-None-Match: "other"'),
+    *(b"Connection: close", b"Connection: keep-alive", b"Content-Encoding: gzip", b"Cookie: \xe4"),
+    *(b"x-request-id: " + value for value in (b"7f3a", b"with space", b"\xe4", b"x" * 129, b"")),
+]
+"""Each is valid HTTP and allowed on the fast path."""
+ODD_HEADERS = [
+    *(b"Host: twice", b"Content-Length: 3", b"Content-Length: -1", b"Content-Type: text/plain", b"X-Request-Id: 8"),
+    *(b"Transfer-Encoding: chunked", b"Expect: 100-continue", b"Expect: more", b"Upgrade: websocket", b" folded"),
+    *(b"Cache-Control: max-age=1", b"No colon", b"Space : before", b"Nul: \0", b"Bare: a\nb", b"Long: " + b"x" * 9_000),
+]
+
+
+@dataclass
+class Request:
+    """What to send. ``damage`` replaces one byte; ``cut`` is where the first of two segments ends."""
+
+    route: bytes
+    query: list[bytes]
+    headers: list[bytes]
+    body: str
+    odd_headers: list[bytes]
+    damage: tuple[int, int] | None
+    cut: int | None
+    is_completed: bool
+
+    @property
+    def is_for_the_fast_path(self):
+        ids = sum(header.startswith(b"x-request-id") for header in self.headers)
+        return not self.odd_headers and self.damage is None and self.cut is None and ids < 2
+
+    def segments(self, desk):
+        body = BODIES[self.body](desk) if self.route.startswith(b"POST") else b""
+        line = self.route + (b"?" + b"&".join(self.query) if self.query else b"") + b" HTTP/1.1"
+        lines = [line, *self.headers, *self.odd_headers, b"Content-Length: %d" % len(body), b"", body]
+        data = bytearray(b"\r\n".join(lines))
+        if self.damage is not None:
+            data[self.damage[0] % len(data)] = self.damage[1]
+        if self.cut is None:
+            return [bytes(data)]
+        cut = 1 + self.cut % (len(data) - 1)
+        return [bytes(data[:cut]), bytes(data[cut:])][: 2 if self.is_completed else 1]
+
+
+def rarely(unusual, usual):
+    return st.integers(0, 4).flatmap(lambda number: unusual if number == 4 else st.just(usual))
+
+
+@st.composite
+def headers(draw):
+    host = draw(rarely(st.sampled_from([b"site.example", b"[::1]:80"]), b"localhost"))
+    token = draw(st.sampled_from([b"Bearer sesame", b"Bearer sesame", b"Bearer barley", b"Basic a", None]))
+    media = draw(rarely(st.sampled_from([b"text/plain", b"application/json; charset=latin-1"]), b"application/json"))
+    chosen = [b"Host: " + host, b"Content-Type: " + media, *([b"Authorization: " + token] if token else [])]
+    return draw(st.permutations(chosen + draw(st.lists(st.sampled_from(HEADERS), max_size=4))))
+
+
+requests = st.builds(
+    Request,
+    route=st.sampled_from(
+        [b"POST /transition", b"POST /transition", b"GET /state", b"GET /board", b"GET /board/excerpt"]
+    ),
+    query=st.lists(st.sampled_from(PARAMETERS), max_size=2),
+    headers=headers(),
+    body=st.sampled_from(["new", "repeated", *BODIES]),
+    odd_headers=rarely(st.lists(st.sampled_from(ODD_HEADERS), min_size=1, max_size=2), []),
+    damage=rarely(st.tuples(st.integers(0, 300), st.integers(0, 255)), None),
+    cut=rarely(st.integers(0, 1_000), None),
+    is_completed=rarely(st.just(False), True),
+)
+nodes = st.fixed_dictionaries(
+    {
+        "read_tokens": st.sampled_from([(), ("sesame",)]),
+        "hosts": st.sampled_from([frozenset(), frozenset({"localhost"})]),
+        "trusted_proxies": st.sampled_from([("192.0.2.0/24",), ()]),
+        "rate_per_ip": st.sampled_from([0, 2]),
+        "rate_per_signer": st.sampled_from([0, 1]),
+        "caught_up": rarely(st.just(False), True),
+        "stopping": rarely(st.just(True), False),
+        "crowded": rarely(st.just(not_admitted(Code.OVERLOADED, "2,000 wait")), None),
+        "unreadable": rarely(st.just(not_admitted(Code.NO_QUORUM, "two of three are gone")), None),
+    }
+)
+
+
+async def run_what_is_ready(clock):
+    """Nothing here waits for I/O, so a fixed number of iterations of the loop is enough."""
+    for _ in range(12):
+        await asyncio.sleep(0)
+        clock.advance(0)
+
+
+async def exchange(port, clock, segments):
+    """The head and body of the response, and whether the node has closed the connection."""
+    received = bytearray()
+    protocol = port._new_connection()
+    connection = Connection(asyncio.get_running_loop().create_future())
+    connection.receive = received.extend
+    connection.set_protocol(protocol)
+    protocol.connection_made(connection)
+    for segment in segments:
+        protocol.data_received(segment)
+        await run_what_is_ready(clock)
+    for _ in range(3):  # the timeouts of head and body, and the delay of a refusal
+        if not received:
+            clock.advance(Limits().body)
+            await run_what_is_ready(clock)
+    is_closed = connection.is_closing()
+    connection.close()
+    head, _, body = bytes(received).partition(b"\r\n\r\n")
+    return sorted(line for line in head.split(b"\r\n") if not line.startswith(b"Date: ")), body, is_closed
+
+
+async def observe(node, sent, *, has_fast_path):
+    """Everything that a node answers, charges and counts for these requests."""
+    desk, seen = Desk(clock=(clock := ManualClock()), **node), []
+    desk.first_hlc = desk.now_hlc()
+    desk.begins("apollo")
+    with pytest.MonkeyPatch.context() as patch:
+        take = Buckets.take
+        patch.setattr(Buckets, "take", lambda self, *charge: seen.append(charge) or take(self, *charge))
+        patch.setattr(Metrics, "on_refusal", lambda _, code: seen.append(code))
+        if not has_fast_path:
+            patch.setattr(listener, "parse_head", lambda _: None)
+        async with port_of(desk) as port:
+            fast = record_fast_requests(port, patch)
+            for request in sent:
+                before = len(fast)
+                seen.append(await exchange(port, clock, request.segments(desk)))
+                if request.is_for_the_fast_path:
+                    assert len(fast) - before == has_fast_path
+    return seen, desk.machine.position.index
+
+
+@settings(max_examples=40, deadline=None)
+@given(nodes, st.lists(requests, min_size=4, max_size=12))
+def test_both_paths_give_the_same_answers_and_charge_the_same(node, sent):
+    fast, slow = (asyncio.run(observe(node, sent, has_fast_path=each)) for each in (True, False))
+    assert fast == slow

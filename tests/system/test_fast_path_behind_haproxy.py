@@ -1,0 +1,21 @@
+"""What the SDK sends through a real HAProxy with the committed configuration takes a node's fast path."""
+
+from chaos.live.outside import Haproxy
+from tests.helpers.desk import Desk
+from tests.helpers.fast_path import record_fast_requests, use_the_sdk
+from tests.helpers.needs import needs
+from tests.helpers.terminal import port_of
+
+pytestmark = needs("haproxy")
+
+
+async def test_the_requests_of_the_sdk_take_the_fast_path(start, tmp_path, monkeypatch):
+    monkeypatch.setattr("cluster.http.listener.BODY_WAIT_SECONDS", 60.0)  # however busy this machine is
+    desk = Desk(read_tokens=("sesame",), trusted_proxies=("127.0.0.1",))
+    async with port_of(desk) as listener:
+        fast = record_fast_requests(listener, monkeypatch)
+        balancer = start(Haproxy.of_nodes(tmp_path, [f"http://127.0.0.1:{listener.port}"] * 3))
+        sent = await use_the_sdk(desk, balancer.url, "sesame")
+    assert [(message.method, message.url.path) for message in fast] == sent
+    assert all("X-Forwarded-For" in message.headers for message in fast)
+    assert len({message.headers["X-Request-Id"] for message in fast}) == len(sent)
