@@ -7,13 +7,19 @@ from typing import Protocol
 from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
 from swoosh.state import ForgeKind
 
+TITLE_CHARS_MAX = 255
+
 
 class ForgeError(OSError):
     """A request to the forge has failed. The text says why, and what to do. Others may still succeed."""
 
 
 class NotFound(ForgeError):
-    """The item does not exist, or no longer."""
+    """The item does not exist, or no longer. A repository that is missing as a whole is a plain ``ForgeError``."""
+
+
+class Forbidden(ForgeError):
+    """The token lacks a right that this request needs."""
 
 
 class ForgeUnusable(ForgeError):
@@ -27,11 +33,19 @@ class ForgeUnusable(ForgeError):
         self.wait_seconds = wait_seconds
 
 
+class TokenRefused(ForgeUnusable):
+    """The token is wrong, has expired or was revoked."""
+
+
 class Forge(Protocol):
     """One repository at a forge.
 
     Every method may raise ``ForgeError``. Lists are whole, however many pages they have, and leave out items that
     cannot be read. Reads are conditional where the forge supports that.
+
+    To follow changes, pass the greatest ``updated_ms`` seen so far to ``changed_issues`` or ``changed_pulls``, and read
+    an item's conversation again whenever its ``updated_ms`` differs from the last one seen. Both may list a few items
+    that were changed slightly earlier. A new check or an edited comment is no change of an item.
     """
 
     @property
@@ -70,7 +84,8 @@ class Forge(Protocol):
         ...
 
     async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
-        """Whether title or text were changed after this time. True if the forge cannot show that they were not."""
+        """Whether title or text were changed after this time, or in the same second. True if the forge cannot show
+        that they were not."""
         ...
 
     async def comment_on_issue(self, number: int, text: str) -> None:

@@ -2,6 +2,9 @@
 
 Times are in milliseconds by the forge's clock, and are only compared with each other. The ``id`` of an event, a
 comment, a review or a check is unique among all of these in a repository, such as ``comment-41``.
+
+``updated_ms`` is the latest time at which an item may have changed. A forge's own time of an item hides a second change
+in the same second, and at GitLab a comment in the same minute. So ``updated_ms`` moves on until that period is over.
 """
 
 from __future__ import annotations
@@ -106,7 +109,10 @@ class ReviewKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """A review that has been submitted and not dismissed. ``commit`` is what it saw, if the forge tells that."""
+    """A review that has been submitted and not dismissed. ``commit`` is what it saw, if the forge tells that.
+
+    With ``by_writer``, the forge says that its author had the right to approve the request, as only Gitea does.
+    """
 
     id: str
     kind: ReviewKind
@@ -114,6 +120,7 @@ class Review:
     at_ms: int
     text: str
     commit: str | None = None
+    by_writer: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,228 @@
+"""Gitea and Forgejo: https://docs.gitea.com/api"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from dataclasses import replace
+from urllib.parse import quote
+
+from cluster.agents.forges.base import (
+    LABEL_COLOR,
+    conversation,
+    is_same_second_or_later,
+    newest_between,
+    reviews,
+)
+from cluster.agents.forges.documents import Document
+from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, last_line
+from cluster.agents.forges.http import Dialect
+from cluster.agents.forges.interface import Forbidden, NotFound
+from cluster.agents.policy.forge.items import (
+    CheckState,
+    Conversation,
+    Event,
+    EventKind,
+    ForgeCheck,
+    Issue,
+    Pull,
+    Repository,
+    Review,
+    ReviewComment,
+    ReviewKind,
+    Reviews,
+)
+from swoosh.state import PullState
+
+DIALECT = Dialect(
+    name="Gitea",
+    rights="the scopes write:repository, write:issue and read:user, for an account with write access",
+    authorization=lambda token: {"Authorization": f"token {token}"},
+    page_size=("limit", 50),
+    links_pages=False,
+)
+_FEW = 10
+"""Gitea has no ETags, and runs git for each request that it lists. So a poll first asks for a short page."""
+_VERDICTS = {
+    "APPROVED": ReviewKind.APPROVED,
+    "REQUEST_CHANGES": ReviewKind.CHANGES_REQUESTED,
+    "COMMENT": ReviewKind.COMMENTED,
+}
+_ACTIONS_JOB = re.compile(r"/actions/runs/\d+/jobs/\d+$")
+_EDIT_TIME = re.compile(r'datetime="([^"]+)"')
+
+
+class Gitea(GitHubStyleClient):
+    """A repository at Gitea or Forgejo. See ``Forge``."""
+
+    async def repository(self) -> Repository:
+        found = await self._http.get("")
+        user = await self._http.get(self._http.api_url("/user"))
+        return self._repository(found, user.login, may_push=bool(found["permissions"]["push"]))
+
+    async def _may_write(self, login: str) -> bool:
+        """Only admins may ask for another person's permission. Others see to whom issues can be assigned."""
+        try:
+            found = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
+        except Forbidden:
+            return any(each.login.lower() == login.lower() for each in (await self._http.get("/assignees")).objects)
+        return found["permission"].text in ("write", "admin", "owner")
+
+    async def ensure_label(self, name: str, description: str) -> None:
+        if await self._labels_called(name):
+            return
+        owner = quote(self._address.path.partition("/")[0])
+        with suppress(Forbidden, NotFound):  # the owner is a person, or the token may not read the organization
+            shared = await self._http.items(self._http.api_url(f"/orgs/{owner}/labels"))
+            if any(each["name"].text.lower() == name.lower() for each in shared):
+                return
+        await self._http.write("POST", "/labels", name=name, description=description, color=f"#{LABEL_COLOR}")
+
+    async def _labels_called(self, name: str) -> list[str]:
+        names = (each["name"].text for each in await self._http.items("/labels"))
+        return [each for each in names if each.lower() == name.lower()]
+
+    # --- issues -------------------------------------------------------------------------------------------------------
+
+    async def labelled_issues(self, label: str) -> list[Issue]:
+        """Gitea allows several labels of one name, and would then list only issues that have all of them."""
+        names = await self._labels_called(label)
+        query = {"state": "open", "type": "issues"} | ({"labels": names[0]} if len(names) == 1 else {})
+        return [each for each in self._issues(await self._http.items("/issues", query)) if label.lower() in each.labels]
+
+    async def changed_issues(self, since_ms: int) -> list[Issue]:
+        query = {"state": "all", "type": "issues", "since": self._since(since_ms)}
+        return self._issues(await self._http.items("/issues", query))
+
+    async def issue_conversation(self, number: int) -> Conversation:
+        timeline = await self._timeline(number)
+        comments = (comment_of(each) for each in timeline if each["type"].text == "comment")
+        return conversation(filter(None, map(_event, timeline)), comments)
+
+    async def _timeline(self, number: int) -> list[Document]:
+        return [each for each in await self._http.items(f"/issues/{number}/timeline") if each["id"].number]
+
+    async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
+        """The timeline has changes of the title, but not of the text. Those are in the history on the issue's page,
+        which takes no token. So in a private repository, any later change of the issue may have been an edit."""
+        renames = (each for each in await self._timeline(issue.number) if each["type"].text == "change_title")
+        if any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in renames):
+            return True
+        history = await self._http.page(f"/issues/{issue.number}/content-history/list")
+        if isinstance(history.value, dict) and "results" in history.value:
+            edits = [_EDIT_TIME.findall(each["name"].text) or [""] for each in history["results"].objects]
+            return any(is_same_second_or_later(Document(each[-1]).time_ms, at_ms) for each in edits)
+        found = await self._http.get(f"/issues/{issue.number}")
+        return found["content_version"].value != 0 and not 0 < found["updated_at"].time_ms <= at_ms
+
+    # --- pull requests ------------------------------------------------------------------------------------------------
+
+    async def changed_pulls(self, since_ms: int) -> list[Pull]:
+        latest = await self._latest_pulls(_FEW)
+        recent = [each for each in latest if not 0 < each.updated_ms < since_ms]
+        is_all = len(recent) < len(latest) or not latest
+        return recent if is_all else await self._pulls_since(since_ms, {"sort": "recentupdate"})
+
+    async def _latest_pulls(self, most: int) -> list[Pull]:
+        return self._pulls(
+            await anext(self._http.pages("/pulls", {"state": "all", "sort": "recentupdate", "limit": most}))
+        )
+
+    async def find_pull(self, branch: str, base: str) -> Pull | None:
+        """Gitea finds only the oldest request between two branches, and before version 1.22 none at all."""
+        oldest = self._pulls([await self._http.find(f"/pulls/{quote(base, safe='')}/{quote(branch)}")])
+        if not oldest:
+            return newest_between(await self._latest_pulls(DIALECT.page_size[1]), branch, base)
+        if oldest[0].state is PullState.OPEN:
+            return oldest[0]
+        async for page in self._http.pages("/pulls", {"state": "all"}):  # the newest first
+            if found := newest_between(self._pulls(page), branch, base):
+                return found
+        return newest_between(oldest, branch, base)
+
+    def _branch(self, side: Document) -> str:
+        """Once a branch is deleted, ``ref`` no longer has its name."""
+        return side["label"].text or side["ref"].text
+
+    async def pull_conversation(self, number: int) -> Conversation:
+        return await self.issue_conversation(number)
+
+    async def reviews(self, number: int) -> Reviews:
+        verdicts, comments = [], list[ReviewComment]()
+        for each in await self._http.items(f"/pulls/{number}/reviews"):
+            if (kind := _VERDICTS.get(each["state"].text)) is None:  # a draft, or a request for a review
+                continue
+            review = Review(
+                id=f"review-{each['id'].number}",
+                kind=kind,
+                by=author_of(each),
+                at_ms=each["submitted_at"].time_ms,
+                text=each["body"].text,
+                commit=each["commit_id"].commit,
+                by_writer=bool(each["official"]),
+            )
+            if not each["dismissed"]:
+                verdicts.append(review)
+            if each["comments_count"].number:
+                found = await self._http.get(f"/pulls/{number}/reviews/{each['id'].number}/comments")
+                comments += _review_comments(found.objects, review.at_ms)
+        return reviews(verdicts, comments)
+
+    async def checks(self, commit: str) -> list[ForgeCheck]:
+        """Gitea Actions reports a job that was cancelled as failed, and one that was skipped as passed."""
+        return [
+            replace(each, state=CheckState.NEUTRAL)
+            if _ACTIONS_JOB.search(each.url or "") and each.summary in ("Has been cancelled", "Has been skipped")
+            else each
+            for each in await self._statuses(commit)
+        ]
+
+    async def check_log(self, check: ForgeCheck) -> str | None:
+        """A status of Gitea Actions links to its job's page. The job is the one of this commit that has that page."""
+        if (page := _ACTIONS_JOB.search(check.url or "")) is None:
+            return None
+        commit = check.id.split("-")[1]
+        with suppress(Forbidden, NotFound):  # Forgejo, and Gitea before version 1.25
+            for run in await self._http.items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
+                for job in await self._http.items(f"/actions/runs/{run['id'].number}/jobs", member="jobs"):
+                    if job["html_url"].text.endswith(page[0]):
+                        return await self._http.log(f"/actions/jobs/{job['id'].number}/logs")
+        return None
+
+
+def _event(item: Document) -> Event | None:
+    label = None
+    match item["type"].text:
+        case "label" if label := item["label"]["name"].text.lower():
+            kind = EventKind.LABELLED if item["body"].text == "1" else EventKind.UNLABELLED
+        case "close":
+            kind = EventKind.CLOSED
+        case "reopen":
+            kind = EventKind.REOPENED
+        case _:
+            return None
+    return Event(f"event-{item['id'].number}", kind, item["user"].login, item["created_at"].time_ms, label)
+
+
+def _review_comments(items: list[Document], submitted_ms: int) -> list[ReviewComment]:
+    """The comments of one review. Those on one line are a thread, of which only the first is marked as resolved."""
+
+    def place(item: Document) -> tuple[str, int, int]:
+        return item["path"].text, item["position"].number, item["original_position"].number
+
+    resolved = {place(each) for each in items if each["resolver"]}
+    return [
+        ReviewComment(
+            id=f"comment-{each['id'].number}",
+            by=author_of(each),
+            at_ms=max(each["created_at"].time_ms, submitted_ms),
+            text=each["body"].text,
+            file=each["path"].text,
+            line=each["position"].number or each["original_position"].number,
+            quote=last_line(each["diff_hunk"].text),
+            removed=bool(each["original_position"].number and not each["position"].number),
+            is_resolved=place(each) in resolved,
+        )
+        for each in items
+        if each["id"].number
+    ]

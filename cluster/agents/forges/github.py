@@ -1,0 +1,272 @@
+"""GitHub, with its Enterprise Server and Enterprise Cloud: https://docs.github.com/rest
+
+Two things are only in its GraphQL API: when an issue's text was edited, and which review threads are resolved.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from urllib.parse import quote
+
+from cluster.agents.forges.base import (
+    LABEL_COLOR,
+    conversation,
+    is_same_second_or_later,
+    newest_between,
+    number_in,
+    reviews,
+)
+from cluster.agents.forges.documents import Document
+from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, last_line
+from cluster.agents.forges.http import Dialect, Rejected
+from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
+from cluster.agents.policy.forge.items import (
+    CheckState,
+    Conversation,
+    Event,
+    EventKind,
+    ForgeCheck,
+    Issue,
+    Pull,
+    Repository,
+    Review,
+    ReviewComment,
+    ReviewKind,
+    Reviews,
+)
+
+API_VERSION = "2022-11-28"
+DIALECT = Dialect(
+    name="GitHub",
+    rights=(
+        "the scope repo or, if it is fine-grained, write access to Contents, Issues and Pull requests "
+        "and read access to Actions and Commit statuses"
+    ),
+    authorization=lambda token: {"Authorization": f"Bearer {token}"},
+    page_size=("per_page", 100),
+    write_seconds=1.0,
+    headers={"Accept": "application/vnd.github+json", "X-GitHub-Api-Version": API_VERSION},
+)
+_LATEST_FIRST = {"sort": "updated", "direction": "desc"}
+_EVENTS = {
+    "labeled": EventKind.LABELLED,
+    "unlabeled": EventKind.UNLABELLED,
+    "closed": EventKind.CLOSED,
+    "reopened": EventKind.REOPENED,
+}
+_VERDICTS = {
+    "APPROVED": ReviewKind.APPROVED,
+    "CHANGES_REQUESTED": ReviewKind.CHANGES_REQUESTED,
+    "COMMENTED": ReviewKind.COMMENTED,
+}
+_CONCLUSIONS = {
+    "": CheckState.PENDING,
+    "success": CheckState.PASSED,
+    "failure": CheckState.FAILED,
+    "timed_out": CheckState.FAILED,
+    "startup_failure": CheckState.FAILED,
+}
+_EDITS = """
+query($owner: String!, $name: String!, $number: Int!) {
+  repository(owner: $owner, name: $name) {
+    issue(number: $number) {
+      lastEditedAt
+      timelineItems(itemTypes: [RENAMED_TITLE_EVENT], last: 1) { nodes { ... on RenamedTitleEvent { createdAt } } }
+    }
+  }
+}"""
+_THREADS = """
+query($owner: String!, $name: String!, $number: Int!) {
+  repository(owner: $owner, name: $name) {
+    pullRequest(number: $number) {
+      reviewThreads(last: 100) { nodes { isResolved comments(first: 1) { nodes { fullDatabaseId } } } }
+    }
+  }
+}"""
+_LOG_TIME = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
+_UP_TO_LAST_ERROR = re.compile(r".*##\[error\][^\n]*", re.DOTALL)
+
+
+class GitHub(GitHubStyleClient):
+    """A repository at GitHub. See ``Forge``."""
+
+    async def repository(self) -> Repository:
+        reply = await self._http.request("GET", "")
+        found, user = Document.parse(reply.body), await self._user()
+        scopes = reply.headers.get("x-oauth-scopes")  # only classic and OAuth tokens have scopes
+        if scopes is not None and not {"repo", "public_repo"} & set(re.findall(r"[\w:]+", scopes)):
+            raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope repo.")
+        return self._repository(found, user, may_push=bool(found["permissions"]["push"]) or _is_app(user))
+
+    async def _user(self) -> str:
+        try:
+            return (await self._http.get(self._http.api_url("/user"))).login
+        except Forbidden:  # the token of an app's installation, such as that of a workflow
+            return (await self._graphql("query { viewer { login } }"))["viewer"].login
+
+    async def _may_write(self, login: str) -> bool:
+        """An app is no collaborator. The one that has our token counts, or SWOOSH would not know its own comments."""
+        if _is_app(login):
+            return login == await self._user()
+        found = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
+        return found["permission"].text in ("write", "admin")
+
+    async def ensure_label(self, name: str, description: str) -> None:
+        path = f"/labels/{quote(name, safe='')}"
+        if await self._http.find(path):
+            return
+        try:
+            await self._http.write("POST", "/labels", name=name, description=description[:100], color=LABEL_COLOR)
+        except Rejected:
+            if not await self._http.find(path):  # or else another helper was quicker
+                raise
+
+    async def _full_name(self) -> str:
+        """The repository's owner and name, as they are now."""
+        return (await self._http.get(""))["full_name"].text if self._http.has_moved else self._address.path
+
+    async def _graphql(self, query: str, **variables: object) -> Document:
+        """The data of a query. What the token may not see, or does not exist, is null."""
+        url = self._http.api_url("").removesuffix("/v3") + "/graphql"
+        found = Document.parse(
+            (await self._http.request("POST", url, body={"query": query, "variables": variables})).body
+        )
+        if found["errors"] and not found["data"]:
+            raise ForgeError(f"{self._http.name} has not answered a GraphQL query. If that lasts, check its status.")
+        return found["data"]
+
+    async def _query_item(self, query: str, number: int) -> Document:
+        owner, _, name = (await self._full_name()).partition("/")
+        return (await self._graphql(query, owner=owner, name=name, number=number))["repository"]
+
+    # --- issues -------------------------------------------------------------------------------------------------------
+
+    async def labelled_issues(self, label: str) -> list[Issue]:
+        return self._issues(await self._http.items("/issues", {"state": "open", "labels": label}))
+
+    async def changed_issues(self, since_ms: int) -> list[Issue]:
+        query = {"state": "all", "since": self._since(since_ms), **_LATEST_FIRST}
+        return self._issues(await self._http.items("/issues", query))
+
+    async def issue_conversation(self, number: int) -> Conversation:
+        timeline = [each for each in await self._http.items(f"/issues/{number}/timeline") if each["id"].number]
+        events = (
+            Event(
+                id=f"event-{each['id'].number}",
+                kind=kind,
+                by=each["actor"].login,
+                at_ms=each["created_at"].time_ms,
+                label=each["label"]["name"].text.lower() or None,
+            )
+            for each in timeline
+            if (kind := _EVENTS.get(each["event"].text))
+        )
+        return conversation(events, (comment_of(each) for each in timeline if each["event"].text == "commented"))
+
+    async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
+        found = (await self._query_item(_EDITS, issue.number))["issue"]
+        times = [each["createdAt"] for each in found["timelineItems"]["nodes"].objects]
+        times += filter(None, [found["lastEditedAt"]])
+        return not found or any(is_same_second_or_later(each.time_ms, at_ms) for each in times)
+
+    # --- pull requests ------------------------------------------------------------------------------------------------
+
+    async def changed_pulls(self, since_ms: int) -> list[Pull]:
+        return await self._pulls_since(since_ms, _LATEST_FIRST)
+
+    async def find_pull(self, branch: str, base: str) -> Pull | None:
+        had_moved, owner = self._http.has_moved, (await self._full_name()).partition("/")[0]
+        found = await self._http.items("/pulls", {"state": "all", "head": f"{owner}:{branch}", "base": base})
+        if self._http.has_moved != had_moved:
+            return await self.find_pull(branch, base)
+        return newest_between(self._pulls(found), branch, base)
+
+    async def pull_conversation(self, number: int) -> Conversation:
+        return await self.issue_conversation(number)
+
+    async def reviews(self, number: int) -> Reviews:
+        found = await self._http.items(f"/pulls/{number}/reviews")
+        verdicts = (
+            Review(
+                id=f"review-{each['id'].number}",
+                kind=kind,
+                by=each["user"].login,
+                at_ms=each["submitted_at"].time_ms,
+                text=each["body"].text,
+                commit=each["commit_id"].commit,
+            )
+            for each in found
+            if (kind := _VERDICTS.get(each["state"].text))
+        )
+        by_id = {each["id"].number: each for each in found}
+        lines = [
+            (each, review)
+            for each in await self._http.items(f"/pulls/{number}/comments")
+            if (review := by_id.get(each["pull_request_review_id"].number, Document()))["state"].text != "PENDING"
+        ]
+        resolved = await self._resolved_threads(number) if lines else set()
+        return reviews(verdicts, (_review_comment(each, review, resolved) for each, review in lines))
+
+    async def _resolved_threads(self, number: int) -> set[str]:
+        """The id of the first comment of each."""
+        with suppress(Forbidden, NotFound):
+            threads = (await self._query_item(_THREADS, number))["pullRequest"]["reviewThreads"]["nodes"].objects
+            firsts = (first for each in threads if each["isResolved"] for first in each["comments"]["nodes"].objects)
+            return {str(first["fullDatabaseId"].value) for first in firsts}
+        return set()
+
+    async def checks(self, commit: str) -> list[ForgeCheck]:
+        statuses = await self._statuses(commit)
+        try:
+            runs = await self._http.items(f"/commits/{commit}/check-runs", member="check_runs")
+        except Forbidden:  # a fine-grained token cannot be given the permission Checks
+            return statuses + await self._actions_jobs(commit)
+        return statuses + [_check(each, is_job=each["app"]["slug"].text == "github-actions") for each in runs]
+
+    async def _actions_jobs(self, commit: str) -> list[ForgeCheck]:
+        jobs = []
+        for run in await self._http.items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
+            jobs += await self._http.items(f"/actions/runs/{run['id'].number}/jobs", member="jobs")
+        return [_check(each, is_job=True) for each in jobs]
+
+    async def check_log(self, check: ForgeCheck) -> str | None:
+        if check.id.startswith("job-"):
+            log = _LOG_TIME.sub("", await self._http.log(f"/actions/jobs/{number_in(check.id)}/logs") or "")
+            failed = _UP_TO_LAST_ERROR.match(log)  # the rest is the runner's cleaning up
+            return failed[0] if failed else log or None
+        if check.id.startswith("check-"):
+            return (await self._http.find(f"/check-runs/{number_in(check.id)}"))["output"]["text"].text or None
+        return None
+
+
+def _is_app(login: str) -> bool:
+    return login.endswith("[bot]")
+
+
+def _review_comment(item: Document, review: Document, resolved: set[str]) -> ReviewComment:
+    is_on_file = item["subject_type"].text == "file"
+    return ReviewComment(
+        id=f"line-{item['id'].number}",
+        by=item["user"].login,
+        at_ms=max(item["created_at"].time_ms, review["submitted_at"].time_ms),
+        text=item["body"].text,
+        file=item["path"].text,
+        line=0 if is_on_file else item["line"].number or item["original_line"].number,
+        quote="" if is_on_file else last_line(item["diff_hunk"].text),
+        removed=item["side"].text == "LEFT",
+        is_resolved=str(item["in_reply_to_id"].number or item["id"].number) in resolved,
+    )
+
+
+def _check(run: Document, *, is_job: bool) -> ForgeCheck:
+    """A check run. That of a job of GitHub Actions has the job's id."""
+    output = run["output"]
+    return ForgeCheck(
+        id=f"{'job' if is_job else 'check'}-{run['id'].number}",
+        name=run["name"].text or "check",
+        state=_CONCLUSIONS.get(run["conclusion"].text, CheckState.NEUTRAL),
+        at_ms=run["completed_at"].time_ms or run["started_at"].time_ms,
+        summary="\n".join(filter(None, (output["title"].text, output["summary"].text))),
+        url=run["html_url"].text or None,
+    )

@@ -1,0 +1,335 @@
+"""GitLab: https://docs.gitlab.com/api/rest
+
+What is done to an issue or a merge request is mostly recorded in system notes, which only GitLab can write. Their text
+is in English, whatever the language of the page.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from datetime import UTC, datetime
+from urllib.parse import quote
+
+from cluster.agents.forges.base import (
+    LABEL_COLOR,
+    RIGHTS_SECONDS,
+    ForgeClient,
+    conversation,
+    is_same_second_or_later,
+    newest_between,
+    number_in,
+    reviews,
+)
+from cluster.agents.forges.documents import GHOST, Document
+from cluster.agents.forges.http import Dialect, Query, Rejected
+from cluster.agents.forges.interface import Forbidden, NotFound
+from cluster.agents.policy.forge.items import (
+    CheckState,
+    Comment,
+    Conversation,
+    Event,
+    EventKind,
+    ForgeCheck,
+    Issue,
+    Pull,
+    Repository,
+    Review,
+    ReviewComment,
+    ReviewKind,
+    Reviews,
+)
+from swoosh.state import PullState
+
+
+def _authorization(token: str) -> dict[str, str]:
+    is_oauth = re.fullmatch("[0-9a-f]{64}", token)  # as after `glab auth login` in a browser
+    return {"Authorization": f"Bearer {token}"} if is_oauth else {"PRIVATE-TOKEN": token}
+
+
+DIALECT = Dialect(
+    name="GitLab",
+    rights="the scope api and at least the role Developer",
+    authorization=_authorization,
+    page_size=("per_page", 100),
+)
+_DEVELOPER = 30
+_OLDEST_FIRST = {"order_by": "created_at", "sort": "asc"}
+_EVENTS = {
+    "add": EventKind.LABELLED,
+    "remove": EventKind.UNLABELLED,
+    "closed": EventKind.CLOSED,
+    "reopened": EventKind.REOPENED,
+}
+_PULL_STATES = {"merged": PullState.MERGED, "closed": PullState.CLOSED}
+_CHECK_STATES = {
+    "success": CheckState.PASSED,
+    "failed": CheckState.FAILED,
+    **dict.fromkeys(("canceled", "canceling", "skipped", "manual"), CheckState.NEUTRAL),
+}
+_VERDICT_NOTES = {ReviewKind.APPROVED: "approved this merge request", ReviewKind.CHANGES_REQUESTED: "requested changes"}
+_EDIT_NOTE = re.compile(r"changed (?:the )?(?:title|description)|marked the (?:checklist item|task)")
+"""An edit that also ticks a box gets only the note about the box."""
+
+
+class GitLab(ForgeClient):
+    """A project at GitLab. See ``Forge``."""
+
+    HIDDEN_MS = 60_000  # a comment updates the time of its issue or merge request at most once a minute
+    HIDDEN_STEP_MS = 10_000
+    _merged_results = (False, -math.inf)
+    """Whether pipelines run on the result of the merge, and until when that is taken to be so."""
+
+    async def repository(self) -> Repository:
+        found = self._whole(await self._http.get(""), "id")
+        user = (await self._http.get(self._http.api_url("/user"))).login
+        scopes = (await self._http.find(self._http.api_url("/personal_access_tokens/self")))["scopes"].strings
+        if "read_api" in scopes and "api" not in scopes:
+            raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope api.")
+        return Repository(
+            url=found["web_url"].text or self._address.url,
+            default_branch=found["default_branch"].text,
+            user=user,
+            may_push=await self.has_rights(user) and not found["archived"],
+            has_issues=found["issues_access_level"].text != "disabled",
+        )
+
+    async def _may_write(self, login: str) -> bool:
+        for user in (await self._http.get(self._http.api_url("/users"), username=login)).objects:
+            if user.login.lower() == login.lower():
+                member = await self._http.get(f"/members/all/{user['id'].number}")
+                states = {member["state"].text, member["membership_state"].text}
+                return member["access_level"].number >= _DEVELOPER and states <= {"active", ""}
+        return False
+
+    async def ensure_label(self, name: str, description: str) -> None:
+        if await self._labels_called(name):
+            return
+        try:
+            await self._http.write("POST", "/labels", name=name, description=description, color=f"#{LABEL_COLOR}")
+        except Rejected:
+            if not await self._labels_called(name):  # or else another helper was quicker
+                raise
+
+    async def _labels_called(self, name: str) -> list[str]:
+        """The spellings of a label in the project and its groups. GitLab tells upper from lower case."""
+        names = {each["name"].text for each in await self._http.items("/labels", {"search": name})}
+        return sorted(each for each in names if each.lower() == name.lower())
+
+    def _since(self, since_ms: int) -> Query:
+        after = datetime.fromtimestamp(max(since_ms - self.HIDDEN_MS, 0) // 1000, UTC)
+        return {"updated_after": f"{after:%Y-%m-%dT%H:%M:%SZ}", "order_by": "updated_at", "sort": "desc"}
+
+    async def _conversation(self, item: str) -> Conversation:
+        events = [
+            Event(
+                id=f"{name}-{each['id'].number}",
+                kind=kind,
+                by=_person(each, "user"),
+                at_ms=each["created_at"].time_ms,
+                label=each["label"]["name"].text.lower() or None,
+            )
+            for name in ("label", "state")
+            for each in await self._http.items(f"{item}/resource_{name}_events")
+            if (kind := _EVENTS.get(each["action"].text or each["state"].text)) and (name == "state" or each["label"])
+        ]
+        comments = (
+            Comment(f"comment-{each['id'].number}", _person(each), each["created_at"].time_ms, each["body"].text)
+            for each in await self._http.items(f"{item}/notes", _OLDEST_FIRST)
+            if _is_comment(each) and not each["position"]
+        )
+        return conversation(events, comments)
+
+    # --- issues -------------------------------------------------------------------------------------------------------
+
+    async def labelled_issues(self, label: str) -> list[Issue]:
+        found = []
+        for name in await self._labels_called(label):
+            found += self._issues(await self._http.items("/issues", {"state": "opened", "labels": name}))
+        return list({each.number: each for each in found}.values())
+
+    async def changed_issues(self, since_ms: int) -> list[Issue]:
+        return self._issues(await self._http.items("/issues", self._since(since_ms)))
+
+    async def issue(self, number: int) -> Issue:
+        found = self._whole(await self._http.get(f"/issues/{number}"), "iid")
+        if found["moved_to_id"]:
+            raise NotFound(f"The issue #{number} at {self._http.name} was moved to another project.")
+        return self._issue(found)
+
+    def _issues(self, items: Iterable[Document]) -> list[Issue]:
+        return [self._issue(each) for each in items if each["iid"].number]
+
+    def _issue(self, item: Document) -> Issue:
+        return Issue(
+            number=item["iid"].number,
+            url=item["web_url"].text,
+            title=item["title"].text,
+            text=item["description"].text,
+            author=_person(item),
+            labels=frozenset(map(str.lower, item["labels"].strings)),
+            is_open=item["state"].text != "closed",
+            updated_ms=self._updated_ms(item),
+        )
+
+    async def issue_conversation(self, number: int) -> Conversation:
+        return await self._conversation(f"/issues/{number}")
+
+    async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
+        notes = await self._http.items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
+        edits = (each for each in notes if each["system"] and _EDIT_NOTE.search(each["body"].text))
+        return any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in edits)
+
+    async def comment_on_issue(self, number: int, text: str) -> None:
+        await self._http.write("POST", f"/issues/{number}/notes", body=text)
+
+    async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
+        await self._http.write("PUT", f"/issues/{number}/notes/{number_in(comment)}", body=text)
+
+    async def close_issue(self, number: int) -> None:
+        await self._http.write("PUT", f"/issues/{number}", state_event="close")
+
+    # --- merge requests -----------------------------------------------------------------------------------------------
+
+    async def open_pulls(self) -> list[Pull]:
+        return await self._pulls({"state": "opened"})
+
+    async def changed_pulls(self, since_ms: int) -> list[Pull]:
+        return await self._pulls({"state": "all", **self._since(since_ms)})
+
+    async def pull(self, number: int) -> Pull:
+        return self._pull(self._whole(await self._http.get(f"/merge_requests/{number}"), "iid"))
+
+    async def find_pull(self, branch: str, base: str) -> Pull | None:
+        found = await self._pulls({"state": "all", "source_branch": branch, "target_branch": base})
+        return newest_between(found, branch, base)
+
+    async def _pulls(self, query: Query) -> list[Pull]:
+        return [self._pull(each) for each in await self._http.items("/merge_requests", query) if each["iid"].number]
+
+    def _pull(self, item: Document) -> Pull:
+        state = _PULL_STATES.get(item["state"].text, PullState.OPEN)  # it is "locked" while it is being merged
+        head = item["sha"].commit
+        merged = item["merge_commit_sha"].commit or item["squash_commit_sha"].commit or head  # head: a fast-forward
+        return Pull(
+            number=item["iid"].number,
+            url=item["web_url"].text,
+            state=state,
+            branch=item["source_branch"].text,
+            base=item["target_branch"].text,
+            head=head,
+            title=item["title"].text,
+            text=item["description"].text,
+            author=_person(item),
+            updated_ms=self._updated_ms(item),
+            merged=merged if state is PullState.MERGED else None,
+            is_from_fork=item["source_project_id"].number != item["target_project_id"].number,
+        )
+
+    async def _create_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
+        created = await self._http.write(
+            "POST", "/merge_requests", source_branch=branch, target_branch=base, title=title, description=text
+        )
+        return self._pull(self._whole(created, "iid"))
+
+    async def edit_pull(self, number: int, title: str, text: str) -> None:
+        await self._http.write("PUT", f"/merge_requests/{number}", title=title, description=text)
+
+    async def close_pull(self, number: int) -> None:
+        await self._http.write("PUT", f"/merge_requests/{number}", state_event="close")
+
+    async def comment_on_pull(self, number: int, text: str) -> None:
+        await self._http.write("POST", f"/merge_requests/{number}/notes", body=text)
+
+    async def pull_conversation(self, number: int) -> Conversation:
+        return await self._conversation(f"/merge_requests/{number}")
+
+    async def reviews(self, number: int) -> Reviews:
+        """GitLab says who approves or requests changes now. The latest system note about that gives the id and time.
+        The summary of a review is an ordinary comment."""
+        item = f"/merge_requests/{number}"
+        threads = [each["notes"].objects for each in await self._http.items(f"{item}/discussions")]
+        approvers = (await self._http.get(f"{item}/approvals"))["approved_by"].objects
+        objectors = [
+            each for each in await self._http.items(f"{item}/reviewers") if each["state"].text == "requested_changes"
+        ]
+        notes = [note for thread in threads for note in thread if note["system"]]
+        verdicts = [_review(number, ReviewKind.APPROVED, each, notes) for each in approvers]
+        verdicts += (_review(number, ReviewKind.CHANGES_REQUESTED, each, notes) for each in objectors)
+        lines = (note for thread in threads for note in thread if _is_comment(note) and note["position"])
+        return reviews(verdicts, map(_review_comment, lines))
+
+    async def checks(self, commit: str) -> list[ForgeCheck]:
+        """A commit's statuses include the jobs of its pipelines. Of those with one name, the newest counts."""
+        found = []
+        for tested in (commit, *await self._merged_result(commit)):
+            with suppress(NotFound):
+                found += await self._http.items(f"/repository/commits/{tested}/statuses")
+        newest = {each["name"].text: each for each in sorted(found, key=lambda each: each["id"].number)}
+        return list(map(self._check, newest.values()))
+
+    async def _merged_result(self, commit: str) -> list[str]:
+        """The trial merge of this commit on which a merge request's latest pipeline has run, if there is one."""
+        if self._merged_results[1] <= self._clock.monotonic():
+            is_enabled = bool((await self._http.get(""))["merge_pipelines_enabled"])
+            self._merged_results = (is_enabled, self._clock.monotonic() + RIGHTS_SECONDS)
+        if not self._merged_results[0]:
+            return []
+        for pull in (await self._http.find(f"/repository/commits/{commit}/merge_requests")).objects:
+            if pull["sha"].commit == commit and pull["state"].text == "opened":
+                pipeline = (await self._http.get(f"/merge_requests/{pull['iid'].number}"))["head_pipeline"]
+                if (tested := pipeline["sha"].commit) and tested != commit:
+                    parents = (await self._http.find(f"/repository/commits/{tested}"))["parent_ids"].strings
+                    return [tested] if commit in parents else []
+        return []
+
+    def _check(self, status: Document) -> ForgeCheck:
+        state, number = _CHECK_STATES.get(status["status"].text, CheckState.PENDING), status["id"].number
+        return ForgeCheck(
+            id=f"job-{number}",
+            name=status["name"].text or "status",
+            state=CheckState.NEUTRAL if state is CheckState.FAILED and status["allow_failure"] else state,
+            at_ms=status["finished_at"].time_ms or status["created_at"].time_ms,
+            summary=status["description"].text,
+            url=status["target_url"].text or f"{self._address.site}/{quote(self._address.path)}/-/jobs/{number}",
+        )
+
+    async def check_log(self, check: ForgeCheck) -> str | None:
+        return await self._http.log(f"/jobs/{number_in(check.id)}/trace")
+
+
+def _person(item: Document, member: str = "author") -> str:
+    """Who has done something. GitLab gives what it has imported to the person who imported it."""
+    return GHOST if item["imported"] else item[member].login
+
+
+def _is_comment(note: Document) -> bool:
+    """Whether a person wrote it for everybody. An agent might repeat an internal note in public."""
+    return bool(note["id"].number) and not (note["system"] or note["internal"] or note["confidential"])
+
+
+def _review(number: int, kind: ReviewKind, reviewer: Document, notes: list[Document]) -> Review:
+    user = reviewer["user"]
+    own = (each for each in notes if each["author"].login == user.login and each["body"].text == _VERDICT_NOTES[kind])
+    note = max(own, key=lambda each: each["id"].number, default=None)
+    if note is None:
+        at_ms = reviewer["approved_at"].time_ms or reviewer["created_at"].time_ms
+        return Review(f"{kind.name.lower()}-{number}-{user['id'].number}", kind, user.login, at_ms, "")
+    return Review(f"review-{note['id'].number}", kind, user.login, note["created_at"].time_ms, "")
+
+
+def _review_comment(note: Document) -> ReviewComment:
+    position = note["position"]
+    new_line, old_line = position["new_line"].number, position["old_line"].number
+    return ReviewComment(
+        id=f"comment-{note['id'].number}",
+        by=_person(note),
+        at_ms=note["created_at"].time_ms,
+        text=note["body"].text,
+        file=position["new_path"].text or position["old_path"].text,
+        line=new_line or old_line,
+        removed=bool(old_line and not new_line),
+        is_resolved=bool(note["resolved"]),
+    )
