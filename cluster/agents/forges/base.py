@@ -16,6 +16,8 @@ from swoosh.state import ForgeKind, PullState
 
 RIGHTS_SECONDS = 600.0
 """For how long a person's rights are remembered."""
+LAG_MS = 3_000
+"""How long a change may take to show in a list, while the list is read or the forge's replicas catch up."""
 LABEL_COLOR = "1f6feb"
 
 
@@ -28,7 +30,7 @@ class ForgeClient(Forge):
     """
 
     HIDDEN_MS: ClassVar[int] = 1_000
-    HIDDEN_STEP_MS: ClassVar[int] = 1_000
+    HIDDEN_STEP_MS: ClassVar[int] = LAG_MS
 
     def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
         self._address, self._http, self._clock = address, http, clock
@@ -70,10 +72,15 @@ class ForgeClient(Forge):
         """Raises ``Rejected`` if one is open already."""
 
     def _updated_ms(self, item: Document) -> int:
-        """The latest time at which an item that was just read may have changed."""
+        """The ``updated_ms`` of an item that was just read. It is never later than the forge's time less ``LAG_MS``,
+        so no change before it is still to come."""
         stamped = item["updated_at"].time_ms
-        passed = max(self._http.now_ms - stamped, 0)
+        passed = max(self._http.now_ms - stamped, 0) - LAG_MS
         return stamped and stamped + min(passed - passed % self.HIDDEN_STEP_MS, self.HIDDEN_MS)
+
+    def _earliest_ms(self, since_ms: int) -> int:
+        """The earliest time that a forge may show for an item that was changed at ``since_ms`` or later."""
+        return max(since_ms - self.HIDDEN_MS + 1, 1)
 
     def _whole(self, item: Document, member: str) -> Document:
         """An item that was asked for by itself, and must at least have this member."""

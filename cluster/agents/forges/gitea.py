@@ -43,6 +43,7 @@ DIALECT = Dialect(
 )
 _FEW = 10
 """Gitea has no ETags, and runs git for each request that it lists. So a poll first asks for a short page."""
+_LATEST_FIRST = {"sort": "recentupdate"}
 _VERDICTS = {
     "APPROVED": ReviewKind.APPROVED,
     "REQUEST_CHANGES": ReviewKind.CHANGES_REQUESTED,
@@ -119,20 +120,19 @@ class Gitea(GitHubStyleClient):
 
     async def changed_pulls(self, since_ms: int) -> list[Pull]:
         latest = await self._latest_pulls(_FEW)
-        recent = [each for each in latest if not 0 < each.updated_ms < since_ms]
-        is_all = len(recent) < len(latest) or not latest
-        return recent if is_all else await self._pulls_since(since_ms, {"sort": "recentupdate"})
+        recent = self._recent(latest, since_ms)
+        if latest and len(recent) == len(latest):
+            return await self._pulls_since(since_ms, _LATEST_FIRST)
+        return self._pulls(recent)
 
-    async def _latest_pulls(self, most: int) -> list[Pull]:
-        return self._pulls(
-            await anext(self._http.pages("/pulls", {"state": "all", "sort": "recentupdate", "limit": most}))
-        )
+    async def _latest_pulls(self, most: int) -> list[Document]:
+        return (await self._http.get("/pulls", state="all", **_LATEST_FIRST, limit=most)).objects
 
     async def find_pull(self, branch: str, base: str) -> Pull | None:
         """Gitea finds only the oldest request between two branches, and before version 1.22 none at all."""
         oldest = self._pulls([await self._http.find(f"/pulls/{quote(base, safe='')}/{quote(branch)}")])
         if not oldest:
-            return newest_between(await self._latest_pulls(DIALECT.page_size[1]), branch, base)
+            return newest_between(self._pulls(await self._latest_pulls(DIALECT.page_size[1])), branch, base)
         if oldest[0].state is PullState.OPEN:
             return oldest[0]
         async for page in self._http.pages("/pulls", {"state": "all"}):  # the newest first

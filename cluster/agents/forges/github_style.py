@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
@@ -61,15 +62,19 @@ class GitHubStyleClient(ForgeClient):
         """Neither forge can filter requests by time, so pages are read until one has an older request."""
         found: list[Pull] = []
         async for page in self._http.pages("/pulls", {"state": "all", **latest_first}):
-            recent = [each for each in page if not 0 < each["updated_at"].time_ms < since_ms - self.HIDDEN_MS]
+            recent = self._recent(page, since_ms)
             found += self._pulls(recent)
             if len(recent) < len(page):
                 break
         return found
 
+    def _recent(self, items: Iterable[Document], since_ms: int) -> list[Document]:
+        """Those that may have been changed at this time or later, and those that have no time."""
+        return [each for each in items if not 0 < each["updated_at"].time_ms < self._earliest_ms(since_ms)]
+
     def _since(self, since_ms: int) -> str:
-        """The parameter ``since``. It is a second earlier than necessary, in case a forge leaves that second out."""
-        return f"{datetime.fromtimestamp(max((since_ms - self.HIDDEN_MS) // 1000 - 1, 1), UTC):%Y-%m-%dT%H:%M:%SZ}"
+        """The parameter ``since``, in whole seconds."""
+        return f"{datetime.fromtimestamp(math.ceil(self._earliest_ms(since_ms) / 1000), UTC):%Y-%m-%dT%H:%M:%SZ}"
 
     def _repository(self, item: Document, user: str, *, may_push: bool) -> Repository:
         return Repository(
@@ -78,6 +83,7 @@ class GitHubStyleClient(ForgeClient):
             user=user,
             may_push=may_push and not item["archived"],
             has_issues=bool(item["has_issues"]) and not item["external_tracker"],
+            addresses=tuple(filter(None, (item[name].text for name in ("clone_url", "html_url", "ssh_url")))),
         )
 
     def _issues(self, items: Iterable[Document]) -> list[Issue]:

@@ -56,6 +56,7 @@ DIALECT = Dialect(
     page_size=("per_page", 100),
 )
 _DEVELOPER = 30
+_ADDRESSES = ("http_url_to_repo", "web_url", "ssh_url_to_repo")
 _OLDEST_FIRST = {"order_by": "created_at", "sort": "asc"}
 _EVENTS = {
     "add": EventKind.LABELLED,
@@ -94,6 +95,7 @@ class GitLab(ForgeClient):
             user=user,
             may_push=await self.has_rights(user) and not found["archived"],
             has_issues=found["issues_access_level"].text != "disabled",
+            addresses=tuple(filter(None, (found[name].text for name in _ADDRESSES))),
         )
 
     async def _may_write(self, login: str) -> bool:
@@ -119,8 +121,8 @@ class GitLab(ForgeClient):
         return sorted(each for each in names if each.lower() == name.lower())
 
     def _since(self, since_ms: int) -> Query:
-        after = datetime.fromtimestamp(max(since_ms - self.HIDDEN_MS, 0) // 1000, UTC)
-        return {"updated_after": f"{after:%Y-%m-%dT%H:%M:%SZ}", "order_by": "updated_at", "sort": "desc"}
+        after = datetime.fromtimestamp(self._earliest_ms(since_ms) / 1000, UTC).isoformat(timespec="milliseconds")
+        return {"updated_after": after.replace("+00:00", "Z"), "order_by": "updated_at", "sort": "desc"}
 
     async def _conversation(self, item: str) -> Conversation:
         events = [

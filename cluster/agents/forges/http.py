@@ -148,17 +148,19 @@ class ForgeHttp:
             yield list(new.values())
             if link := _NEXT_PAGE.search(reply.headers.get("link", "")):
                 asked = dict(parse_qsl(link[1].partition("?")[2]))
-            elif new and self._may_go_on(reply, is_full=len(page) >= int(asked.get(size_name, size))):
+            elif new and self._may_go_on(path, reply, len(page), len(seen)):
                 asked = {**asked, "page": number + 1}
             else:
                 return
         raise ForgeError(f"{self.name} has more than {PAGES_MAX} pages of {path}, which is more than SWOOSH reads.")
 
-    def _may_go_on(self, reply: Reply, *, is_full: bool) -> bool:
-        """Whether a page without a link may have a next one. An ETag does not cover the link of a full page."""
+    def _may_go_on(self, path: str, reply: Reply, on_page: int, so_far: int) -> bool:
+        """Whether a page without a link to a next one may still have one."""
         if self._dialect.links_pages:
-            return bool(reply.headers.get("x-next-page")) or (is_full and reply.status == 304)
-        return "link" not in reply.headers
+            is_link_unsure = reply.status == 304 and on_page >= self._dialect.page_size[1]  # an ETag covers the body
+            return is_link_unsure or bool(reply.headers.get("x-next-page"))
+        total = "" if path.endswith("/timeline") else reply.headers.get("x-total-count", "")  # it counts only the page
+        return "link" not in reply.headers and not (total.isdecimal() and so_far >= int(total))
 
     async def log(self, path: str) -> str | None:
         """The end of a log, which may be stored on another host. None if it is gone, forbidden or too slow."""

@@ -44,8 +44,8 @@ class Forge(Protocol):
     cannot be read. Reads are conditional where the forge supports that.
 
     To follow changes, pass the greatest ``updated_ms`` seen so far to ``changed_issues`` or ``changed_pulls``, and read
-    an item's conversation again whenever its ``updated_ms`` differs from the last one seen. Both may list a few items
-    that were changed slightly earlier. A new check or an edited comment is no change of an item.
+    an item's conversation again whenever its ``updated_ms`` differs from the last one seen. An item at rest is not
+    listed for its own ``updated_ms``. A new check or an edited comment is no change of an item.
     """
 
     @property

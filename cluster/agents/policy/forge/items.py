@@ -3,8 +3,9 @@
 Times are in milliseconds by the forge's clock, and are only compared with each other. The ``id`` of an event, a
 comment, a review or a check is unique among all of these in a repository, such as ``comment-41``.
 
-``updated_ms`` is the latest time at which an item may have changed. A forge's own time of an item hides a second change
-in the same second, and at GitLab a comment in the same minute. So ``updated_ms`` moves on until that period is over.
+``updated_ms`` is only for following changes. A forge's own time of an item hides a second change in the same second,
+and at GitLab a comment in the same minute. So ``updated_ms`` begins a few seconds before that time, and moves on from
+read to read until no change can be hidden any more.
 """
 
 from __future__ import annotations
@@ -17,13 +18,17 @@ from swoosh.state import PullState
 
 @dataclass(frozen=True, slots=True)
 class Repository:
-    """A repository, and what the token's ``user`` may do there."""
+    """A repository, and what the token's ``user`` may do there.
+
+    ``addresses`` are its clone URL, its page and its SSH address, as the forge gives them.
+    """
 
     url: str
     default_branch: str
     user: str
     may_push: bool
     has_issues: bool
+    addresses: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
