@@ -10,11 +10,13 @@ from __future__ import annotations
 import json
 import re
 import unicodedata
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Any
 
+from cluster.network.received_text import JOINERS
+from cluster.network.received_text import clean as clean  # noqa: PLC0414 - callers know it by this name
 from swoosh import limits, proposal
 from swoosh import text as text_file
 from swoosh.errors import Malformed
@@ -24,10 +26,6 @@ from swoosh.outcome import Code
 
 DEPTH_MAX = 32
 TAG_DIGITS = 8
-_MARKS_MAX = 30
-_JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
-_STRAY = re.compile(rf"(?<![^\x00-\x7f])[{_JOINERS}]+(?![^\x00-\x7f])")
-"""Joiners that were copied by mistake. Persian words and emoji need theirs."""
 _NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
 _SECONDS_MIN = 100_000_000
 """Smaller numbers, up to the year 1973, are no times."""
@@ -84,27 +82,6 @@ def _bounded(name: str, value: str, longest: int | None) -> str:
     if longest is not None and len(value) > longest:
         raise Malformed(f"{name}: a text has {len(value)} characters; at most {longest} can be kept")
     return value
-
-
-def clean(value: str) -> str:
-    """Normalise a text to NFC, and remove control characters except line breaks, tabs and the joiners of letters."""
-    whole = value.strip().encode("utf-8", "replace").decode()  # lone surrogates become question marks
-    if any(map(unicodedata.combining, set(whole))):
-        whole = "".join(_stream_safe(whole))
-    plain = _STRAY.sub("", unicodedata.normalize("NFC", whole))
-    dropped = {ord(each) for each in set(plain) - {"\n", "\t", *_JOINERS} if unicodedata.category(each).startswith("C")}
-    return unicodedata.normalize("NFC", plain.translate(dict.fromkeys(dropped)).strip()) if dropped else plain
-
-
-def _stream_safe(value: str) -> Iterator[str]:
-    """Drop combining marks after the thirtieth on one letter (UAX #15, D3): the time to sort them grows with their
-    square.
-    """
-    marks = 0
-    for each in value:
-        marks = marks + 1 if unicodedata.combining(each) else 0
-        if marks <= _MARKS_MAX:
-            yield each
 
 
 def texts(
@@ -206,7 +183,7 @@ def project_id(value: str) -> str:
 
 def bare(value: str) -> str:
     """A name without joiners: ids are older than the rule that texts keep them."""
-    return value.translate(dict.fromkeys(map(ord, _JOINERS)))
+    return value.translate(dict.fromkeys(map(ord, JOINERS)))
 
 
 def artifact_hash(reference: str) -> str:

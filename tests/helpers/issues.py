@@ -15,6 +15,8 @@ from typing import Any
 from cluster.security.secret_files import Secret
 
 SECRETS = {"gitea": Secret("between gitea and us"), "github": Secret("between github and us"), "gitlab": Secret("tok")}
+SECRET_KEYS = {f"{forge}_secret": secret for forge, secret in SECRETS.items()}
+"""The same as keys of `[issues]`."""
 MEMBERS = {"mona": 1, "max": 2}
 """People with rights in the repository, and their numbers. Everybody else is a stranger."""
 
@@ -25,6 +27,7 @@ class Issue:
     def __init__(self, forge: str, author: str = "mona", *labels: str, title: str = "Mend the index") -> None:
         self.forge, self.author, self.labels, self.state = forge, author, list(labels), "open"
         self.title, self.text, self.number, self.at = title, "It lacks maps.", 12, "chorus/atlas"
+        self.changes = 0
 
     def opened(self) -> dict[str, Any]:
         return self._event(self.author, "opened")
@@ -34,6 +37,17 @@ class Issue:
         self.labels.append(label)
         verb = {"gitea": "label_updated", "github": "labeled", "gitlab": "update"}[self.forge]
         return self._event(by, verb, label=label, before=before)
+
+    def unlabelled(self, by: str, label: str = "swoosh") -> dict[str, Any]:
+        before = list(self.labels)
+        self.labels.remove(label)
+        verb = {"gitea": "label_updated", "github": "unlabeled", "gitlab": "update"}[self.forge]
+        return self._event(by, verb, label=label, before=before)
+
+    def cleared(self, by: str) -> dict[str, Any]:
+        """Only Gitea has this event, and lists the old labels in it."""
+        said, self.labels = self._event(by, "label_cleared"), []
+        return said
 
     def edited(self, by: str, text: str) -> dict[str, Any]:
         self.text = text
@@ -48,6 +62,7 @@ class Issue:
         return self._event(by, "reopened")
 
     def _event(self, by: str, verb: str, *, label: str = "", before: list[str] | None = None) -> dict[str, Any]:
+        self.changes += 1
         if self.forge == "gitlab":
             return self._of_gitlab(by, verb, before)
         site = f"https://{self.forge}.example"
@@ -63,6 +78,7 @@ class Issue:
             "title": self.title,
             "body": self.text,
             "state": self.state,
+            "updated_at": f"2026-01-01T00:00:{self.changes if verb != 'opened' else 0:02}Z",
             "html_url": f"{site}/{self.at}/issues/{self.number}",
             "user": {"login": self.author},
             "labels": [{"name": each} for each in self.labels],

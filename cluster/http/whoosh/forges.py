@@ -28,6 +28,7 @@ class Event(NamedTuple):
         sender: who caused the event.
         is_member: whether the author certainly has rights in the repository.
         put_on: the labels that somebody with rights has just put on the issue, or may have.
+        hides_label: labels have changed, and the forge does not say which. ``put_on`` may then have old ones.
     """
 
     issue: dict[str, Any]
@@ -40,6 +41,7 @@ class Event(NamedTuple):
     is_member: bool
     put_on: frozenset[str]
     repository: dict[str, Any]
+    hides_label: bool = False
 
 
 class Forge(NamedTuple):
@@ -51,14 +53,18 @@ class Forge(NamedTuple):
 
 
 def _gitea(said: Said) -> Event:
-    """Gitea sends the rights of whoever caused the event with the repository, but does not say which label changed.
+    """Gitea sends the rights of the author or of the sender with the repository, but does not say which label changed.
     After its first event, only people with rights can change the labels of an issue."""
-    event = _alike(said)
+    event, action = _alike(said), lenient.text(said, "action")
+    labels = frozenset() if action == "label_cleared" else event.labels  # that event still lists the old ones
     rights = lenient.member(event.repository, "permissions")
     is_own = event.sender == event.author != ""
-    changed = lenient.text(said, "action") == "label_updated" and "" != event.sender != event.author != ""
+    hides_label = action in ("label_updated", "label_cleared")
     return event._replace(
-        is_member=is_own and rights.get("push") is True, put_on=event.labels if changed else frozenset()
+        labels=labels,
+        is_member=is_own and rights.get("push") is True,
+        put_on=labels if hides_label and "" != event.sender != event.author != "" else frozenset(),
+        hides_label=hides_label,
     )
 
 

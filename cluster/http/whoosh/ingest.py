@@ -8,6 +8,7 @@ from typing import Any
 
 from aiohttp import web
 
+from cluster.agents.policy.forge.issue_tasks import id_in_project, issue_task_id
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, reading
@@ -17,7 +18,6 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.hashing import digest_hex
 from swoosh.outcome import Code
 from swoosh.state import Project, ProjectRegions, as_project
 from swoosh.task_ids import task_id
@@ -74,7 +74,7 @@ def task_of(said: Mapping[str, Any], *, outside: bool = True) -> dict[str, Any]:
         return {}
     number = lenient.text(issue, "number", "iid", "issue_number")
     return {
-        "id": task_id(f"issue-{number}" if number else lenient.bare(title)),
+        "id": issue_task_id(number) if number else task_id(lenient.bare(title)),
         "title": title,
         "text": lenient.text(issue, "body", "description", longest=limits.BRIEF_CHARS_MAX),
         "source": lenient.text(issue, "html_url", "issue_url", "url", longest=limits.ADDRESS_CHARS_MAX),
@@ -83,12 +83,8 @@ def task_of(said: Mapping[str, Any], *, outside: bool = True) -> dict[str, Any]:
 
 
 def called_in(regions: ProjectRegions, task: Mapping[str, Any], where: tuple[str, ...]) -> dict[str, Any]:
-    """A task as the board of a project calls it. ``where`` are the addresses of its repository: issues of another
-    repository than the project's have the same numbers, so their ids get a hash."""
-    places, own = [place(each) for each in where], place(regions.meta.repository)
-    if not places or not own or own in places:
-        return dict(task)
-    return {**task, "id": task_id(f"{task['id']}-{digest_hex('repository', places[0].encode())[:8]}")}
+    """A task with the id that it has on the board of a project. ``where`` are the addresses of its repository."""
+    return {**task, "id": id_in_project(task["id"], place(regions.meta.repository), [place(each) for each in where])}
 
 
 def _added(

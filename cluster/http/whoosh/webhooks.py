@@ -3,7 +3,7 @@
 An issue becomes a task when a person with rights releases it: somebody puts the label on it, or one of
 ``issues.authors`` writes it. The task has the text that was released. What a stranger writes into the issue later does
 not reach the board until the label is put on again. A closed issue drops its task, and one that is opened again opens
-it.
+it. A helper with a token does the same by polling; cluster/agents/policy/forge/issue_tasks.py has what both share.
 
 In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` makes it a source of the project's content.
 
@@ -25,6 +25,19 @@ from weakref import WeakValueDictionary
 import structlog
 from aiohttp import web
 
+from cluster.agents.policy.forge.issue_tasks import (
+    CLOSED,
+    LABEL_OFF,
+    REOPENED,
+    OnClose,
+    Topic,
+    issue_task_id,
+    note,
+    noted,
+    on_close,
+    takes_new_text,
+    text_hash,
+)
 from cluster.http import responses
 from cluster.http.access import verify_webhook
 from cluster.http.fatal_errors import stop_if_fatal
@@ -91,35 +104,44 @@ async def post_webhook(request: web.Request) -> web.Response:
 # --- the board --------------------------------------------------------------------------------------------------------
 
 
-class _Word(NamedTuple):
-    """What an event says about an issue, as far as this site believes it.
+class _Meaning(NamedTuple):
+    """What an event means under the settings of this node.
 
     Attributes:
-        released: its present text is released as a task.
-        lifted: somebody with rights opened it again.
-        inside: its author has rights, or is in ``issues.authors``.
+        releases: the issue's present text may become that of a task.
+        reopens: somebody with rights has opened it again.
+        is_inside: its author has rights, or is in ``issues.authors``.
+        has_label: it has a label that releases issues.
+        is_label_unsure: it was released by a change of labels that may have been about another label.
     """
 
-    released: bool
-    lifted: bool
-    inside: bool
+    releases: bool
+    reopens: bool
+    is_inside: bool
+    has_label: bool
+    is_label_unsure: bool
 
     @classmethod
-    def of(cls, rules: Issues, forge: str, event: Event) -> _Word:
+    def of(cls, rules: Issues, forge: str, event: Event) -> _Meaning:
         labels = {rules.label, TASK} if forge == "gitea" else {rules.label}
-        listed = rules.trusts(forge, event.author)
-        inside = listed or event.is_member
-        labelled = not labels.isdisjoint(event.labels if inside else event.put_on)
-        lifted = event.is_reopened and (inside or event.sender != event.author)
-        return cls(event.is_open and (listed or labelled), lifted, inside)
+        is_listed = rules.trusts(forge, event.author)
+        is_inside = is_listed or event.is_member
+        is_labelled = not labels.isdisjoint(event.labels if is_inside else event.put_on)
+        return cls(
+            releases=event.is_open and (is_listed or is_labelled),
+            reopens=event.is_reopened and (is_inside or event.sender != event.author),
+            is_inside=is_inside,
+            has_label=not labels.isdisjoint(event.labels),
+            is_label_unsure=event.hides_label and not is_inside,
+        )
 
 
 async def _follow(request: web.Request, call: Call, event: Event) -> web.Response:
     """Make the board fit an issue."""
     node, forge = request.app[NODE], call.caller.name
-    word = _Word.of(node.config.issues, forge, event)
+    meaning = _Meaning.of(node.config.issues, forge, event)
     is_source = forge == "gitea" and TASK in event.labels and event.is_open
-    if event.is_open and not (word.released or word.lifted or is_source):
+    if event.is_open and not (meaning.releases or meaning.reopens or is_source or meaning.is_label_unsure):
         return responses.ignored(_unreleased(node.config.issues.label, event))
     missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
@@ -129,21 +151,41 @@ async def _follow(request: web.Request, call: Call, event: Event) -> web.Respons
     project_id = lenient.project_id(named) if named else await ingest.by_repository(node, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
-        if forge == "gitea" and (word.released or is_source):  # a 404 lets WHOOSH answer, which may have the project
+        if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project
             return responses.refuse(Code.NOT_FOUND, reason, help=NO_PROJECT)
         return responses.ignored(f"{reason}; {NO_PROJECT}")
     if is_source:
         response = await ingest.add_sources(request, call, project_id, ingest.sources(about))
-        if response.status != HTTPStatus.OK or not word.released or not _has_board(node):
+        if response.status != HTTPStatus.OK or not (meaning.releases or meaning.reopens) or not _has_board(node):
             return response
     if not _has_board(node):
         return responses.ignored(f"the statechart in force knows no tasks from issues; {NO_BOARD}")
-    task = ingest.task_of(about, outside=not word.inside) if word.released else {"id": f"issue-{event.number}"}
-    if word.lifted:
-        response = await _propose(request, call, project_id, partial(_opened_again, where, task))
-        if response.status != HTTPStatus.OK or not word.released:
+    return await _follow_task(request, call, project_id, event, meaning)
+
+
+async def _follow_task(
+    request: web.Request, call: Call, project_id: str, event: Event, meaning: _Meaning
+) -> web.Response:
+    """Take the steps for the task of an issue."""
+    node, about = request.app[NODE], {"issue": event.issue, "repository": event.repository}
+    where, task = ingest.repositories(about), {"id": issue_task_id(event.number)}
+    needs_label_off = meaning.is_label_unsure and "TASK_STEERED" in node.chart.project.transitions
+    if needs_label_off:
+        text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
+        noting = partial(_label_noted, where, task, text if meaning.has_label else LABEL_OFF)
+        if (response := await _propose(request, call, project_id, noting)).status != HTTPStatus.OK:
             return response
-    return await _propose(request, call, project_id, partial(_fitting, where, task, event.is_open))
+    if event.is_open and not (meaning.releases or meaning.reopens):
+        return responses.ignored(_unreleased(node.config.issues.label, event))
+    if meaning.releases:
+        task = ingest.task_of(about, outside=not meaning.is_inside)
+    if meaning.reopens:
+        response = await _propose(request, call, project_id, partial(_opened_again, where, task))
+        if response.status != HTTPStatus.OK or not meaning.releases:
+            return response
+    if not event.is_open:
+        return await _propose(request, call, project_id, partial(_closed, where, task))
+    return await _propose(request, call, project_id, partial(_released, where, task, needs_label_off))
 
 
 def _unreleased(label: str, event: Event) -> str:
@@ -174,25 +216,50 @@ def _opened_again(where: tuple[str, ...], task: Mapping[str, Any], project: Proj
     name, held = _held(where, task, project)
     if held is None or held.state not in ("DROPPED", "MERGED"):
         return responses.ignored(f"there is no finished task {name}")
-    inputs = {"task": name, "reason": "its issue was opened again"}
+    inputs = {"task": name, "reason": REOPENED}
     return Intent("TASK_REOPENED", inputs, ("reopened",), says=_says(project, name), asked={"reopened": name})
 
 
-def _fitting(where: tuple[str, ...], task: Mapping[str, Any], is_open: bool, project: Project) -> Intent | web.Response:
-    """The transition that makes a task fit its issue."""
+def _label_noted(
+    where: tuple[str, ...], task: Mapping[str, Any], value: str, project: Project
+) -> Intent | web.Response:
+    """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
+    name, held = _held(where, task, project)
+    if held is None or (noted(held, Topic.LABEL) == LABEL_OFF) == (value == LABEL_OFF):
+        return responses.ignored("the label is as it was")
+    inputs = {"task": name, "action": "nothing", "by": "gitea", "events": note(held, Topic.LABEL, value)}
+    return Intent("TASK_STEERED", inputs, ("label",), says=_says(project, name), asked={"label": name})
+
+
+def _closed(where: tuple[str, ...], task: Mapping[str, Any], project: Project) -> Intent | web.Response:
+    """TASK_DROPPED, unless the task's work is kept or its merge may have closed the issue."""
+    name, held = _held(where, task, project)
+    if held is None:
+        return responses.ignored(f"there is no task {name}")
+    match on_close(held, as_project(project.regions).tasks.rules):
+        case OnClose.KEEP:
+            return responses.ignored(f"task {name} is {held.state}")
+        case OnClose.DROP_UNLESS_MERGED:
+            return responses.ignored(f"task {name} has a pull request; its helper drops it unless that is merged")
+        case OnClose.DROP:
+            inputs = {"task": name, "reason": CLOSED}
+            return Intent("TASK_DROPPED", inputs, ("task",), says=_says(project, name), asked={"task": name})
+
+
+def _released(
+    where: tuple[str, ...], task: Mapping[str, Any], needs_label_off: bool, project: Project
+) -> Intent | web.Response:
+    """TASKS_ADDED or TASK_EDITED. With ``needs_label_off``, only a text with which the label came back counts."""
     name, held = _held(where, task, project)
     says, asked = _says(project, name), {"task": name}
-    if not is_open:
-        if held is None or held.state in ("ACCEPTED", "MERGED", "DROPPED"):
-            return responses.ignored(f"task {name} is {held.state}" if held else f"there is no task {name}")
-        inputs = {"task": name, "reason": "its issue was closed"}
-        return Intent("TASK_DROPPED", inputs, ("task",), says=says, asked=asked)
     if held is None:
         return Intent("TASKS_ADDED", {"tasks": [{**task, "id": name}]}, ("task",), says=says, asked=asked)
     text = {member: task[member] for member in ("title", "text", "outside")}
     if text == {member: getattr(held, member) for member in text}:
         return adapter.already_done(project, says)
-    if held.state not in ("OPEN", "STUCK"):
+    if needs_label_off and noted(held, Topic.LABEL) != text_hash(task["title"], task["text"]):
+        return responses.ignored(f"task {name} keeps its text; take the label off and put it on again for the new one")
+    if not takes_new_text(held):
         return responses.ignored(f"task {name} is {held.state}, so the board keeps its first text")
     return Intent("TASK_EDITED", {"task": name, **text}, ("task",), says=says, asked=asked)
 

@@ -1,0 +1,100 @@
+"""What webhooks and polling must agree on: which task belongs to an issue, and what closing the issue does to it.
+
+Both also have to remember a few facts about an issue, and the log is their only lasting memory. A *note* keeps such a
+fact among the task's handled events, under an id such as ``note-text-0002-9f86d081``. The newest of a topic holds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum, StrEnum, auto
+
+from swoosh.hashing import digest_hex
+from swoosh.state import BoardTask, HandledEvents, TaskRules, TaskState
+from swoosh.task_ids import task_id
+
+CLOSED, REOPENED = "its issue was closed", "its issue was opened again"
+"""The reasons with which a task is dropped and opened again."""
+
+
+def issue_task_id(number: int | str) -> str:
+    """The id of the task for an issue of the project's own repository."""
+    return task_id(f"issue-{number}")
+
+
+def id_in_project(name: str, own: str, places: Sequence[str]) -> str:
+    """The id of an issue's task in a project whose repository is at the place ``own``.
+
+    ``places`` are those of the issue's repository. Other repositories use the same numbers, so their ids get a hash.
+    """
+    if not places or not own or own in places:
+        return name
+    return task_id(f"{name}-{digest_hex('repository', places[0].encode())[:8]}")
+
+
+class OnClose(Enum):
+    """What closing an issue does to its task."""
+
+    KEEP = auto()
+    DROP = auto()
+    DROP_UNLESS_MERGED = auto()
+    """The merge of its pull request may have closed the issue. Only the forge's API tells, so webhooks keep it."""
+
+
+def on_close(task: BoardTask, rules: TaskRules) -> OnClose:
+    """What happens to a task whose issue is closed. Accepted work is kept, unless people decide on it at the forge."""
+    if task.is_finished:
+        return OnClose.KEEP
+    if rules.delivery and not rules.delivery.reopens:
+        return OnClose.DROP_UNLESS_MERGED if task.open_pull_request else OnClose.DROP
+    return OnClose.KEEP if task.state == TaskState.ACCEPTED else OnClose.DROP
+
+
+def takes_new_text(task: BoardTask) -> bool:
+    """Whether the text of a task can change now."""
+    return task.state in (TaskState.OPEN, TaskState.STUCK)
+
+
+def text_hash(title: str, text: str) -> str:
+    """A short hash that stands for the wording of an issue or a task."""
+    return digest_hex("issue", f"{title}\0{text}".encode())[:24]
+
+
+# --- notes ------------------------------------------------------------------------------------------------------------
+
+
+class Topic(StrEnum):
+    """What a note is about."""
+
+    TEXT = "text"
+    """The ``text_hash`` that the task last got from its issue. If it has another now, a person has edited it."""
+    LABEL = "label"
+    """``LABEL_OFF``, or the ``text_hash`` of the issue when its label was put on again. Gitea's webhooks need it."""
+    END = "end"
+    """The ``since_ms`` of a finished task whose issue has been followed to its end. What happens next is news."""
+
+
+LABEL_OFF = "off"
+
+
+def noted(task: BoardTask, topic: Topic) -> str | None:
+    """The newest note on a topic. None if there is none, or if hundreds of later events have pushed it out."""
+    return _newest(task, topic)[1]
+
+
+def note(task: BoardTask, topic: Topic, value: str) -> dict[str, int]:
+    """The event with which TASK_STEERED makes a note."""
+    return undated(task, f"note-{topic}-{_newest(task, topic)[0] + 1:04}-{value}")
+
+
+def undated(task: BoardTask, event: str) -> dict[str, int]:
+    """An event for which the forge gives no time. It gets that of the newest handled one."""
+    handled = task.handled or HandledEvents()
+    return {event: max([handled.before_ms, *handled.latest.values()])}
+
+
+def _newest(task: BoardTask, topic: Topic) -> tuple[int, str | None]:
+    prefix = f"note-{topic}-"
+    events = (task.handled or HandledEvents()).latest
+    notes = (each.removeprefix(prefix).partition("-") for each in events if each.startswith(prefix))
+    return max(((int(number), value) for number, _, value in notes if number.isdecimal()), default=(0, None))

@@ -1,0 +1,212 @@
+"""What SWOOSH writes on an issue: one status comment, and one comment for each question of an agent.
+
+The status comment is edited in place, which notifies nobody; that is why a question gets its own. The text follows from
+the board and the issue alone, and has no times, usage or activity. So all helpers write the same, and only for news.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from cluster.agents.policy import status
+from cluster.agents.policy.forge import issues
+from cluster.agents.policy.forge.comments import marked
+from cluster.agents.policy.forge.issue_tasks import takes_new_text
+from cluster.agents.policy.forge.issue_view import IssueView
+from cluster.agents.policy.forge.items import Comment
+from cluster.agents.policy.forge.text import block_quote, inert_markdown
+from cluster.agents.policy.text import SHORT, one_line, short_line
+from swoosh.state import BoardTask, PullState, TaskState, WaitCause
+
+if TYPE_CHECKING:
+    from swoosh.client.tasks import Seen
+
+STATUS = "status"
+"""The marker of the status comment."""
+_WHO = "Only comments by people with write access count."
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """A step that the cluster does not accept, and why."""
+
+    step: issues.Step
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class AskQuestion:
+    """Post an agent's question."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class ShowStatus:
+    """Give the status ``comment`` this text, or post it if there is none."""
+
+    text: str
+    comment: Comment | None
+
+
+@dataclass(frozen=True, slots=True)
+class CloseIssue:
+    """Close an issue that the merge of its pull request has left open."""
+
+
+Write = AskQuestion | ShowStatus | CloseIssue
+
+
+def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] = ()) -> Iterator[Write]:
+    """What is to be written at an issue once its steps are taken, other than the ``refusals``."""
+    task, shown = board.tasks.get(name), view.own_comment(STATUS)
+    if shown or (view.issue.is_open and (task or view.is_labelled)):
+        text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
+        if shown is None or shown.text.split() != text.split():  # forges change line ends
+            yield ShowStatus(text, shown)
+    if task is None:
+        return
+    if (marker := issues.question_marker(task)) and not view.own_comment(marker):
+        paragraphs = ("**SWOOSH: the agent has a question.**", *_question(task))
+        yield AskQuestion(marked(marker, "\n\n".join(paragraphs)))
+    if view.issue.is_open and _is_merged_at_forge(task) and not issues.is_followed_to_end(task):
+        yield CloseIssue()
+
+
+def _is_merged_at_forge(task: BoardTask) -> bool:
+    return task.state == TaskState.MERGED and bool(task.pull_request and task.pull_request.state == PullState.MERGED)
+
+
+def _status(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal]) -> Iterator[str]:
+    """The paragraphs of the status comment."""
+    task = board.tasks.get(name)
+    if task is None:
+        yield "**SWOOSH: this issue is not a task.**"
+        yield from map(_refused, refusals) if refusals else [_why_no_task(view)]
+        return
+    yield f"**SWOOSH: {_headline(task)}.**"
+    if issues.question_marker(task):
+        yield from _question(task)
+    elif detail := _detail(name, board):
+        yield block_quote(detail)
+    if task.pull_request:
+        yield f"Pull request ({_line(task.pull_request.state)}): {_line(task.pull_request.url)}"
+    yield from map(_refused, refusals)
+    if not task.is_finished and not any(isinstance(each.step, issues.EditTask) for each in refusals):
+        yield from _why_other_text(view, task)
+    if advice := _advice(view, name, board):
+        yield advice
+    facts = (f"Task `{name}`", status.unread_messages(task), "this comment is kept up to date")
+    yield f"<sub>{' · '.join(filter(None, facts))}</sub>"
+
+
+def _headline(task: BoardTask) -> str:
+    agent = _line(task.agent)
+    match task.state:
+        case TaskState.CLAIMED if task.open_request:
+            return f"{agent} waits for {'an answer' if issues.question_marker(task) else 'a permission'}"
+        case TaskState.CLAIMED:
+            return f"{agent} works on this" + (f" (attempt {task.claims})" if task.claims > 1 else "")
+        case TaskState.STUCK:
+            return f"this waits for {'an answer' if issues.question_marker(task) else 'a person'}"
+        case TaskState.DONE:
+            return f"{agent} has done this, and the work is in review"
+        case TaskState.ACCEPTED if task.is_delivered:
+            return f"the pull request with the work of {agent} waits to be merged"
+        case TaskState.ACCEPTED:
+            return f"the work of {agent} is accepted"
+        case TaskState.MERGED:
+            return f"this is merged as {task.merged[:SHORT]}"
+        case TaskState.DROPPED:
+            return "the task is dropped"
+        case _:
+            return "this waits for an agent"
+
+
+def _detail(name: str, board: Seen) -> str | None:
+    """Why the task waits or was dropped. The command for which an agent wants permission stays off a public page."""
+    task = board.tasks[name]
+    if task.open_request or (task.is_delivered and not task.delay):
+        return None
+    if task.state == TaskState.DROPPED:
+        return status.capitalized(short_line(task.note))
+    if task.state == TaskState.STUCK and not task.wait:
+        return f"It {status.why_stuck(task)}"
+    why = status.cause(name, board)
+    return why and status.capitalized(why)
+
+
+def _question(task: BoardTask) -> Iterator[str]:
+    request = task.open_request
+    yield block_quote(request.text if request else status.question(task) or "")
+    if request and request.choices:
+        yield "\n".join(f"- {_line(each.id)}: {_line(each.label)}" for each in request.choices)
+        yield f"Answer with a comment that has only one of these choices. {_WHO}"
+    else:
+        yield f"The next comment is taken as the answer. {_WHO}"
+
+
+def _advice(view: IssueView, name: str, board: Seen) -> str | None:
+    """What a person can do."""
+    task = board.tasks[name]
+    needs_terminal = task.open_request or (task.wait and task.wait.outcome == WaitCause.BUDGET)
+    if issues.question_marker(task):
+        return None
+    if needs_terminal or (task.state == TaskState.DONE and status.waits_for_person(task, board.rules)):
+        return f"This cannot be decided here. In a clone of the repository, run `swoosh task show {name}`."
+    if task.state == TaskState.MERGED and view.issue.is_open and not _is_merged_at_forge(task):
+        return "The forge closes this issue when that commit reaches the default branch."
+    if task.is_finished:
+        how = "Comment `/swoosh retry`" if view.issue.is_open else "Open the issue again"
+        return f"{how} to have an agent take it up once more."
+    if task.state == TaskState.STUCK:
+        return f"Comment `/swoosh retry`, with advice if you have any, or close the issue to drop the task. {_WHO}"
+    if task.is_delivered:
+        return "To have the work changed, review the pull request. Comments here only go along with that."
+    if task.state in (TaskState.DONE, TaskState.ACCEPTED):
+        return "Comments here reach an agent only if the work is sent back."
+    return f"Comment to tell the agent something, or close the issue to drop the task. {_WHO}"
+
+
+def _why_no_task(view: IssueView) -> str:
+    if not view.issue.is_open:
+        return "It is closed."
+    if not view.is_labelled:
+        return f"It becomes one when a person with rights puts the label {_line(view.label)} on it."
+    if view.counts_as_closed(None):
+        why = "It was closed, and no person with rights has opened it again."
+    elif view.labelling is None:
+        why = "Nothing shows that a person with rights has put the label on."
+    else:
+        why = "Its author has no write access, and may have changed it since the label was put on."
+    return f"{why} {_how_to_release(view)}"
+
+
+def _why_other_text(view: IssueView, task: BoardTask) -> Iterator[str]:
+    if not view.is_labelled or not view.differs_from(task):
+        return
+    if view.is_released and not issues.is_edited_on_board(view, task) and not takes_new_text(task):
+        yield "The issue was edited after the work had begun. The task gets the new text if it is opened again."
+    else:
+        yield f"The task has another text than this issue has now. {_how_to_release(view)}"
+
+
+def _how_to_release(view: IssueView) -> str:
+    return (
+        f"To release the present text, a person with rights reads it, takes the label {_line(view.label)} off "
+        "and puts it on again."
+    )
+
+
+def _refused(refusal: Refusal) -> str:
+    step, why = refusal.step, _line(refusal.why)
+    if isinstance(step, issues.Steer):
+        return f"Something that {_line(step.by or 'a person')} said or did here was not passed on: {why}."
+    again = ", and take the label off and put it on again" if step.outside else ""
+    return f"The board does not accept the text of this issue: {why}. Edit the issue{again}."
+
+
+def _line(text: str) -> str:
+    return inert_markdown(one_line(text))
