@@ -26,6 +26,7 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
+from swoosh.proposal import CLUSTER
 from swoosh.state import AnsweredQuestion, Budget, Choice, Delivery, Identity, LineComment, ProposedTask, Usage
 
 FORMAT = 3
@@ -162,6 +163,22 @@ async def add_follow_up(admin: Client, endpoints: list[str]) -> None:
     assert isinstance(added, Accepted), added
 
 
+async def invite(admin: Client, endpoints: list[str]) -> None:
+    """A used invitation, the key that has joined with it, and an agent of that key."""
+    invitation, joined, agent = Key.generate(), Key.generate(), Key.generate()
+    offer = {"name": "grace", "roles": ["operator", "registrar"], "project": "atlas", "valid_ms": 3_600_000}
+    steps = [
+        await admin.propose("INVITATION_ISSUED", project=CLUSTER, inputs={"principal": invitation.principal, **offer})
+    ]
+    for signer, step, inputs in (
+        (invitation, "INVITATION_ACCEPTED", {"principal": joined.principal}),
+        (joined, "AGENT_REGISTERED", {"principal": agent.principal, "name": "claude-1"}),
+    ):
+        async with Client(endpoints, key=signer) as client:
+            steps.append(await client.propose(step, project=CLUSTER, inputs=inputs))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def main(target: Path) -> None:
     with tempfile.TemporaryDirectory() as folder:
         home = Path(folder) / "cluster"
@@ -175,6 +192,7 @@ async def main(target: Path) -> None:
             await fill_queue(Board(client, "atlas"))
             await fill_plans(Board(client, "atlas"))
             await add_follow_up(client, cluster.endpoints)
+            await invite(client, cluster.endpoints)
             await fill_forge(Board(client, "atlas"))
             await fill_steering(Board(client, "atlas"))
             state = await client.state("atlas")

@@ -93,6 +93,7 @@ def audit(history: History, trust: Trust, demands: Demands) -> Audit:
         elif commit.id in outside_submissions:
             others.append(_other(commit))
     _follow_batches(merges, history)
+    faults += _reused_invitations(merges.values())
     faults += _unmet(demands, merges.values(), others, history.cut)
     failed = {each.commit for each in faults}
     listed = [replace(each, verified=each.commit not in failed) for each in merges.values()]
@@ -129,6 +130,20 @@ def _follow_batches(merges: dict[str, Merge], history: History) -> None:
             and earlier.batch_position + 1 == later.batch_position
         ):
             merges[earlier.commit] = replace(earlier, checked_at=later.checked_at)
+
+
+def _reused_invitations(merges: Collection[Merge]) -> Iterator[Fault]:
+    """The cluster takes an invitation only once, but whoever has kept its text can still sign certificates with it."""
+    keys: dict[str, set[str]] = {}
+    trusted = [merge for merge in merges if merge.merger.known]
+    for merge in trusted:
+        for key, invitation in merge.invited.items():
+            keys.setdefault(invitation, set()).add(key)
+    for merge in trusted:
+        for key, invitation in merge.invited.items():
+            if len(keys[invitation]) > 1:
+                reason = f"names {key}, whose invitation has also certified another key; only one of them has joined"
+                yield Fault(merge.commit, FaultCode.INVITATION_REUSED, reason)
 
 
 def _other(commit: Commit) -> Other:

@@ -81,6 +81,17 @@ def _is_delegated(identity: Identity, index: int, issuer: Identity, proven: froz
     return may_register and _has_certificate(identity, index, issuer.principal)
 
 
+def invitations_in(identities: Sequence[Identity]) -> dict[str, str]:
+    """{key: the invitation that has certified it} for the invited keys among a receipt's identities."""
+    return {
+        each.principal: issuer.principal
+        for index, issuer in enumerate(identities)
+        if delegation.INVITATION in issuer.roles
+        for each in identities
+        if _has_certificate(each, index, issuer.principal)
+    }
+
+
 def is_admin(identity: Identity) -> bool:
     """Whether its roles let it register keys."""
     return ADMIN in identity.roles and reaches(identity, CLUSTER)

@@ -13,7 +13,7 @@ import msgspec
 from cluster.agents.policy.rules import LOWERED
 from cluster.agents.receipts import format as receipts
 from cluster.agents.receipts.format import Commit, Receipt
-from cluster.agents.receipts.trust import AGENT, MERGING_ROLES, OPERATOR, Trust, proven_roles, reaches
+from cluster.agents.receipts.trust import AGENT, MERGING_ROLES, OPERATOR, Trust, invitations_in, proven_roles, reaches
 from swoosh import statements
 from swoosh.errors import Malformed
 from swoosh.hashing import PREFIX
@@ -30,6 +30,7 @@ class FaultCode(StrEnum):
     ALTERED = "altered"
     HIDDEN = "hidden"
     UNKNOWN_KEY = "unknown_key"
+    INVITATION_REUSED = "invitation_reused"
     NOT_A_MERGER = "not_a_merger"
     FORGED_STATEMENT = "forged_statement"
     OWN_APPROVAL = "own_approval"
@@ -97,7 +98,7 @@ class Merge(msgspec.Struct, frozen=True):
     """A merge whose receipt fits its commit. It is ``verified`` if the audit has found no fault in it.
 
     ``checked_at`` is the commit that has the checked tree: this one, or a later one of its batch. It is None if the
-    audited history lacks that commit.
+    audited history lacks that commit. ``invited`` has the invitation of each invited key in the receipt.
     """
 
     commit: str
@@ -115,6 +116,7 @@ class Merge(msgspec.Struct, frozen=True):
     check: Check
     batch_position: int
     checked_at: str | None
+    invited: dict[str, str]
 
     @property
     def parties(self) -> list[Party]:
@@ -186,6 +188,7 @@ def _merge(commit: Commit, receipt: Receipt, proven: Mapping[int, frozenset[str]
         check=Check(check.number, check.setup, check.command, check.tree.hex(), output_hash, check.size),
         batch_position=receipt.position,
         checked_at=commit.id if commit.tree == check.tree.hex() else None,
+        invited=invitations_in(receipt.identities),
     )
 
 
