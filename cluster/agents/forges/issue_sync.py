@@ -192,8 +192,10 @@ class IssueSync:
         unfinished = [each.number for each in self._followed.values() if _is_unfinished(board, each.name)]
         for number, is_labelled in (await self._reader.changes(unfinished)).items():
             if is_labelled or number in self._followed or self._name(number) in board.tasks:
-                self._follow(number).is_outdated = True
-                self._news_at = self._clock.monotonic()
+                issue, self._news_at = self._follow(number), self._clock.monotonic()
+                issue.is_outdated = True
+                for failure in issue.failures.values():
+                    failure.until = self._news_at
         for name, task in board.tasks.items():
             found = _NUMBER.match(name) if task.source and _needs_following(task) else None
             if found and int(found[1]) not in self._followed and self._name(int(found[1])) == name:
@@ -279,7 +281,7 @@ class IssueSync:
             elif step := issues.last_step(each.view, board.tasks.get(each.name)):
                 board = await self._take(each, step, board)
             else:
-                each.settled_for = _facts(board, each)
+                each.settled_for, each.failures = _facts(board, each), {}
 
     def _may_write(self, issue: _Followed, board: Seen) -> bool:
         """Whether a write is due and allowed. A status that changes again soon waits, and nothing else does."""
