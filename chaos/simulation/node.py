@@ -16,6 +16,7 @@ from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Observer, Process
 from chaos.workload.solo import the_chart
 from cluster.config import Config, Misconfigured
+from cluster.config.file import Http
 from cluster.http.app import public_app
 from cluster.http.peer_app import peer_app
 from cluster.http.request import Limits
@@ -107,13 +108,13 @@ class NodeHost(Host["NodeProcess"]):
         return node_config(
             self.name,
             context.cluster_id,
+            keys={
+                "scrub_seconds": SCRUB_SECONDS * context.plan.rarer,
+                "http": Http(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
+            },
             timing=Timing(heartbeat=context.plan.heartbeat),
-            scrub_period=SCRUB_SECONDS * context.plan.rarer,
             keep=Keep(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
-            rate_per_signer=0,
-            rate_per_project=0,
-            rate_per_ip=0,
             systems=systems.tables(),
         )
 

@@ -158,7 +158,7 @@ def check_start(settings: Config, clock: Clock) -> None:
     """
     asyncio.run(starting_credentials(settings.credentials, clock))
     settings.node_key()
-    if settings.traces_url:
+    if settings.file.traces.url:
         _tracing()
 
 
@@ -265,7 +265,7 @@ async def run(
         _log.info("stopping")
         await node.hand_over()
         await listener.end_streams()
-        await listener.drain(2 * settings.forward_wait)
+        await listener.drain(2 * settings.file.http.forward_wait_ms / 1000)
 
 
 # --- the parts, in the order they are built ---------------------------------------------------------------------------
@@ -274,11 +274,11 @@ async def run(
 @contextmanager
 def _traces(settings: Config, key: NodeKey, clock: Clock) -> Iterator[Traces | None]:
     """What reports accepted transitions as spans; None if the configuration names no collector."""
-    if not settings.traces_url:
+    if not settings.file.traces.url:
         yield None
         return
     tracing = _tracing()
-    collector = tracing.to_collector(settings.traces_url)
+    collector = tracing.to_collector(settings.file.traces.url)
     with closing(tracing.Traces(settings.node_id, key.principal, clock, collector)) as traces:
         yield traces
 

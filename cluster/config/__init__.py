@@ -4,7 +4,7 @@ It holds only what may differ between nodes: addresses, paths, timing. Numbers t
 settings (swoosh/settings.py), and the genesis says who the members are.
 """
 
-from cluster.config.file import Outbound
+from cluster.config.file import MIB, Outbound
 from cluster.config.keys import Key, Table, tables
 from cluster.config.node import TLS_KEY, Config, configured, load, policy
 from cluster.config.process import (
@@ -20,6 +20,7 @@ from cluster.config.values import Address, Misconfigured, format_address, is_add
 from cluster.storage.charts import packaged_chart
 
 __all__ = [
+    "MIB",
     "TLS_KEY",
     "Address",
     "Config",

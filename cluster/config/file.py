@@ -1,25 +1,34 @@
 """What may stand in `swoosh.toml`. Each key is written here once: its type, bounds, default, a sentence for the manual,
 and with `Live` that a running node takes it up.
 
-The sections of outside systems are in providers.py. This module only describes and checks values. It never opens a
-file that a key names.
+The reader, the key's environment variable and the manual follow from that declaration, and code reads the value from
+``config.file``. The tables of outside systems are declared in the same way, each in its file in cluster/providers/.
+This module only describes and checks values. It never opens a file that a key names.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from ipaddress import ip_network
+from typing import Literal
 
-from cluster.config import providers
 from cluster.config.values import is_address, is_host_name, is_listen_address
 from cluster.providers.backbeat import Settings as Backbeat
 from cluster.providers.bubble import Bubble
 from cluster.providers.environment import Hook
+from cluster.providers.issue_settings import Issues
 from cluster.providers.kaching import Terms
 from cluster.providers.mcp import Servers
 from cluster.providers.slurp import Slurp
 from cluster.providers.system import is_http_url
+from cluster.providers.whoosh_settings import WhooshTable
+from cluster.raft.replica import Timing
+from cluster.raft.retention import KEEP
 from cluster.runtime.section import AtLeastOne, Live, NotNegative, Section
+from cluster.storage.history import DAY_US, LIMITS
+
+MIB = 1 << 20
+_TIMING = Timing()
 
 
 class Http(Section, frozen=True):
@@ -37,6 +46,8 @@ class Http(Section, frozen=True):
     """Proposals per second that one address may send to this node; 0 means unlimited."""
     read_tokens: Live[str] = ""
     """Sealed file of bearer tokens, one of which every read needs; without it, reads are open."""
+    readers: Literal["anybody", "keys"] = "anybody"
+    """Who may read if there are no `read_tokens`: `anybody`, or with `keys` only admins and invited keys."""
     hosts: str = ""
     """Host names, separated by commas. If there are any, a request for another name needs a token, unless it is a
     proposal or a webhook. IP addresses are always admitted."""
@@ -74,16 +85,16 @@ class Peer(Section, frozen=True):
 class Raft(Section, frozen=True):
     """Timing of elections, and how far clocks may differ."""
 
-    heartbeat_ms: AtLeastOne = 50
+    heartbeat_ms: AtLeastOne = round(_TIMING.heartbeat * 1000)
     """Time between two heartbeats of a leader that has news, otherwise up to 167 ms. It must be less than a third of
     election_min_ms."""
-    election_min_ms: AtLeastOne = 500
+    election_min_ms: AtLeastOne = round(_TIMING.election_min * 1000)
     """Shortest time without a heartbeat after which a follower calls an election."""
-    election_max_ms: AtLeastOne = 1_000
+    election_max_ms: AtLeastOne = round(_TIMING.election_max * 1000)
     """Longest time without a heartbeat after which a follower calls an election."""
-    skew_max_ms: NotNegative = 500
+    skew_max_ms: NotNegative = _TIMING.skew_max_us // 1000
     """A leader hands over when its clock is further than this from the median of all members."""
-    ahead_max_ms: NotNegative = 2_000
+    ahead_max_ms: NotNegative = _TIMING.ahead_max_us // 1000
     """A follower refuses entries whose time stamp is further than this ahead of its own clock."""
 
     def faults(self) -> Iterator[str]:
@@ -94,18 +105,18 @@ class Raft(Section, frozen=True):
 class Log(Section, frozen=True):
     """How much of the log stays behind the newest snapshot, for peers that are a little behind."""
 
-    keep_entries: AtLeastOne = 10_000
+    keep_entries: AtLeastOne = KEEP.entries
     """Entries that stay in the log behind the newest snapshot."""
-    keep_mib: AtLeastOne = 256
+    keep_mib: AtLeastOne = KEEP.size // MIB
     """Size in MiB above which fewer than keep_entries stay in the log."""
 
 
 class History(Section, frozen=True):
     """How much of what was proposed is kept after the log is cut, so that earlier states can be shown."""
 
-    keep_mib: NotNegative = 1_024
+    keep_mib: NotNegative = LIMITS.size // MIB
     """Size in MiB above which the oldest is removed; 0 keeps nothing."""
-    keep_days: AtLeastOne = 3_650
+    keep_days: AtLeastOne = LIMITS.age_us // DAY_US
     """Age in days above which the oldest is removed."""
 
 
@@ -198,8 +209,8 @@ class File(Section, frozen=True, kw_only=True):
     mcp: Live[Servers] = Servers()
     bubble: Live[Bubble] = Bubble()
     slurp: Live[Slurp] = Slurp()
-    issues: Live[providers.Issues] = providers.Issues()
-    whoosh: providers.Whoosh = providers.Whoosh()
+    issues: Live[Issues] = Issues()
+    whoosh: WhooshTable = WhooshTable()
 
     def faults(self) -> Iterator[str]:
         if self.node not in self.members:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from typing import Annotated, Any, NamedTuple, get_args, get_origin
+from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin
 
 import msgspec
 from msgspec import Meta
@@ -70,6 +70,8 @@ def tables(section: type[msgspec.Struct] = File, name: str = "", *, is_live: boo
 
 def _key(name: str, field: msgspec.structs.FieldInfo, kind: Any, metas: tuple[Meta, ...], is_live: bool) -> Key:
     default = field.default_factory() if field.default is msgspec.NODEFAULT and not field.required else field.default
+    if get_origin(kind) is Literal:  # a choice of words, which the key's sentence names
+        kind = str
     return Key(
         name=name,
         type=_TYPES[kind],

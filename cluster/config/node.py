@@ -1,4 +1,4 @@
-"""The configuration of one node, checked: absolute paths, times in seconds, sizes in bytes, secrets opened.
+"""The configuration of one node, checked, with its paths resolved and its secrets opened.
 
 Relative paths are relative to the file.
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from msgspec.structs import replace
 
-from cluster.config.file import File, Outbound
+from cluster.config.file import MIB, File, Outbound
 from cluster.config.files import Files
 from cluster.config.reader import read, read_toml
 from cluster.config.values import Address, Misconfigured, parse_address
@@ -48,6 +48,9 @@ Network = IPv4Network | IPv6Network
 class Config:
     """What a node is started with. `configured` makes it from the keys of the file, which config/file.py describes.
 
+    Code reads a plain value from ``file``, so a new key needs no field here. The other fields hold what takes work to
+    get: resolved paths, parsed addresses, the content of files, and the arguments of consensus and storage.
+
     Attributes:
         file: the keys as they are written.
         certificates: the directory of the authority's and this node's certificate, and of the sealed key to it.
@@ -55,9 +58,7 @@ class Config:
         used: the files that keys name and whose content is in here.
         keep: how much of the log stays behind the newest snapshot, for peers that are a little behind.
         history: how much of what was proposed is kept after that.
-        install_rate: bytes per second, at most, at which a snapshot is fetched from a peer.
         systems: the tables of outside systems, with their files opened.
-        traces_url: where spans are sent; empty if they are not.
         notices: what the operator should read when the node starts.
     """
 
@@ -76,25 +77,16 @@ class Config:
     vault: Vault
     used: Set[Path]
     timing: Timing
-    projects_per_signer: int
-    forward_wait: float
-    scrub_period: float
-    rate_per_signer: int
-    rate_per_project: int
-    rate_per_ip: int
     trusted_proxies: tuple[Network, ...]
     keep: Keep
     history: Limits
-    install_rate: int
     read_tokens: tuple[Secret, ...]
     hosts: frozenset[str]
-    disk_free_min: int
     policy: Policy
     outbound: Outbound
     systems: tuple[System, ...]
     issues: Issues
     whoosh: Whoosh
-    traces_url: str
     notices: tuple[str, ...]
 
     @property
@@ -168,7 +160,7 @@ def load(path: Path, environment: Mapping[str, str] | None = None, held: Config 
     """
     file, notices, credentials = read(path, environment, None if held is None else held.file)
     found = configured(file, path.absolute().parent, notices, credentials=credentials)
-    if held is not None and found.read_tokens == NO_READER != held.read_tokens:
+    if held is not None and file.http.read_tokens and found.read_tokens == NO_READER != held.read_tokens:
         raise Misconfigured(_no_token(file))
     return found
 
@@ -213,25 +205,16 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
                 skew_max_us=file.raft.skew_max_ms * 1000,
                 ahead_max_us=file.raft.ahead_max_ms * 1000,
             ),
-            scrub_period=float(file.scrub_seconds),
-            projects_per_signer=file.projects_per_signer,
-            forward_wait=file.http.forward_wait_ms / 1000,
-            rate_per_signer=file.http.rate_per_signer,
-            rate_per_project=file.http.rate_per_project,
-            rate_per_ip=file.http.rate_per_ip,
             trusted_proxies=tuple(map(ip_network, file.http.trusted_proxies)),
-            keep=Keep(entries=file.log.keep_entries, size=file.log.keep_mib << 20),
-            history=Limits(size=file.history.keep_mib << 20, age_us=file.history.keep_days * DAY_US),
-            install_rate=file.install.mib_per_second << 20,
-            read_tokens=read_tokens,
+            keep=Keep(entries=file.log.keep_entries, size=file.log.keep_mib * MIB),
+            history=Limits(size=file.history.keep_mib * MIB, age_us=file.history.keep_days * DAY_US),
+            read_tokens=read_tokens or (NO_READER if file.http.readers == "keys" else ()),
             hosts=frozenset(file.http.host_names()),
-            disk_free_min=file.disk.free_min_mib << 20,
             policy=policy(files.used_path(file.policy.file)) if file.policy.file else BUILT_IN,
             outbound=replace(file.outbound, authorities=str(files.path(file.outbound.authorities) or "")),
             systems=tuple(opened(system, name, folder, files.secret) for name, system in systems.items()),
-            issues=file.issues.resolve(files),
-            whoosh=file.whoosh.resolve(files),
-            traces_url=file.traces.url,
+            issues=file.issues.load(files),
+            whoosh=file.whoosh.load(files),
             notices=(*notices, *(notice for system in systems.values() for notice in system.notices())),
         )
     except Malformed as error:

@@ -12,7 +12,7 @@ from functools import partial
 
 import structlog
 
-from cluster.config import Config, Misconfigured
+from cluster.config import MIB, Config, Misconfigured
 from cluster.integrity.checkpoints import Checkpoints, refuse_diverged
 from cluster.integrity.scrubber import Scrubber
 from cluster.network.license_gate import LicenseGate
@@ -78,7 +78,7 @@ _log = structlog.get_logger(__name__)
 def installer(config: Config, genesis: Genesis, place: Place, peers: Peers, clock: Clock) -> Installer:
     """Fetches snapshots from the other members."""
     others = [node for node in genesis.nodes if node != config.node_id]
-    return Installer(others, place, peers, clock, bytes_per_second=config.install_rate)
+    return Installer(others, place, peers, clock, bytes_per_second=config.file.install.mib_per_second * MIB)
 
 
 class Node:
@@ -123,7 +123,7 @@ class Node:
         scanner = Scanner(config.policy)
         self.signer = NodeSigner(machine, clock, parts.key, scanner=scanner)
 
-        quota = self._quota = ProjectQuota(chart, store.first_records(), config.projects_per_signer)
+        quota = self._quota = ProjectQuota(chart, store.first_records(), config.file.projects_per_signer)
         self.installer = installer(config, genesis, parts.place, parts.peers, clock)
         self._forwarder = Forwarder(parts.peers, clock)
         self.raft = self._consensus(genesis, chart, quota, pace)
@@ -134,14 +134,14 @@ class Node:
         )
         self.donor = Donor(config.node_id, parts.shelf, clock)
         self.snapshots = self._snapshots(genesis, chart, pace)
-        self.scrubber = Scrubber(machine, store, chart, genesis, clock, config.scrub_period)
+        self.scrubber = Scrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
         self.look_back = None
         if parts.history is not None:
             self.look_back = LookBack(parts.history, genesis, store, self.raft, clock)
         self.disk = Disk(
             lambda: self.raft.stalled_s,
             parts.free_bytes,
-            least=config.disk_free_min,
+            least=config.file.disk.free_min_mib * MIB,
             patience=config.timing.election_min,
         )
         self.refusals = RefusalNotes(store.reject, clock, lambda: self.raft.stalled_s is None)
@@ -223,7 +223,7 @@ class Node:
             checkpoints=self.checkpoints,
             disk=self.disk,
             clock=self.clock,
-            forward_wait=self.config.forward_wait,
+            forward_wait=self.config.file.http.forward_wait_ms / 1000,
         )
 
     def _add_listeners(self, gate: LicenseGate, quota: ProjectQuota) -> None:
@@ -279,7 +279,7 @@ class Node:
             return False
         self.config = config
         self.secret_check.scanner.use(config.policy)
-        self._quota.most = config.projects_per_signer
+        self._quota.most = config.file.projects_per_signer
         self._providers = self._providers_for(config)
         self._begin_work()
         return True

@@ -42,7 +42,7 @@ class Admission:
         self._machine = machine
         self._cluster_id = machine.cluster_id
         self._insecure = insecure
-        self._earlier = tuple(earlier)
+        self.earlier = tuple(earlier)
 
     def proposal(self, document: Any) -> ProposalItem | Refused:
         """Check one proposal, as parsed by ``canonical.parse``. A signature from a header is in ``signature``."""
@@ -149,7 +149,7 @@ class Admission:
         """Why a signature does not count here, or None. ``covered`` gives the signed bytes for a cluster id."""
         if _verified(signer, covered(self._cluster_id), signature):
             return None
-        for other in self._earlier:
+        for other in self.earlier:
             if _verified(signer, covered(other), signature):
                 return (
                     f"this is signed for {other}, which was restored as {self._cluster_id}: sign it for that id, with "

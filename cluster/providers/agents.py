@@ -197,17 +197,17 @@ class Agents:
         """Send an agent the opportunity. Returns the seconds until it is asked again."""
         told, _ = self._redact(opportunity(opening, self._whoosh.profiles))
         await self._reach(agent, "POST", endpoint, OPPORTUNITY, msgspec.json.encode(told), opening.project.id)
-        return self._whoosh.rebroadcast
+        return self._whoosh.rebroadcast_seconds
 
     async def _renew(self, leadership: Leadership, agent: str) -> float:
         """Check whether an agent answers, and renew its fact if so. Returns the seconds until the next check."""
         known = leadership.registry.fact("agent", agent)
         if known is not None and await self._reach(agent, "GET", known.body["endpoint"], HEALTH):
             said = leadership.registry.fact("agent", agent) or known  # there may be a newer one
-            answer = await leadership.observe("agent", agent, said.body, lives_ms=int(self._whoosh.agent_life * 1000))
+            answer = await leadership.observe("agent", agent, said.body, lives_ms=self._whoosh.agent_seconds * 1000)
             if isinstance(answer, FactAccepted):
                 self.counts["renewed"] += 1
-        return max(1.0, self._whoosh.agent_life / HEALTH_LOOKS)
+        return max(1.0, self._whoosh.agent_seconds / HEALTH_LOOKS)
 
     async def _reach(
         self, agent: str, method: str, endpoint: str, path: str, body: bytes | None = None, project: str | None = None

@@ -1,28 +1,58 @@
-"""Settings for issues that become tasks (``[issues]``). cluster/http/whoosh/webhooks.py says what happens with them."""
+"""The table ``[issues]``. cluster/http/whoosh/webhooks.py says how issues become tasks."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from types import MappingProxyType
-from typing import NamedTuple
+from collections.abc import Iterator
 
-from cluster.security.secret_files import Secret
+from msgspec.structs import replace
+
+from cluster.providers.system import Files, parsed
+from cluster.runtime.section import SealedFile, Section, opened
+from cluster.security import webhook_seals
+from swoosh.inputs import is_printable
 
 
-class Issues(NamedTuple):
-    """``secrets`` are those of the webhooks, by forge. ``label`` releases an issue; those of ``authors`` need none.
+class Issues(Section, frozen=True):
+    """Issues of Gitea, GitHub and GitLab that become tasks."""
 
-    An author is written as ``ada``, or as ``github:ada`` if the name counts only there. Both are in lower case.
-    """
-
-    secrets: Mapping[str, Secret] = MappingProxyType({})
+    github_secret: SealedFile = ""
+    """Sealed file with the secret of GitHub's webhooks."""
+    gitlab_secret: SealedFile = ""
+    """Sealed file with the secret token or the signing token of GitLab's webhooks."""
+    gitea_secret: SealedFile = ""
+    """Sealed file with the secret of Gitea's and Forgejo's webhooks."""
     label: str = "swoosh"
-    authors: frozenset[str] = frozenset()
+    """Label that releases an issue as a task."""
+    authors: tuple[str, ...] = ()
+    """Whose issues are tasks without a label: `NAME`, or `github:NAME` for one forge only."""
+
+    def faults(self) -> Iterator[str]:
+        if not self.label.strip():
+            yield "issues.label: must not be empty; every issue would be a task"
+        for name in self.authors:
+            forge, colon, rest = name.rpartition(":")
+            if not (is_printable(rest) and rest) or (colon and forge not in webhook_seals.HEADERS):
+                yield f"issues.authors: expected NAME, or {', '.join(webhook_seals.HEADERS)}:NAME, got {name[:80]!r}"
+
+    def load(self, files: Files) -> Issues:
+        """The table with its sealed files opened, and its label and authors in lower case.
+
+        Raises:
+            Malformed: a signing token is damaged.
+        """
+        table = opened(self, "issues", files.folder, files.secret)
+        parsed(f"issues.gitlab_secret: {self.gitlab_secret}", webhook_seals.signing_key, table.gitlab_secret)
+        return replace(table, label=self.label.strip().lower(), authors=tuple(map(str.lower, self.authors)))
+
+    @property
+    def secrets(self) -> dict[str, str]:
+        """The secret of each forge's webhooks; empty for a forge whose webhooks are refused."""
+        return {"github": self.github_secret, "gitlab": self.gitlab_secret, "gitea": self.gitea_secret}
 
     def trusts(self, forge: str, author: str) -> bool:
-        """Whether the issues of somebody are tasks without a label."""
+        """Whether this author's issues are tasks without a label."""
         name = author.lower()
-        return bool(name) and not self.authors.isdisjoint((name, f"{forge}:{name}"))
+        return bool(name) and (name in self.authors or f"{forge}:{name}" in self.authors)
 
 
 NO_SECRETS = Issues()

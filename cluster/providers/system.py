@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, Protocol, TypeVar
 from urllib.parse import urlsplit
 
 from cluster.network.outbound import Outside
@@ -18,6 +18,27 @@ from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import Section
 from cluster.storage.append_file import FileLines, Lines
 from cluster.storage.store import Store
+from swoosh.errors import Malformed
+
+A = TypeVar("A")
+B = TypeVar("B")
+
+
+class Files(Protocol):
+    """Opens the files that keys name (cluster/config/files.py). An error names the key."""
+
+    @property
+    def folder(self) -> Path:
+        """The directory that names are relative to."""
+        ...
+
+    def secret(self, key: str, name: str) -> str:
+        """The content of a sealed file."""
+        ...
+
+    def read(self, key: str, name: str) -> bytes:
+        """The content of a file that is not sealed."""
+        ...
 
 
 class Host(NamedTuple):
@@ -54,6 +75,14 @@ class System(Section, frozen=True):
     def providers(self, host: Host) -> Iterator[Provider]:
         """What works with the system while its node leads. Files are opened (`cluster.runtime.section`)."""
         raise NotImplementedError
+
+
+def parsed(place: str, parse: Callable[[A], B], content: A) -> B:
+    """Parse the content of a file. If it is `Malformed`, the error begins with ``place``: the key and the file."""
+    try:
+        return parse(content)
+    except Malformed as error:
+        raise Malformed(f"{place}: {error.reason}") from None
 
 
 def is_http_url(text: str) -> bool:

@@ -1,45 +1,113 @@
-"""Settings for callers and agents that speak WHOOSH's protocol and not SWOOSH's (``[whoosh]``).
+"""The table ``[whoosh]``: callers and agents that speak WHOOSH's protocol and not SWOOSH's.
 
-Only values here. http/access.py decides which callers are accepted, http/whoosh/ handles their requests, and
+Only settings are here. http/access.py decides which callers are accepted, http/whoosh/ handles their requests, and
 providers/agents.py asks agents to fill a council.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping
 from types import MappingProxyType
-from typing import NamedTuple
+from urllib.parse import urlsplit
 
+from msgspec.structs import asdict, replace
+
+from cluster.providers import role_profiles
 from cluster.providers.role_profiles import Profile
+from cluster.providers.system import Files, is_http_url, parsed
+from cluster.runtime.section import AtLeastOne, Live, NotNegative, SealedFile, Section, opened
+from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import Access
-from cluster.security.secret_files import Secret
 from swoosh.addresses import COMPONENT, Address
 
 PREFIX = "whoosh:"
 """The prefix of the principals for which the nodes sign: callers and agents without keys."""
 
 
-class Whoosh(NamedTuple):
-    """Times are in seconds.
+class WhooshTable(Section, frozen=True):
+    """Callers that use the WHOOSH-compatible routes, and agents that are asked to join councils."""
 
-    ``gitea_secret`` is the key with which Gitea signs its webhooks; without it, webhooks are refused. ``origins`` may
-    call from a browser. ``agents`` are patterns of ``host:port`` at which registered agents may be reached.
-    ``profiles`` are the roles that this node can describe, by name. ``formation`` is how long agents are asked if a
-    request does not say, ``rebroadcast`` the time between two rounds of asking, and ``agent_life`` how long an agent
-    counts as present after its last sign of life. ``legacy_url`` is the WHOOSH that this cluster is to replace.
-    """
+    anonymous: Live[tuple[str, ...]] = ()
+    """Roles of callers without a token: any of `admin`, `developer`, `service`, `agent`."""
+    tokens: Live[SealedFile] = ""
+    """Sealed file of service tokens, one `NAME ROLE[,ROLE] TOKEN` per line."""
+    jwks: Live[str] = ""
+    """File with the public keys of an identity provider, as a JSON Web Key Set."""
+    jwt_secret: Live[SealedFile] = ""
+    """Sealed file with the shared secret for JWTs signed with HS256."""
+    issuer: Live[str] = ""
+    """Issuer (`iss`) that a JWT must name."""
+    audience: Live[str] = ""
+    """Audience (`aud`) that a JWT must name."""
+    gitea_secret: Live[SealedFile] = ""
+    """Sealed file with the secret of Gitea's webhooks; `issues.gitea_secret` does the same."""
+    origins: tuple[str, ...] = ()
+    """Web origins (`https://host`) whose pages may call these routes."""
+    rate_per_minute: NotNegative = 100
+    """Requests per minute from one caller at one address; 0 means unlimited."""
+    agents: tuple[str, ...] = ()
+    """Addresses (`host:port`, `*` as wildcard) where registered agents may be reached."""
+    roles: Live[str] = ""
+    """File that describes the roles of a council."""
+    formation_seconds: AtLeastOne = 1_800
+    """How long agents are asked to join a council, if the request does not say."""
+    rebroadcast_seconds: AtLeastOne = 30
+    """Time between two rounds of asking."""
+    agent_seconds: AtLeastOne = 900
+    """How long an agent counts as present after its last message."""
+    legacy_url: str = ""
+    """URL of the WHOOSH that this cluster is to replace."""
+    legacy_token: Live[SealedFile] = ""
+    """Sealed file with a bearer token that may read from that WHOOSH."""
+
+    def faults(self) -> Iterator[str]:
+        if self.legacy_url and not is_http_url(self.legacy_url):
+            yield "whoosh.legacy_url: expected http(s)://host[:port], without a password"
+        for role in self.anonymous:
+            if role not in bearer_tokens.ROLES:
+                yield f"whoosh.anonymous: expected some of {', '.join(bearer_tokens.ROLES)}, got {role[:80]!r}"
+        if (self.issuer or self.audience) and not (self.jwks or self.jwt_secret):
+            yield "whoosh: issuer and audience need jwks or jwt_secret; without a key, every JWT is refused"
+        for origin in self.origins:
+            if not _is_origin(origin):
+                yield f"whoosh.origins: expected http(s)://host[:port] as a browser sends it, got {origin[:80]!r}"
+        for pattern in self.agents:
+            if not re.fullmatch(r"(?:[\w.*-]+|\[[0-9A-Fa-f:.*]+\]):(?:\d{1,5}|\*)", pattern, re.ASCII):
+                yield f"whoosh.agents: expected host:port, * allowed in both, got {pattern[:80]!r}"
+
+    def load(self, files: Files) -> Whoosh:
+        """Open and parse the files that the keys name.
+
+        Raises:
+            Malformed: a file does not hold what it should; the text begins with the key that names it.
+        """
+        table = replace(opened(self, "whoosh", files.folder, files.secret), legacy_url=self.legacy_url.rstrip("/"))
+        tokens = parsed(f"whoosh.tokens: {self.tokens}", bearer_tokens.service_tokens, table.tokens)
+        keys: tuple[bearer_tokens.JwtKey, ...] = ()
+        if self.jwks:
+            keys += parsed(f"whoosh.jwks: {self.jwks}", bearer_tokens.key_set, files.read("whoosh.jwks", self.jwks))
+        if self.jwt_secret:
+            keys += (parsed(f"whoosh.jwt_secret: {self.jwt_secret}", bearer_tokens.shared_secret, table.jwt_secret),)
+        profiles: Mapping[str, Profile] = {}
+        if self.roles:
+            profiles = parsed(f"whoosh.roles: {self.roles}", role_profiles.read, files.read("whoosh.roles", self.roles))
+        provider = bearer_tokens.Provider(keys, self.issuer, self.audience)
+        access = Access(tokens=tokens, anonymous=frozenset(self.anonymous), provider=provider)
+        return Whoosh(**asdict(table), access=access, profiles=profiles)
+
+
+class Whoosh(WhooshTable, frozen=True):
+    """The table with its sealed files opened, and what was parsed from its files."""
 
     access: Access = Access()
-    gitea_secret: Secret = Secret()
-    origins: tuple[str, ...] = ()
-    rate_per_minute: int = 100
-    agents: tuple[str, ...] = ()
+    """Which callers are accepted."""
     profiles: Mapping[str, Profile] = MappingProxyType({})
-    formation: float = 1_800.0
-    rebroadcast: float = 30.0
-    agent_life: float = 900.0
-    legacy_url: str = ""
-    legacy_token: Secret = Secret()
+    """The roles that this node can describe, by name."""
+
+
+CLOSED = Whoosh()
+"""No caller is accepted, and no agent is asked."""
 
 
 def council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:
@@ -52,5 +120,13 @@ def _component(text: str) -> str:
     return "".join(each if each in COMPONENT else "-" for each in text)
 
 
-CLOSED = Whoosh()
-"""No caller is accepted, and no agent is asked."""
+def _is_origin(text: str) -> bool:
+    """Whether a browser could send this: no path, no wildcard, lower case, no port that goes without saying."""
+    if not is_http_url(text):
+        return False
+    parts = urlsplit(text)
+    host = parts.hostname or ""
+    usual = {"http": 80, "https": 443}[parts.scheme]
+    port = f":{parts.port}" if parts.port not in (None, usual) else ""
+    spelled = f"[{host}]" if ":" in host else host
+    return "*" not in text and text == f"{parts.scheme}://{spelled}{port}"

@@ -61,8 +61,9 @@ def test_load_reads_what_init_writes(file: Path) -> None:
 def test_variable_overrides_the_file(file: Path) -> None:
     variables = {"SWOOSH_HTTP_LISTEN": "0.0.0.0:80", "SWOOSH_RAFT_ELECTION_MIN_MS": "700", "PATH": "x"}
     found = config.load(file, variables | {"SWOOSH_HTTP_RATE_PER_IP": "0"})
-    assert (found.rate_per_ip, found.rate_per_signer) == (0, 5_000)
-    assert config.load(file, {"SWOOSH_PROJECTS_PER_SIGNER": "0"}).projects_per_signer == 0 != found.projects_per_signer
+    assert (found.file.http.rate_per_ip, found.file.http.rate_per_signer) == (0, 5_000)
+    unlimited = config.load(file, {"SWOOSH_PROJECTS_PER_SIGNER": "0"})
+    assert unlimited.file.projects_per_signer == 0 != found.file.projects_per_signer
     assert found.http == ("0.0.0.0", 80)
     assert found.timing.election_min == 0.7
 
@@ -70,7 +71,7 @@ def test_variable_overrides_the_file(file: Path) -> None:
 def test_sizes_and_times_have_the_units_of_their_names(file: Path) -> None:
     variables = {"SWOOSH_LOG_KEEP_ENTRIES": "20", "SWOOSH_LOG_KEEP_MIB": "1", "SWOOSH_INSTALL_MIB_PER_SECOND": "2"}
     found = config.load(file, variables | {"SWOOSH_RAFT_SKEW_MAX_MS": "3"})
-    assert (found.keep.entries, found.keep.size, found.install_rate) == (20, 1 << 20, 2 << 20)
+    assert (found.keep.entries, found.keep.size, found.file.install.mib_per_second) == (20, 1 << 20, 2)
     assert found.timing.skew_max_us == 3_000
 
 
@@ -253,7 +254,7 @@ def test_a_running_node_takes_up_live_keys_alone(file: Path) -> None:
     assert (found.whoosh.gitea_secret, found.systems[4]) == (
         "between us", Bubble(path=str(file.parent / "d")),
     )  # fmt: skip
-    assert (found.rate_per_ip, found.whoosh.origins) == (held.rate_per_ip, ())
+    assert (found.file.http.rate_per_ip, found.whoosh.origins) == (held.file.http.rate_per_ip, ())
     assert config.load(file, {}, found) == found
 
 
@@ -376,12 +377,19 @@ formation_seconds = 60
     assert [key.algorithm_name for key in told.access.provider.keys] == ["EdDSA", "HS256"]
     assert told.access.provider[1:] == ("https://id.example/", "whoosh")
     assert (told.gitea_secret, told.rate_per_minute, len(told.origins), len(told.agents)) == ("between us", 7, 3, 3)
-    assert (told.formation, told.rebroadcast, told.agent_life) == (60.0, 30.0, 900.0)
+    assert (told.formation_seconds, told.rebroadcast_seconds, told.agent_seconds) == (60, 30, 900)
     for secret in (token, "both sides", "between us"):
         assert secret not in repr(found)
     assert config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) == found, "or each start reloads"
     seal_for(file.parent, "jwt.age", "another secret that both sides know, too\n")
     assert config.load(file, {"SWOOSH_WHOOSH_RATE_PER_MINUTE": "7"}, held=found) != found
+
+
+def test_reads_can_be_limited_to_keys_without_a_file_of_tokens(file: Path) -> None:
+    assert config.load(file, {}).read_tokens == ()
+    assert config.load(file, {"SWOOSH_HTTP_READERS": "keys"}).read_tokens == config.node.NO_READER
+    with pytest.raises(Misconfigured, match=r"SWOOSH_HTTP_READERS: http\.readers: .*'key'"):
+        config.load(file, {"SWOOSH_HTTP_READERS": "key"})
 
 
 def test_issues_section_is_read_with_its_secrets(file: Path) -> None:

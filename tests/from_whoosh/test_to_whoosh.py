@@ -21,7 +21,7 @@ from cluster.security.bearer_tokens import Access
 from swoosh.machine import Position
 from swoosh.outcome import Code, not_admitted, unknown
 from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRETS, Issue, delivery
+from tests.helpers.issues import SECRET_KEYS, Issue, delivery
 from tests.helpers.web import served
 from tests.http.conftest import Caller, Serve
 
@@ -146,7 +146,7 @@ async def test_whoosh_is_told_of_an_event_once_it_is_decided(
     monkeypatch.setattr(webhooks, "RETRY_SECONDS", 0.01)
     monkeypatch.setattr(webhooks, "ANSWER_SECONDS", 0.05)
     desk = replacing(legacy.url)
-    desk.config.issues = Issues(SECRETS)
+    desk.config.issues = Issues(**SECRET_KEYS)
     desk.begins("atlas", repository="https://gitea.example/chorus/atlas.git")
     desk.unreadable = not_admitted(Code.NO_LEADER, "no leader is known")
     body, headers = delivery("gitea", Issue("gitea", "mona", "swoosh").opened())

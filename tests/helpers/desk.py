@@ -13,6 +13,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from cluster.config.file import Http
 from cluster.network.outbound import OutboundRules
 from cluster.node.refusal_notes import RefusalNotes
 from cluster.proposals.admission import Admission
@@ -114,7 +115,7 @@ class Desk:
             trusted_proxies=tuple(map(ip_network, self.trusted_proxies)),
             whoosh=self.whoosh,
             issues=self.issues,
-            **rates,
+            file=SimpleNamespace(http=Http(listen=":0", **rates)),
         )
         rows = genesis.initial_rows(self.genesis, CHART)
         self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {})

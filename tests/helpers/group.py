@@ -87,10 +87,9 @@ class NodeProcess(RaftProcess):
         config = node_config(
             self.name,
             host.cluster_id,
-            scrub_period=cluster.scrub_period,
+            keys={"scrub_seconds": cluster.scrub_period, "projects_per_signer": cluster.projects_per_signer},
             keep=cluster.keep,
             install_rate=cluster.bytes_per_second,
-            projects_per_signer=cluster.projects_per_signer,
             outbound=config_of.Outbound(allow=tuple(cluster.reachable)),
             whoosh=Whoosh(agents=tuple(cluster.agents)),
         )

@@ -52,7 +52,7 @@ class Crowd:
             self._hear(call)
             return Reply(202, {}, b"{}")
 
-        whoosh = Whoosh(agents=PATTERNS, rebroadcast=REBROADCAST_S)
+        whoosh = Whoosh(agents=PATTERNS, rebroadcast_seconds=REBROADCAST_S)
         return [Agents(whoosh, Outbound(rules, send), SeededEntropy(1), nothing_redacted)]
 
     def _hear(self, call: Call) -> None:

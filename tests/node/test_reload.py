@@ -99,13 +99,13 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
             node.config,
             policy=config.policy(tmp_path / "policy.toml"),
             read_tokens=(Secret("new"),),
-            issues=Issues({"github": Secret("new")}),
+            issues=Issues(github_secret=Secret("new")),
         )
         taken = [group.call(host, take_up(renewed)) for _ in range(2)]
         group.run_until(lambda: all(each.done() for each in taken))
         assert [each.result() for each in taken] == [True, False]
         assert [finding.rule for finding in node.secret_check.scanner.scan(document)] == ["acme-key"]
-        assert (node.config.read_tokens, node.config.issues.secrets) == (("new",), {"github": "new"})
+        assert (node.config.read_tokens, node.config.issues.github_secret) == (("new",), "new")
 
 
 def test_a_node_signs_only_with_a_key_that_the_cluster_knows() -> None:

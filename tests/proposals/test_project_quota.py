@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from chaos.workload.solo import Solo, the_chart
 from cluster.proposals.project_quota import ProjectQuota
@@ -62,7 +63,8 @@ def test_a_follower_counts_projects_but_never_refuses() -> None:
         leader = group.leading()
 
         async def take_up() -> bool:
-            return leader.node.take_up(replace(leader.node.config, projects_per_signer=0))
+            held = leader.node.config
+            return leader.node.take_up(replace(held, file=structs.replace(held.file, projects_per_signer=0)))
 
         taken = group.call(leader, take_up())
         group.run_until(taken.done)

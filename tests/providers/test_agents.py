@@ -28,7 +28,7 @@ from tests.helpers.leading import Leading
 from tests.helpers.running import turns
 from tests.helpers.secrets import CANARY
 
-AGAIN_S, LIFE_S = 30.0, 300.0
+AGAIN_S, LIFE_S = 30, 300
 LOOKS_S = 4 * LOOK_SECONDS
 OK = Reply(202, {}, b'{"status":"accepted"}')
 LEAD = Profile("lead", "Tech lead", "Owns the plan", capabilities=("architecture",))
@@ -71,7 +71,7 @@ class Street(Leading):
         patterns = ("*.agents.test:9000",)
         rules = OutboundRules(self.clock, ["kaching.test:443"], patterns)
         rules.closed = LicenseGate(self.solo.machine, self.clock).closed
-        whoosh = Whoosh(agents=patterns, profiles={"lead": LEAD}, rebroadcast=AGAIN_S, agent_life=LIFE_S)
+        whoosh = Whoosh(agents=patterns, profiles={"lead": LEAD}, rebroadcast_seconds=AGAIN_S, agent_seconds=LIFE_S)
         self.asked: list[Asked] = []
         self.doors: dict[str, Behaviour] = {}
         self.open_doors = self.most_open = 0

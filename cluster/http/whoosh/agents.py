@@ -56,7 +56,7 @@ async def post_status(request: web.Request) -> web.Response:
 async def _record_alive(request: web.Request, call: Call, content_of: ContentOf) -> web.Response:
     """Record that the agent is alive, and answer."""
     held, answer = await _report(request, call, content_of)
-    seconds = int(request.app[NODE].config.whoosh.agent_life)
+    seconds = request.app[NODE].config.whoosh.agent_seconds
     says = {"success": True, "agent_id": call.agent, "expires_in_s": seconds, "duplicate": answer is None}
     if not isinstance(answer, FactAccepted | None):
         return responses.adapted(answer, {}, created=False)
@@ -85,7 +85,7 @@ async def _report(
     missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return None, missing
-    held, life_ms = _fact(node, call.principal), int(node.config.whoosh.agent_life * 1000)
+    held, life_ms = _fact(node, call.principal), node.config.whoosh.agent_seconds * 1000
     body = content_of(held)
     if held is not None and held.body == body and node.signer.now_ms < held.expires_at - life_ms * 2 // 3:
         return held, None

@@ -72,7 +72,7 @@ def opportunity(whoosh: Whoosh, now_ms: int, said: Mapping[str, Any]) -> Opportu
     roles = tuple(name for name in named if name not in optional) or _core(whoosh)
     until_ms = lenient.moment_ms(said, "formation_deadline")
     if not until_ms:
-        until_ms = now_ms + int(whoosh.formation * 1000)
+        until_ms = now_ms + whoosh.formation_seconds * 1000
     late = "" if until_ms > now_ms else f"formation_deadline: {time_text(until_ms)} is over, so no agent would be asked"
     brief = lenient.text(said, "project_brief", "brief", "description", longest=limits.BRIEF_CHARS_MAX)
     name = lenient.text(said, "project_name", "name")
