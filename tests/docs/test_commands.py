@@ -8,6 +8,7 @@ import click
 import pytest
 
 from cluster.cli import main
+from cluster.cli.up import up
 from tests.docs.pages import DOCS, blocks
 from tests.test_tidy import ROOT
 
@@ -47,7 +48,8 @@ def test_a_command_exists_with_its_options(words: tuple[str, ...]) -> None:
         assert found is not None
         command = found
     rest = rest[: rest.index("--")] if "--" in rest else rest  # what follows belongs to another program
-    known = {name for each in command.params for name in (*each.opts, *each.secondary_opts)}
+    passed_on = up.params if command.name == "join" else []
+    known = {name for each in (*command.params, *passed_on) for name in (*each.opts, *each.secondary_opts)}
     typed_only = (each for each in command.params if each.required and not each.envvar)
     needed = {each.opts[0] for each in typed_only if each.opts[0].startswith("--")}
     given = {word for word in rest if word.startswith("-") and word != "-"}
