@@ -11,6 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from cluster.runtime import system
+
+TOKEN_VARIABLES = (
+    *("GH_TOKEN", "GITHUB_TOKEN", "GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"),
+    *("GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "GL_TOKEN", "CI_JOB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"),
+)
+_TOKEN_CHARS_MIN = 16
+"""A shorter one is no real token, and would be found in ordinary text."""
 _TALKS_TO_A_REMOTE = ("ls-remote", "fetch", "push", "lfs")
 _VARIABLE = "SWOOSH_GIT_CREDENTIAL"
 _HELPER = f'!answer() {{ test "$1" != get || printf "%s\\n" "${_VARIABLE}"; }}; answer'
@@ -30,14 +38,44 @@ class Held:
     """What no agent, check or hook may see.
 
     Attributes:
+        is_guarding: whether a forge is in use, so that a sandbox hides the usual places of tokens.
+        variables: the ``TOKEN_VARIABLES`` that were taken out of the environment.
         tokens: all that this process has found, also those that have been replaced since.
-        files: the files and folders that a sandbox hides.
+        files: the token files, which a sandbox hides.
         logins: by the git folder of the repository whose fetches and pushes use them.
     """
 
+    is_guarding: bool = False
+    variables: dict[str, str] = field(default_factory=dict, repr=False)
     tokens: set[str] = field(default_factory=set, repr=False)
     files: set[Path] = field(default_factory=set)
     logins: dict[Path, GitLogin] = field(default_factory=dict)
+
+    def guard(self) -> None:
+        """From now on, keep all tokens from the programs that this process starts.
+
+        On Linux, other programs of the user then cannot read this process's memory or first environment either.
+        """
+        self.is_guarding = True
+        system.forbid_dumps()
+        self.variables |= {name: os.environ.pop(name) for name in TOKEN_VARIABLES if name in os.environ}
+
+    def add(self, token: str) -> None:
+        """Note a token. While guarding, variables of any name that contain it leave the environment."""
+        self.tokens.add(token)
+        for name, value in list(os.environ.items()) if self.is_guarding else ():
+            if self.is_in(value) and not name.startswith("GIT_CONFIG_"):  # git fails if one of those is missing
+                del os.environ[name]
+
+    def is_in(self, text: str) -> bool:
+        """Whether a text contains a token."""
+        return self.removed_from(text) != text
+
+    def removed_from(self, text: str) -> str:
+        """The text without the tokens."""
+        for token in self.tokens:
+            text = text.replace(token, "") if len(token) >= _TOKEN_CHARS_MIN else text
+        return text
 
     def for_git(self, folder: Path, command: str) -> tuple[tuple[str, ...], dict[str, str]]:
         """The options and the variables with which this git command, run in ``folder``, can log in to its remote.

@@ -97,6 +97,7 @@ def agent(
     from cluster.agents.adapters.registry import adapter_for
     from cluster.agents.home import home_of
     from cluster.agents.interfaces import RepositoryError, SandboxMode
+    from cluster.agents.local.forge_use import use_in_command
     from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
     from cluster.agents.runner.pool import Options
     from cluster.agents.runner.start import Team, run_agents
@@ -116,6 +117,7 @@ def agent(
     async def go() -> bool:
         adapter = Plain(command) if known is None else adapter_for(known)
         home = await home_of(Path.cwd())
+        await use_in_command(home, SystemClock())
         default = SandboxMode.OFF if known is None else SandboxMode.PROTECT
         mode = await choose(SandboxMode(sandbox) if sandbox else None, default, say)
         launcher = ProcessLauncher(

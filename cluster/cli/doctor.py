@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from cluster.cli.forge_options import forge_options
 from cluster.cli.shared import FOLDER, fail, output_option, run, show
 from cluster.runtime.clock import SystemClock
 
@@ -13,17 +14,23 @@ from cluster.runtime.clock import SystemClock
 @click.command(epilog="Example: swoosh doctor ~/atlas")
 @click.argument("repository", type=FOLDER, default=Path())
 @click.option("--agent", metavar="NAME", help="Check only this agent, as `swoosh up` takes it: 'acp gemini --acp'.")
+@click.option("--forge", is_flag=True, help="Check the forge and its token, also before the first `swoosh up --forge`.")
+@forge_options()
 @output_option
-def doctor(repository: Path, agent: str | None, output: str) -> None:
+def doctor(
+    repository: Path, agent: str | None, forge: bool, forge_token_file: Path | None, forge_api: str | None, output: str
+) -> None:
     """Check whether agents can work here and say how to fix what is missing.
 
-    It looks at git, the sandbox, agents, logins and ports. It spends no tokens, so it sees that an agent has a login,
-    but not whether that is still valid. It exits with 1 if there is a problem that keeps agents from working.
+    It looks at git, the sandbox, agents, logins, ports, and the forge if you use one. It asks no model, so it sees that
+    an agent has a login, but not whether that is still valid. It exits with 1 if a problem keeps agents from working.
     """
     from cluster.agents.local.doctor import Level, examine
+    from cluster.agents.local.forge_use import ForgeOptions
 
+    options = ForgeOptions(True, forge_token_file, forge_api) if forge or forge_token_file or forge_api else None
     try:
-        found = run(examine(repository.absolute(), SystemClock(), agent))
+        found = run(examine(repository.absolute(), SystemClock(), agent, options))
     except OSError as error:
         fail(str(error))
     show(output, found, ("TOPIC", "RESULT", "DETAILS"), [(each.topic, each.level, each.text) for each in found])

@@ -6,14 +6,15 @@ from pathlib import Path
 
 import click
 
-from cluster.agents.forges.pull_requests import KINDS
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.cli.shared import FILE, Connection, connected, fail, key_option, projects_of, read_text, run, say
+from cluster.cli.forge_options import forge_options
+from cluster.cli.shared import Connection, connected, fail, key_option, projects_of, run, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import stop_signal
 from cluster.runtime.together import until_one_ends
 from swoosh.client import Key
+from swoosh.state import ForgeKind
 
 
 @click.command(epilog="Example: swoosh helper --endpoint http://swoosh.example:8080 --key helper.pem")
@@ -32,13 +33,14 @@ from swoosh.client import Key
     show_default=True,
     help="What setup and check can reach: docs/agents.md.",
 )
-@click.option("--pull-requests", "kind", type=click.Choice(KINDS), help="Open pull requests instead of merging.")
+@click.option("--forge", is_flag=True, help="Follow issues, and open pull requests instead of merging: docs/forges.md.")
 @click.option(
-    "--forge-token-file", "pass_file", type=FILE, help="With --pull-requests: a file with a token that may open them."
+    "--pull-requests",
+    "kind",
+    type=click.Choice([kind.value for kind in ForgeKind]),
+    help="Only open pull requests, at this kind of forge. Closing one opens its task again.",
 )
-@click.option(
-    "--forge-api", "api", metavar="URL", default="", help="With --pull-requests. Default: the usual one of the host."
-)
+@forge_options()
 @key_option("A key with the role proposer:execution; for councils, proposer:*")
 @connected
 def helper(
@@ -46,9 +48,10 @@ def helper(
     projects: tuple[str, ...],
     check_timeout: float,
     sandbox: str,
+    forge: bool,
     kind: str | None,
-    pass_file: Path | None,
-    api: str,
+    forge_token_file: Path | None,
+    forge_api: str | None,
     key: Key,
 ) -> None:
     """Merge accepted work for all projects of a cluster, and serve their councils.
@@ -56,19 +59,30 @@ def helper(
     This machine must reach their repositories. It runs each project's check, and so the code of its agents, with your
     rights unless --sandbox limits them: docs/merging.md.
     """
+    from cluster.agents.credentials import HELD
+    from cluster.agents.forges.tokens import NoToken, Tokens
     from cluster.agents.workspace.sandbox import choose
     from cluster.worker.helper import ForgeAccess, Helper, Settings
 
-    if (kind is None) != (pass_file is None):
-        raise click.UsageError("--pull-requests and --forge-token-file belong together")
-    forge = ForgeAccess(kind, read_text(pass_file).strip(), api) if kind and pass_file else None
+    if forge and kind:
+        raise click.UsageError(
+            "--forge opens pull requests too, and finds the kind of forge: leave out --pull-requests"
+        )
+    if not forge and (kind is None) != (forge_token_file is None):
+        raise click.UsageError("--pull-requests and --forge-token-file belong together; or use --forge")
+    if forge:
+        HELD.guard()
+    tokens = Tokens(forge_token_file, SystemClock())
+    access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
 
     async def go() -> None:
-        settings = Settings(projects, check_timeout, await choose(SandboxMode(sandbox), SandboxMode.OFF, say), forge)
+        if forge_token_file:
+            HELD.add(tokens.read_file().value)
+        settings = Settings(projects, check_timeout, await choose(SandboxMode(sandbox), SandboxMode.OFF, say), access)
         async with connection.client(key) as client:
             await until_one_ends(stop_signal(), Helper(client, projects_of, settings, SystemClock(), say).run())
 
     try:
         run(go())
-    except RepositoryError as error:
+    except (RepositoryError, NoToken) as error:
         fail(str(error))

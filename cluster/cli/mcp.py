@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import socket
 import sys
+from contextlib import suppress
 from pathlib import Path
 from textwrap import indent
 from typing import TYPE_CHECKING
@@ -53,11 +54,25 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
         fail(str(error))
 
 
+async def _use_forge() -> None:
+    """Where `swoosh up` uses a forge, let git push with its token, and keep that from setup commands and hooks."""
+    from cluster.agents.git.command import GitError
+    from cluster.agents.home import home_of
+    from cluster.agents.local.files import forge_file
+
+    with suppress(GitError):  # outside a repository, the tools say what is wrong
+        if forge_file(home := await home_of(Path.cwd())).exists():
+            from cluster.agents.local.forge_use import use_in_command
+
+            await use_in_command(home, SystemClock())
+
+
 async def _over_stdio(name: str, labels: tuple[str, ...]) -> None:
     from cluster.agents.mcp.server import over_stdio
 
     if sys.stdin.isatty():
         say("this waits for a coding agent on standard input; `swoosh mcp install` tells yours to start it")
+    await _use_forge()
     await over_stdio(Path.cwd(), name, SystemClock(), labels)
 
 
@@ -67,6 +82,7 @@ async def _over_http(listen: str, labels: tuple[str, ...], *, other_users: bool)
     host, _, port = listen.rpartition(":")
     if host not in HERE or not port.isdecimal():
         raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because callers show no token")
+    await _use_forge()
     with socket.create_server((host, int(port))) as listener:
         say(f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own")
         await over_http(Path.cwd(), listener, SystemClock(), labels, other_users=other_users)

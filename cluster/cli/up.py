@@ -15,6 +15,7 @@ from msgspec import UNSET, UnsetType
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.agent import label_option
+from cluster.cli.forge_options import forge_options
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, PLAN, address, fail, key_option, plain, run
 from cluster.cli.usage import BudgetType
@@ -23,6 +24,7 @@ from swoosh import limits
 from swoosh.client import Invalid, Key
 
 if TYPE_CHECKING:
+    from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.up import Request
     from swoosh.state import Budget
 
@@ -54,10 +56,17 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     help="A plan that the board follows: a Markdown checklist, `- [ ] Do this`, or another file or folder of "
     "docs/plans.md. May be repeated.",
 )
+@click.option(
+    "--forge/--no-forge",
+    default=None,
+    help="Take tasks from the issues at GitHub, GitLab or Gitea, and open pull requests there instead of merging: "
+    "docs/forges.md. The board keeps this.",
+)
+@forge_options("It is remembered. ")
 @click.option("--goal", metavar="TEXT", help="What you want. An agent plans tasks for it, which you then accept.")
 @click.option("--yes", is_flag=True, help="Accept the plan for --goal without asking.")
 @click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
-@click.option("--dry-run", is_flag=True, help="Only show how the plans are read, and what would change on the board.")
+@click.option("--dry-run", is_flag=True, help="Only show what the plans would change, and check what --forge needs.")
 @click.option(
     "--follow-ups",
     metavar="N",
@@ -153,6 +162,9 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 def up(
     repository: Path,
     lists: tuple[Path, ...],
+    forge: bool | None,
+    forge_token_file: Path | None,
+    forge_api: str | None,
     goal: str | None,
     yes: bool,
     plan_only: str | None,
@@ -191,6 +203,7 @@ def up(
     Ctrl-C stops it, and the next `swoosh up` goes on from there. The board keeps --check, --setup, --protect, --cache,
     --base, --approvals, --tries, --follow-ups and the budgets.
     """
+    from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
@@ -227,27 +240,31 @@ def up(
         new_goal = None if goal is None else NewGoal.of(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:
         fail(str(error))
+    at_forge = ForgeOptions(forge, forge_token_file, forge_api)
     if dry_run:
-        _dry_run(repository, lists, base)
+        _dry_run(repository, lists, base, at_forge)
         return
     rules = RuleOptions(base, check, approvals, tries, setup, protect or None, cache or None)
     mode = SandboxMode(sandbox) if sandbox else None
     request = Request(
         repository, lists, rules, cluster, agents, mode, detach, page_port,
         on_terminal=sys.stderr.isatty(), task_budget=task_budget, day_budget=day_budget, notify=notify,
-        follow_ups=follow_ups, goal=new_goal, plan_only=plan_only,
+        follow_ups=follow_ups, goal=new_goal, plan_only=plan_only, forge=at_forge,
     )  # fmt: skip
     _run(request)
 
 
-def _dry_run(repository: Path, plans: tuple[Path, ...], base: str | None) -> None:
-    from cluster.agents.local.dry_run import dry_run
+def _dry_run(repository: Path, plans: tuple[Path, ...], base: str | None, forge: ForgeOptions) -> None:
+    from cluster.agents.local.dry_run import dry_run, forge_dry_run
     from cluster.agents.local.up import EXPECTED_ERRORS
 
-    if not plans:
-        raise click.UsageError("--dry-run shows how a plan is read; name one with --tasks")
+    if not (plans or forge.wanted):
+        raise click.UsageError("--dry-run shows how a plan is read; name one with --tasks, or try --forge")
     try:
-        click.echo(plain("\n".join(run(dry_run(repository, plans, base, SystemClock())))))
+        if forge.wanted:
+            click.echo(plain("\n".join(run(forge_dry_run(repository, base, forge, SystemClock())))))
+        if plans:
+            click.echo(plain("\n".join(run(dry_run(repository, plans, base, SystemClock())))))
     except EXPECTED_ERRORS as error:
         fail(str(error))
 

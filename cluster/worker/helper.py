@@ -10,25 +10,27 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from cluster.agents.forges.pull_requests import forge_of
-from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import git
+from cluster.agents.forges import discovery
+from cluster.agents.forges.discovery import LABEL, LABEL_DESCRIPTION, GitRemote
+from cluster.agents.forges.issue_sync import IssueSync
+from cluster.agents.forges.tokens import NamedBy, Tokens
 from cluster.agents.home import Home, clone_of, home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.merger import Merger
-from cluster.agents.merging.pull_requests import Requester
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.network.repositories import repository_of
 from cluster.runtime.clock import Clock
-from cluster.runtime.together import end_all
+from cluster.runtime.together import end_all, until_one_ends
 from cluster.worker.council import Council
 from swoosh.client import Accepted, Board, Client, Outcome, Unavailable
 from swoosh.client.client import AT_ONCE
+from swoosh.state import Delivery, ForgeKind
 
 AGAIN_SECONDS = 60.0
 """How long to wait before a project whose service has failed is served again."""
@@ -40,11 +42,14 @@ REMIND_SECONDS = 3_600.0
 
 @dataclass(frozen=True, slots=True)
 class ForgeAccess:
-    """Where pull requests are opened: the kind of forge, a token, and its API if that is not at the usual address."""
+    """How to reach the projects' forges. ``api`` is the address of the API, if it is not the usual one.
 
-    kind: str
-    token: str
-    api: str = ""
+    ``only_pull_requests`` is the kind that ``--pull-requests`` names. Without it, issues are followed too.
+    """
+
+    tokens: Tokens
+    api: str | None = None
+    only_pull_requests: ForgeKind | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,22 +75,27 @@ class _SharedStreamBoard(Board):
     def __init__(self, client: Client, project: str, say: Callable[[str], None]) -> None:
         super().__init__(client, project)
         self._say = say
-        self._changed = asyncio.Event()
-        self._ignored: tuple[str, ...] = ()
+        self._listeners: dict[asyncio.Event, tuple[str, ...]] = {}
+        """What wakes each caller of ``changes``, and the steps that it ignores."""
 
     def tell(self, text: str) -> None:
         self._say(f"{self.project}: {text}")
 
     def notify(self, transition: str) -> None:
-        if transition not in self._ignored:
-            self._changed.set()
+        for changed, ignored in self._listeners.items():
+            if transition not in ignored:
+                changed.set()
 
     async def changes(self, *but: str) -> AsyncIterator[None]:
-        self._ignored = but
-        while True:
-            await self._changed.wait()
-            self._changed.clear()
-            yield
+        changed = asyncio.Event()
+        self._listeners[changed] = but
+        try:
+            while True:
+                yield
+                await changed.wait()
+                changed.clear()
+        finally:
+            del self._listeners[changed]
 
     async def merged(self, task: str, commit: str, merged: str, **how: Any) -> Outcome:
         return self._told(await super().merged(task, commit, merged, **how), f"{task} is merged as {merged}")
@@ -159,16 +169,25 @@ class Helper:
 
     async def _merge(self, board: _SharedStreamBoard, home: Home) -> None:
         """Merge accepted work, or open pull requests for it."""
-        board.tell(f"merges in {home.top}")
-        access, seconds = self.settings.forge, self.settings.check_seconds
-        repository = GitMergeRepository(home, self.clock, self.settings.sandbox)
+        access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
+        merger = partial(Merger, board, repository, self.clock, board.tell, check_seconds=self.settings.check_seconds)
         if access is None:
-            await Merger(board, repository, self.clock, board.tell, check_seconds=seconds).run()
+            board.tell(f"merges in {home.top}")
+            await merger().run()
             return
-        address = await git(home.git_folder, "remote", "get-url", home.remote or "origin")
-        forge = forge_of(access.kind, address, access.token, api=access.api)
-        branches = Branches(home.git_folder, home.remote)
-        await Requester(board, repository, branches, forge, self.clock, board.tell, check_seconds=seconds).run()
+        remote, kind = GitRemote(home.git_folder, home.remote or "origin"), access.only_pull_requests
+        named_by = NamedBy.USER if access.api or self.settings.projects else NamedBy.PROJECT
+        connection = await discovery.connect(remote, kind, access.api, access.tokens, named_by, self.clock)
+        forge, issues = connection.forge, list[IssueSync]()
+        if kind is None:
+            found = await discovery.check_rights(connection)
+            await discovery.check_push(connection, (await board.read()).rules.base, self.clock)
+            if found.has_issues:
+                await forge.ensure_label(LABEL, LABEL_DESCRIPTION)
+                issues.append(IssueSync(board, forge, self.clock, board.tell, label=LABEL))
+        board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
+        delivery = Delivery(forge.kind.value, reopens=kind is not None)
+        await until_one_ends(merger(forge=forge, delivery=delivery).run(), *(each.run() for each in issues))
 
 
 def _needed(phases: Mapping[str, str]) -> list[Service]:

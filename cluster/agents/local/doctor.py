@@ -19,8 +19,10 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import Command, RepositoryError, SandboxMode
 from cluster.agents.local import membership
-from cluster.agents.local.files import nodes_folder
+from cluster.agents.local.files import forge_file, nodes_folder
+from cluster.agents.local.forge_use import TROUBLES, ForgeOptions, ForgeUse, describe
 from cluster.agents.local.nodes import LocalNodes
+from cluster.agents.local.records import last_base
 from cluster.agents.policy.text import clean, short_line
 from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_taken
@@ -53,10 +55,13 @@ class Finding:
     text: str
 
 
-async def examine(folder: Path, clock: Clock, agent: str | None = None) -> list[Finding]:
+async def examine(
+    folder: Path, clock: Clock, agent: str | None = None, forge: ForgeOptions | None = None
+) -> list[Finding]:
     """All findings about this machine, and about the repository that contains ``folder``.
 
-    With ``agent``, a value of ``--agent``, only that one is examined instead of all installed agents.
+    With ``agent``, a value of ``--agent``, only that one is examined instead of all installed agents. The forge
+    is examined if ``forge`` is given, or this clone has used one.
     """
     found, home = [await _git(clock)], None
     if found[0].level is Level.OK:
@@ -65,6 +70,8 @@ async def examine(folder: Path, clock: Clock, agent: str | None = None) -> list[
             found.append(await _repository(home))
         except GitError as error:
             found.append(Finding("repository", Level.WARNING, str(error)))
+    if home and (forge or forge_file(home).exists()):  # first, since it takes the token out of the environment
+        found.append(await _forge(home, forge or ForgeOptions(), clock))
     agents = await _agents(clock) if agent is None else [await _chosen_agent(agent, clock)]
     found += [await _sandbox(), *agents, await _cluster(home, clock), _workspace_ports()]
     return [*found, *_machine(home.git_folder if home else folder)]
@@ -86,6 +93,13 @@ async def _repository(home: Home) -> Finding:
         text = f"{home.top} has no commit yet; make one with `git commit --allow-empty -m Begin`"
         return Finding("repository", Level.PROBLEM, text)
     return Finding("repository", Level.OK, str(home.top))
+
+
+async def _forge(home: Home, options: ForgeOptions, clock: Clock) -> Finding:
+    try:
+        return Finding("forge", Level.OK, describe(*await ForgeUse(home, options, clock).check(last_base(home))))
+    except TROUBLES as error:
+        return Finding("forge", Level.PROBLEM, str(error))
 
 
 async def _sandbox() -> Finding:

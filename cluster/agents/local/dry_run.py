@@ -1,13 +1,16 @@
-"""`swoosh up --dry-run`: how the plans are read, and what they would change. It starts nothing and writes nothing."""
+"""`swoosh up --dry-run`: what the plans and --forge would change. It starts nothing, and changes nothing."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
 
+from cluster.agents.forges.discovery import LABEL
 from cluster.agents.home import home_of
-from cluster.agents.local import records
+from cluster.agents.local import project, records
+from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, describe
 from cluster.agents.local.plan_sync import PlanSync
+from cluster.agents.policy.text import short_line
 from cluster.runtime.clock import Clock
 
 
@@ -32,3 +35,20 @@ async def dry_run(repository: Path, paths: Sequence[Path], base: str | None, clo
         *plans.preview(stored.tasks if stored else {}),
         f"The cluster is not running, so this is for {which}.",
     ]
+
+
+async def forge_dry_run(repository: Path, base: str | None, options: ForgeOptions, clock: Clock) -> list[str]:
+    """The lines to show for --forge, after the same checks as at a start.
+
+    Raises:
+        RepositoryError, OSError, ValueError: the forge cannot be used; the text says why.
+    """
+    home = await home_of(repository)
+    base = base or records.last_base(home) or await project.default_base(home, None)
+    connection, found = await ForgeUse(home, options, clock).check(base)
+    issues = await connection.forge.labelled_issues(LABEL) if found.has_issues else []
+    lines = [f"Forge: {describe(connection, found)}.", f"Pull requests would go to {base or found.default_branch}."]
+    if not issues:
+        return [*lines, f"No open issue has the label {LABEL}."]
+    lines.append(f"These issues have the label {LABEL}. Each becomes a task if a person with rights has put it on:")
+    return [*lines, *(f"  #{each.number} {short_line(each.title)}" for each in issues)]

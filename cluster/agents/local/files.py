@@ -35,3 +35,8 @@ def listen_file(home: Home) -> Path:
 def plans_file(home: Home) -> Path:
     """The plans as they were when the board last followed them."""
     return home.folder / "plans.json"
+
+
+def forge_file(home: Home) -> Path:
+    """Where this clone's forge and token file are. It exists once the clone has used a forge, and holds no token."""
+    return home.folder / "forge.json"

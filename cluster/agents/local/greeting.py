@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from cluster.agents.adapters.registry import installed
-from cluster.agents.git.command import succeeds
+from cluster.agents.forges.discovery import LABEL
+from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import log_file
@@ -12,19 +15,35 @@ from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.rules import reviewers_for
 from cluster.agents.policy.usage import budget_text
 from swoosh.client.tasks import Seen
+from swoosh.state import TaskRules
 
 
 async def greeting(
-    home: Home, board: Seen, agents: Agents | None, sandbox: SandboxMode, page: str, *, detached: bool
+    home: Home,
+    board: Seen,
+    agents: Agents | None,
+    sandbox: SandboxMode,
+    page: str,
+    forge: str | None = None,
+    *,
+    detached: bool,
 ) -> list[str]:
-    """Where the work goes, and the commands that the user needs next. ``page`` is the address of the page."""
+    """Where the work goes, and the commands that the user needs next.
+
+    ``page`` is the address of the page, and ``forge`` that of the repository at its forge, if this machine uses that.
+    """
     membership, rules, ready = home.membership(), board.rules, len(board.ready)
     checked = f" after `{rules.check}`" if rules.check else ""
+    flow = f"{rules.base}; accepted work goes to {rules.target}"
+    if rules.delivery:
+        flow = f"{rules.base} of {home.remote or 'origin'}; accepted work becomes a pull request"
     lines = [
-        f"{membership.project} is ready. Agents begin on {rules.base}; accepted work goes to {rules.target}{checked}.",
+        f"{membership.project} is ready. Agents begin on {flow}{checked}.",
         f"Watch it:     {page}   (or type: swoosh open)",
         'Add a task:   swoosh task add "Say what should be done"' + (f"   ({ready} can begin now)" if ready else ""),
     ]
+    if forge and rules.delivery:
+        lines.append(f"Or an issue:  put the label {LABEL} on it at {forge}")
     if agents:
         reviewers = reviewers_for(agents.count, rules.approvals)
         review = f"{reviewers} to review ({agents.reviewer})" if reviewers else "no reviewer"
@@ -38,13 +57,25 @@ async def greeting(
         lines.append(f"Budgets:      {', '.join(limits)}")
     if rules.paused:
         lines.append("Paused:       no attempt begins until you type swoosh resume")
-    waiting = await takeover(home, rules)
-    lines.append(
-        f"Take over:    {waiting.command}" + (f"   ({waiting.commits} commits wait)" if waiting.commits else "")
-    )
+    lines += await (_with_pull_requests if rules.delivery else _with_merges)(home, rules)
     if home.top != home.git_folder and not await succeeds(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is.")
     if detached:
         lines.append(f"Log:          {log_file(home)}")
         return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]
     return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
+
+
+async def _with_merges(home: Home, rules: TaskRules) -> list[str]:
+    waiting = await takeover(home, rules)
+    return [f"Take over:    {waiting.command}" + (f"   ({waiting.commits} commits wait)" if waiting.commits else "")]
+
+
+async def _with_pull_requests(home: Home, rules: TaskRules) -> list[str]:
+    """This asks no remote, which may be down."""
+    lines, remote = ["Take over:    review and merge the pull requests at your forge"], home.remote or "origin"
+    with suppress(GitError):  # one of the two branches is not here
+        unpushed = f"refs/remotes/{remote}/{rules.base}..refs/heads/{rules.base}"
+        if await git(home.top, "rev-list", "--max-count=1", unpushed, "--"):
+            lines.append(f"Not all commits of {rules.base} are pushed. Agents see only what {remote} has.")
+    return lines

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from cluster.agents.credentials import TOKEN_VARIABLES
 from cluster.agents.local.sharing import Address, local_endpoint, node_variables
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by
@@ -89,11 +90,13 @@ class LocalNodes:
         log = self._log(node)
         if log.exists() and log.stat().st_size > LOG_BYTES_MAX:
             log.replace(log.with_suffix(".log.1"))
+        variables = {name: value for name, value in os.environ.items() if name not in TOKEN_VARIABLES}
+        variables |= self._variables[node]
         with log.open("ab") as file:
             return await asyncio.create_subprocess_exec(
                 *(sys.executable, "-m", "cluster", "serve", "--config", str(self._configs[node])),
                 stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True,
-                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES, env=os.environ | self._variables[node],
+                preexec_fn=lambda: watchdog.watch(os.getpid()), cwd=PACKAGES, env=variables,
             )  # fmt: skip
 
     async def _stop(self, process: asyncio.subprocess.Process) -> None:

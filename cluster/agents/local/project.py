@@ -21,7 +21,7 @@ from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import Budget, TaskRules
+from swoosh.state import Budget, Delivery, TaskRules
 
 
 async def default_base(home: Home, wanted: str | None) -> str:
@@ -122,6 +122,21 @@ async def store_rules(board: Board, stored: TaskRules, rules: TaskRules) -> None
         _require(outcome)
     if replace(rules, setup=stored.setup, protected=stored.protected, caches=stored.caches) != stored:
         _require(await board.configure(rules))
+
+
+async def store_delivery(board: Board, delivery: Delivery | None) -> None:
+    """Record that accepted work becomes pull requests, or with None that SWOOSH merges it.
+
+    Raises:
+        ValueError: the cluster refused it.
+    """
+    outcome = await board.set_delivery(delivery)
+    if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
+        raise ValueError(
+            "this cluster runs an older statechart, which cannot store --forge. Leave it out, or have an admin upgrade "
+            "all nodes and then run `swoosh upgrade activate`"
+        )
+    _require(outcome)
 
 
 async def store_budgets(board: Board, stored: TaskRules, task: Budget | None, day: Budget | None) -> None:

@@ -69,6 +69,12 @@ def load(home: Home) -> RunRecord | None:
     return None if record is None else replace(record, tasks=tasks)
 
 
+def last_base(home: Home) -> str:
+    """The branch on which agents began in the latest run; empty if there was none."""
+    record = load(home)
+    return record.rules.base if record else ""
+
+
 def updated(record: RunRecord, snapshot: Snapshot, now_ms: int) -> RunRecord:
     """The record with the board as it is now."""
     rules, tasks = snapshot.board

@@ -70,6 +70,8 @@ async def try_rules(
 
 async def missing_commit(home: Home, rules: TaskRules) -> str | None:
     """The newest commit of the base branch, if the target exists and does not contain it yet."""
+    if rules.delivery:  # agents begin on the base branch itself
+        return None
     branches = Branches(home.git_folder, home.remote)
     tips = await branches.tips(rules.target, rules.base)
     if {rules.target, rules.base} <= tips.keys() and not await branches.contains(tips[rules.target], tips[rules.base]):

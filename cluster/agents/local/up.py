@@ -14,26 +14,28 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, UnsetType, structs
 
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
 from cluster.agents.local.awake import keep_awake
 from cluster.agents.local.background import exclusively, refuse_agents
+from cluster.agents.local.delivery import Deliverer, settle_rule, without_forge
 from cluster.agents.local.files import no_check_file
+from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
 from cluster.agents.local.greeting import greeting
 from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes
 from cluster.agents.local.monitor import Display, Log, Monitor
 from cluster.agents.local.nodes import LocalNodes, NodeFailed
 from cluster.agents.local.plan_sync import PlanSync
-from cluster.agents.local.records import load, report_on
+from cluster.agents.local.records import last_base, load, report_on
+from cluster.agents.local.remote import wait_for_remote, why_away
 from cluster.agents.local.rights import Rights, rights_of
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.local.teams import Agents
 from cluster.agents.local.trial import TriedRules, first_commit, missing_commit, try_rules
-from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.notifications.notifier import Notifier
 from cluster.agents.notifications.sending import check_urls
@@ -89,6 +91,7 @@ class Request:
     follow_ups: int | UnsetType | None = UNSET
     goal: NewGoal | None = None
     plan_only: str | None = None
+    forge: ForgeOptions = field(default_factory=ForgeOptions)
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -111,12 +114,15 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
         log, own = Log(home, display, clock), request.cluster
         for text in (*plans.how_read(), *on_sandbox):
             log.say(text)
+        forge = ForgeUse(home, request.forge, clock)
+        await forge.begin(request.rules.base or last_base(home) or base, log.say)
+        home = forge.home
         if isinstance(own, Join):
             await join(home, own)
             own = OwnCluster()
         nodes = own_nodes(home, own, server, clock, log.say)
         if own.listen:
-            home = await share_branches(home, log.say)
+            home = forge.home = await share_branches(home, log.say)
         stopped = asyncio.ensure_future(stop_signal())
         running = [stopped]
         if nodes:
@@ -128,7 +134,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
                 serving(home, request.page_port, clock, log.say, log.write) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)
-                run = _Run(request, home, client, server, sandbox, display, log, clock, page, port, notifier, plans)
+                run = _Run(request, forge, client, server, sandbox, display, log, clock, page, port, notifier, plans)
                 preparing = asyncio.ensure_future(run.prepare(nodes, base, on_sandbox))
                 try:
                     await end_in_order(preparing, *map(asyncio.shield, running))
@@ -141,7 +147,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
                 await run.notify_of_end(record.error, stopped)
         finally:
             await end_all(running)
-    return await report_on(home, record, record.as_of_ms, cluster_answers=nodes is None)
+    return await report_on(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
 
 
 @dataclass(slots=True)
@@ -149,7 +155,7 @@ class _Run:
     """A run whose cluster is starting or running."""
 
     request: Request
-    home: Home
+    forge: ForgeUse
     client: Client
     server: Server
     sandbox: SandboxMode
@@ -162,6 +168,11 @@ class _Run:
     plans: PlanSync
     merger_has_spoken: bool = False
     rights: Rights = Rights.COLLEAGUE
+    remote_is_away: bool = False
+
+    @property
+    def home(self) -> Home:
+        return self.forge.home
 
     @property
     def board(self) -> Board:
@@ -179,11 +190,13 @@ class _Run:
         else:
             await self._keep_to_agents()
         options, agents = self.request.rules, self.request.agents
-        stored = (await board.read()).rules
+        stored, warnings = await self._settle_delivery(warnings, is_alone=nodes is not None)
+        home = self.page.home = self.home
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
-        if tried.rules.base != stored.base:
+        tried = TriedRules(structs.replace(tried.rules, delivery=stored.delivery))
+        if tried.rules.base != stored.base and not stored.delivery:
             await project.check_new_base(home, stored, tried.rules.base)
-        if agents and not self.request.plan_only:
+        if agents and not self.request.plan_only and not self.remote_is_away:
             tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, options, say)
         await project.store_rules(board, stored, tried.rules)
         await project.store_budgets(board, stored, self.request.task_budget, self.request.day_budget)
@@ -201,7 +214,7 @@ class _Run:
         seen = await board.read()
         url = page_url(self.page_port)
         with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
-        lines = await greeting(home, seen, agents, self.sandbox, url, detached=self.request.detached)
+        lines = await greeting(home, seen, agents, self.sandbox, url, self.forge.url, detached=self.request.detached)
         for line in () if self.request.plan_only else lines:
             say(line, shown=line.replace(url, with_token))
         last_run = load(home) if self.request.plan_only else None
@@ -215,12 +228,35 @@ class _Run:
             warnings=(*warnings, *tried.warnings),
         )
 
+    async def _settle_delivery(self, warnings: Sequence[str], *, is_alone: bool) -> tuple[TaskRules, Sequence[str]]:
+        """Record --forge or --no-forge, and obey the rule. Returns the rules, and ``warnings`` with those on the forge.
+
+        Raises:
+            ValueError, RepositoryError: with ``--until-done``, which would otherwise wait for ever.
+        """
+        say, must_end = self.log.say, bool(self.request.agents and self.request.agents.until_done)
+        rules = await settle_rule(self.board, self.forge, say)
+        if self.rights.may_merge and (warning := without_forge(self.forge, rules.delivery or None)):
+            if must_end and is_alone and self.forge.why_not:
+                raise ValueError(
+                    f"--until-done needs the forge, for this project's pull requests: {self.forge.why_not}"
+                )
+            say(warning)
+            warnings = (*warnings, warning)
+        if rules.delivery and (why := await why_away(self.home, self.clock)):
+            if must_end:
+                raise RepositoryError(why)
+            self.remote_is_away = True
+            say(f"{why}. Agents fetch and push there, so they start when that is over.")
+        return rules, warnings
+
     async def _keep_to_agents(self) -> None:
         """Take from the request all that a key may not do if it may only run agents, and say so."""
         asked = self.request
         self.request = replace(
             asked, plans=(), rules=RuleOptions(), task_budget=None, day_budget=None, follow_ups=UNSET, goal=None
         )
+        self.forge.options = replace(self.forge.options, wanted=None)
         self.plans = await PlanSync.read(self.home, (), None, self.clock)
         self.log.say("This machine may only run agents. Another one merges their work.")
         if self.request != asked:
@@ -232,18 +268,19 @@ class _Run:
         """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
         home, board, agents = self.home, self.board, self.request.agents
         monitor = Monitor(home, board, record, self.log, self.clock)
-        merger = Merger(board, GitMergeRepository(home, self.clock, self.sandbox), self.clock, self._say_for_merger)
-        self.page.why_left_out = merger.why_left_out
+        repository = GitMergeRepository(home, self.clock, self.sandbox)
+        deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say, self._say_for_merger)
+        self.page.why_left_out = deliverer.why_left_out
         self.page.plan_notices = lambda: self.plans.notices
         parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
         if self.rights.may_merge and not self.request.plan_only:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._explain),
-                merger.run(),
+                deliverer.run(record.rules.delivery or None, compare_first=bool(agents and agents.until_done)),
                 self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             ]
         if agents:
-            parts.insert(0, self._run_agents(agents, record.rules, monitor))
+            parts.insert(0, self._run_agents(agents, record.rules, monitor, deliverer))
             stopped.add_done_callback(self._say_stopping)
         if self.request.notify:
             parts.insert(0, self._notify(monitor))
@@ -275,8 +312,14 @@ class _Run:
             self.log.say(f"Notifications have stopped: {self._explain(error)}")
             await asyncio.Event().wait()
 
-    async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor) -> None:
-        """Run the agents, once the target has the user's newest commits or the merger has said why it does not."""
+    async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor, deliverer: Deliverer) -> None:
+        """Run the agents, once the target has the user's newest commits or the merger has said why it does not.
+
+        Agents that end when nothing is left to do first wait for the news from the forge.
+        """
+        if self.remote_is_away:
+            await wait_for_remote(self.home, self.clock)
+            self.log.say(f"The remote {self.home.remote} can be used again. The agents start.")
         teams = agents.teams(self.home, rules.approvals, self.clock)
         options = Options(until_done=agents.until_done, labels=agents.labels)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
@@ -286,6 +329,8 @@ class _Run:
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
             while not self.merger_has_spoken and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)
+        elif self.rights.may_merge:
+            await deliverer.has_compared.wait()
 
         def observe(status: AgentStatus) -> None:
             monitor.observe(status)
@@ -294,6 +339,7 @@ class _Run:
         await run_agents(self.home, teams, options, self.sandbox, self.log.say, observe)
         if not agents.until_done:
             raise OSError("all agents have stopped")
+        await deliverer.finish()
 
     def _say_for_merger(self, text: str) -> None:
         self.merger_has_spoken = True
@@ -307,7 +353,7 @@ class _Run:
         """Keep the machine awake for the agents, and tell the display when they run. Ends only if it is cancelled."""
         awake = [asyncio.ensure_future(keep_awake(self.log.say))] if self.request.agents else []
         try:
-            if awake:
+            if awake and not self.remote_is_away:
                 await monitor.agents_started.wait()
             self.display.started(self.log.path)
             await asyncio.Event().wait()

@@ -17,6 +17,7 @@ from pathlib import Path
 from cluster.agents.git.command import Git
 from cluster.agents.git.settings import Setting, as_file
 from cluster.agents.workspace.attributes import hide_false_changes
+from cluster.agents.workspace.secrets import without_credentials
 from cluster.agents.workspace.source import Source
 
 NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")
@@ -62,7 +63,7 @@ def create(git_folder: Path, source: Source, commit: str) -> None:
     for name, text in files.items():
         (git_folder / name).parent.mkdir(parents=True, exist_ok=True)
         (git_folder / name).write_bytes(os.fsencode(text))
-    (git_folder / "config").write_bytes(as_file(_settings(git_folder, source)))
+    (git_folder / "config").write_bytes(as_file(map(_without_credentials, _settings(git_folder, source))))
     for name in _COPIED_FILES:
         if (source.git_folder / name).is_file():
             shutil.copyfile(source.git_folder / name, git_folder / name)
@@ -98,6 +99,11 @@ def _settings(git_folder: Path, source: Source) -> Iterator[Setting]:
     yield from (Setting(key, value) for key, value in _FORCED.items())
     if source.value("core.hookspath") is not None:
         yield Setting("core.hookspath", str(hooks_in_checkout(source) or git_folder / "hooks"))
+
+
+def _without_credentials(setting: Setting) -> Setting:
+    value = setting.value and without_credentials(setting.value)
+    return replace(setting, key=without_credentials(setting.key), value=value)
 
 
 def _conditional_keys(source: Source) -> set[str]:

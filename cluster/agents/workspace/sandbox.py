@@ -17,25 +17,26 @@ from enum import Enum, auto
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 
+from cluster.agents.credentials import HELD, TOKEN_VARIABLES
 from cluster.agents.home import Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
+from cluster.agents.workspace import secrets
 from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
 from cluster.agents.workspace.private import hooks_folder
 from cluster.agents.workspace.python_path import STARTUP
 from cluster.agents.workspace.records import Record, Records
 from cluster.agents.workspace.source import Source
 from cluster.runtime import system
+from swoosh.hashing import digest_hex
 
-FORGE_VARIABLES = (
-    *("GH_TOKEN", "GITHUB_TOKEN", "GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"),
-    *("GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "GL_TOKEN", "CI_JOB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"),
-    *("SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS"),
-)
+FORGE_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPASS")
 """What a strict sandbox removes from the environment."""
 _CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
-_CREDENTIALS_IN_CONFIG = ("gh", "glab-cli", "hub", "tea", "git/credentials")
-_CREDENTIAL_VARIABLES = ("GH_CONFIG_DIR", "GLAB_CONFIG_DIR", "XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
+_CREDENTIAL_VARIABLES = ("XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
+_FORGE_LOGINS_IN_CONFIG = ("gh", "glab-cli", "hub", "tea")
+_FORGE_LOGIN_VARIABLES = ("GH_CONFIG_DIR", "GLAB_CONFIG_DIR")
+_SUBMODULE_SETTINGS = ("modules/*/config", "modules/*/*/config", "modules/*/*/*/config")
 _BROWSERS_IN_HOME = (".mozilla", ".librewolf", ".zen", ".local/share/epiphany", ".local/share/qutebrowser")
 _BROWSERS_IN_CONFIG = (
     *("chromium", "google-chrome", "google-chrome-beta", "google-chrome-unstable", "microsoft-edge"),
@@ -104,12 +105,16 @@ def _wrapper(options: Sequence[str]) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Sandbox:
-    """The sandbox around one workspace of the repository ``source``."""
+    """The sandbox around one workspace of the repository ``source``.
+
+    One that ``downloads`` is for SWOOSH's own git commands in a new workspace, which may need the user's credentials.
+    """
 
     mode: SandboxMode
     home: Home
     source: Source
     record: Record
+    downloads: bool = False
 
     @property
     def removed_variables(self) -> tuple[str, ...]:
@@ -125,6 +130,8 @@ class Sandbox:
         options += ["--proc", "/proc"]
         for path, access in self._mounts(words[:1], writable):
             options += self._options(path, access)
+        for file, copy in self._settings_without_credentials():
+            options += ["--ro-bind", str(copy), str(file)]
         if os.geteuid() == 0:
             options += ["--ro-bind", str(self._passwd()), "/etc/passwd"]
         options += [word for name in self.removed_variables for word in ("--unsetenv", name)]
@@ -135,9 +142,8 @@ class Sandbox:
     def _mounts(self, programs: Sequence[str], writable: Sequence[Path]) -> list[tuple[Path, Access]]:
         """The paths that exist, outer ones first, since a mount covers all earlier ones below it."""
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
-        hidden = _existing(
-            *self._keys(), *_browser_profiles(), *self._workspaces(), *(_credentials() if is_strict else ())
-        )
+        credentials = _credentials() if is_strict else () if self.downloads else _forge_tokens()
+        hidden = _existing(*self._keys(), *_browser_profiles(), *self._workspaces(), *credentials)
         settings = _existing(source.git_folder, source.lfs_folder, hooks_folder(source), *self._git_settings())
         named = _existing(*writable, *map(source.path, source.values("swoosh.writable")))
         paths = {
@@ -159,6 +165,16 @@ class Sandbox:
         if access is Access.READ:
             return "--ro-bind-try", str(path), str(path)
         return ("--tmpfs", str(path)) if path.is_dir() else ("--ro-bind", str(self._file("empty", "")), str(path))
+
+    def _settings_without_credentials(self) -> Iterator[tuple[Path, Path]]:
+        """While a forge is in use, each file of git settings that has credentials, and a copy without them."""
+        if self.downloads or not HELD.is_guarding:
+            return
+        files = [each.file for each in self.source.settings if each.file]
+        files += [file for pattern in _SUBMODULE_SETTINGS for file in self.source.git_folder.glob(pattern)]
+        for file in _existing(*dict.fromkeys(files)):
+            if (text := secrets.cleaned(file)) is not None:
+                yield file, self._file(f"settings-{digest_hex('folder', os.fsencode(file))[:16]}", text)
 
     def _keys(self) -> Iterator[Path]:
         """Every place at which SWOOSH knows of keys."""
@@ -199,8 +215,8 @@ class Sandbox:
     def _file(self, name: str, text: str) -> Path:
         """A file to mount. It is written in place, because a file that is replaced cannot be mounted meanwhile."""
         path = Records(self.home).folder / name
-        if not path.exists() or path.read_text() != text:
-            path.write_text(text)
+        if not path.exists() or path.read_bytes() != os.fsencode(text):
+            path.write_bytes(os.fsencode(text))
         return path
 
 
@@ -212,9 +228,27 @@ def _browser_profiles() -> Iterator[Path]:
 
 def _credentials() -> Iterator[Path]:
     """Where SSH, git and the forges' tools keep credentials, and the sockets of the user's key rings."""
-    yield from (Path.home() / name for name in _CREDENTIALS_IN_HOME)
-    yield from (config_folder().parent / name for name in _CREDENTIALS_IN_CONFIG)
-    yield from (Path(os.environ[name]) for name in _CREDENTIAL_VARIABLES if os.environ.get(name))
+    yield from (*HELD.files, *_forge_logins(), *_git_logins(), *_named_by(_CREDENTIAL_VARIABLES))
+
+
+def _forge_tokens() -> Iterator[Path]:
+    """Where the token of a forge that is in use may be. Other files of git stay, since builds may need their logins."""
+    yield from HELD.files
+    if HELD.is_guarding:
+        yield from (*_forge_logins(), *filter(secrets.has_token, _git_logins()))
+
+
+def _forge_logins() -> Iterator[Path]:
+    yield from (config_folder().parent / name for name in _FORGE_LOGINS_IN_CONFIG)
+    yield from _named_by(_FORGE_LOGIN_VARIABLES)
+
+
+def _git_logins() -> list[Path]:
+    return [*(Path.home() / name for name in _CREDENTIALS_IN_HOME), config_folder().parent / "git" / "credentials"]
+
+
+def _named_by(variables: Sequence[str]) -> list[Path]:
+    return [Path(os.environ[name]) for name in variables if os.environ.get(name)]
 
 
 def _needed_in_temporary(programs: Sequence[str]) -> list[Path]:

@@ -235,8 +235,8 @@ class GitWorkspace:
                 )
 
     def _git(self, *, downloads: bool = False) -> Git:
-        """Git in the sandbox. A new workspace ``downloads`` files with credentials that a strict one would hide."""
-        sandbox = self._sandbox
+        """Git in the sandbox. A new workspace ``downloads`` files with credentials that it would otherwise hide."""
+        sandbox = replace(self._sandbox, downloads=downloads)
         if downloads and sandbox.mode is SandboxMode.STRICT:
             sandbox = replace(sandbox, mode=SandboxMode.PROTECT)
         return Git(self.folder, sandbox.wrap(), signing_as(self.record.author))

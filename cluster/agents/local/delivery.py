@@ -1,0 +1,150 @@
+"""What `swoosh up` does with accepted work: it merges, or it delivers pull requests and follows the issues.
+
+The merger obeys the project's rule by itself. This gives it a forge whenever the rule and a token allow that.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from cluster.agents.forges.discovery import LABEL, find_remote
+from cluster.agents.forges.interface import Forge
+from cluster.agents.forges.issue_sync import IssueSync
+from cluster.agents.local import project
+from cluster.agents.local.forge_use import ForgeUse, is_of_forge_option
+from cluster.agents.local.sharing import share_branches
+from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.merger import Merger
+from cluster.agents.merging.takeover import takeover
+from cluster.agents.policy.forge.polling import poll_seconds
+from cluster.agents.policy.text import listed
+from cluster.runtime.clock import Clock
+from cluster.runtime.together import until_one_ends
+from swoosh.client import Board, ClientError
+from swoosh.client.tasks import Seen
+from swoosh.state import Delivery, TaskRules
+
+
+class Deliverer:
+    """Runs the merger, and with a forge also the issue sync. ``say_for_merger`` gets only what the merger says."""
+
+    def __init__(
+        self,
+        board: Board,
+        repository: MergeRepository,
+        use: ForgeUse,
+        clock: Clock,
+        say: Callable[[str], None],
+        say_for_merger: Callable[[str], None],
+    ) -> None:
+        self._board, self._repository, self._use, self._clock = board, repository, use, clock
+        self._say, self._say_for_merger = say, say_for_merger
+        self._merger: Merger | None = None
+        self._issues: IssueSync | None = None
+        self.has_compared = asyncio.Event()
+        """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
+
+    def why_left_out(self) -> str | None:
+        """As ``Merger.why_left_out``."""
+        return self._merger.why_left_out() if self._merger else None
+
+    async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
+        """Work until this is cancelled. ``rule`` is the one that the user has been told of."""
+        while True:
+            forge = self._forge(rule)
+            merger = self._merger = Merger(
+                self._board, self._repository, self._clock, self._say_for_merger, forge=forge
+            )
+            self._issues = IssueSync(self._board, forge, self._clock, self._say, label=LABEL) if forge else None
+            if self._issues and compare_first:
+                await self._issues.catch_up()
+                await merger.catch_up()
+            self.has_compared.set()
+            changing = asyncio.ensure_future(self._next_rule(rule, forge))
+            await until_one_ends(changing, merger.run(), *([self._issues.run()] if self._issues else []))
+            rule, compare_first = changing.result(), False
+            if told := without_forge(self._use, rule):
+                self._say(told)
+            elif self._forge(rule):
+                self._say("This machine follows the issues and opens pull requests from now on.")
+
+    async def finish(self) -> None:
+        """Show the last state of the tasks at the forge, such as a question that an agent has just asked."""
+        if self._issues:
+            await self._issues.catch_up()
+
+    def _forge(self, rule: Delivery | None) -> Forge | None:
+        return self._use.forge_for(rule) if self._use.home.remote else None
+
+    async def _next_rule(self, rule: Delivery | None, forge: Forge | None) -> Delivery | None:
+        """Return the rule once it has changed, or a token has been found for it."""
+        began = self._clock.monotonic()
+        while True:
+            await self._clock.sleep(poll_seconds(self._clock.monotonic() - began))
+            with suppress(ClientError):
+                current = (await self._board.read()).rules.delivery or None
+                await self._use.follow(current)
+                if current != rule or self._forge(current) is not forge:
+                    return current
+
+
+async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -> TaskRules:
+    """Record what --forge or --no-forge asks for, and prepare this clone for the rule. Returns the project's rules.
+
+    Raises:
+        ValueError: the cluster has refused the rule.
+        RepositoryError: the branches cannot be shared at the forge.
+    """
+    before = await board.read()
+    rule = stored = before.rules.delivery or None
+    if use.options.wanted is not None:
+        rule = Delivery(use.connection.address.kind.value) if use.options.wanted and use.connection else None
+    if rule != stored:
+        await project.store_delivery(board, rule)
+        if rule is None:
+            say(_after_last_request(before))
+        elif stored is None and before.rules.base and (left := await takeover(use.home, before.rules)).commits:
+            say(
+                f"{before.rules.target} has {left.commits} commits that get no pull request. To keep them, type "
+                f"`{left.command}` and push them."
+            )
+    if not is_of_forge_option(rule) and (use.options.token_file or use.options.api):
+        say("--forge-token-file and --forge-api are ignored, because this project was not started with --forge.")
+    if use.options.wanted is False:
+        use.forget()
+    await use.follow(rule, before.rules.base)
+    if is_of_forge_option(rule) and not use.home.remote:
+        remote = await find_remote(use.home.git_folder, "", before.rules.base)
+        use.home = await share_branches(use.home, say, remote.name)
+    return replace(before.rules, delivery=rule or UNSET)
+
+
+def without_forge(use: ForgeUse, rule: Delivery | None) -> str | None:
+    """What the user must know if the project delivers pull requests, and this machine cannot."""
+    if rule is None:
+        return None
+    waits = "Agents work here, and nothing is merged: accepted work waits for"
+    if not is_of_forge_option(rule):
+        return f"This project delivers pull requests. {waits} `swoosh helper --pull-requests`."
+    if not use.home.remote:
+        return "This project delivers pull requests now. Stop `swoosh up` and start it again, so that it takes part."
+    if use.connection is None:
+        why = str(use.why_not).rstrip(".")
+        return f"This machine opens no pull requests and follows no issues: {why}. {waits} a machine that does."
+    return None
+
+
+def _after_last_request(board: Seen) -> str:
+    """What becomes of the open pull requests when SWOOSH merges by itself again."""
+    text = f"Accepted work is merged into {board.rules.target} again, and issues are no longer followed."
+    if urls := [task.open_pull_request.url for task in board.tasks.values() if task.open_pull_request]:
+        text += (
+            " That includes the work in these pull requests, whatever their reviews say. SWOOSH no longer reads or "
+            f"closes them: {listed(urls)}"
+        )
+    return text
