@@ -35,9 +35,7 @@ def address_option(what: str) -> Callable[[Command], Command]:
     )
 
 
-@click.command(
-    context_settings={"ignore_unknown_options": True}, epilog="Example: swoosh join swoosh-invite-… --agent claude"
-)
+@click.command(context_settings={"ignore_unknown_options": True}, epilog="Example: swoosh join swoosh-invite-…")
 @click.argument("text", metavar="INVITATION")
 @click.argument("options", nargs=-1, type=click.UNPROCESSED, metavar="[OPTIONS OF swoosh up]")
 @address_option("Where this machine reaches the cluster, if not where the invitation says")

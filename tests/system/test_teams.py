@@ -1,0 +1,98 @@
+"""Types the commands of docs/teams.md in three clones. Only addresses, ports and the coding agent are others."""
+
+import json
+import re
+import subprocess
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from chaos.live import Program, free_port
+from tests.helpers import scripted_claude
+from tests.helpers.gits import Repository
+from tests.helpers.loopback import swoosh_in
+
+pytestmark = pytest.mark.system
+
+PAGE = (Path(__file__).parents[2] / "docs" / "teams.md").read_text(encoding="utf-8")
+INVITE, JOIN, INVITE_MACHINE, REVOKE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[:4]
+HOST = "127.0.0.2"
+
+
+class Machine:
+    """A home folder of its own, and a shell."""
+
+    def __init__(self, folder, start):
+        folder.mkdir()
+        self.folder, self.clone, self._start = folder, folder / "atlas", start
+        kept = {name: text for name, text in swoosh_in(folder / "bin").items() if not name.startswith("XDG_")}
+        self.variables = kept | {"HOME": str(folder), "XDG_CACHE_HOME": str(folder / "cache")}
+        scripted_claude.install(folder / "bin")
+
+    def types(self, text):
+        where = self.clone if self.clone.exists() else self.folder
+        return subprocess.run(
+            ["sh", "-euc", text], cwd=where, env=self.variables, capture_output=True, text=True, check=False
+        )
+
+    def does(self, text):
+        done = self.types(text)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def starts(self, text):
+        return self._start(Program(self.folder / "said", "sh", "-euc", text, cwd=self.folder, variables=self.variables))
+
+
+def status_of(url):
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url) as answer:
+            return answer.status
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code
+
+
+@pytest.mark.timeout(400)
+def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
+    pat, grace, box = (Machine(tmp_path / name, start) for name in ("pat", "grace", "box"))
+    atlas, remote, port = Repository(pat.clone), tmp_path / "atlas.git", free_port()
+    atlas.commit({"readme": "hello\n"})
+    atlas.git("clone", "--quiet", "--bare", ".", str(remote))
+    atlas.git("remote", "add", "origin", remote.as_uri())
+    try:
+        pat.does(f"swoosh up --port {port} --check 'test -e readme' --detach")
+        assert "start it with --listen ADDRESS" in pat.types("swoosh invite grace").stderr
+        pat.does("swoosh task add --id one 'The first'; swoosh agent --once --name ada -- touch one; swoosh stop")
+
+        command = pat.does(INVITE.replace("10.0.0.7", HOST)).splitlines()[-1]
+        assert re.sub(r"invite-\S+", "invite-…", command) == JOIN.splitlines()[1]
+        assert status_of(f"http://{HOST}:{port}/state?project=atlas") == 401
+        pat.does("swoosh task add --id two 'The second' --after one")
+        clone = JOIN.splitlines()[0].replace("git@forge.example:team/atlas.git", remote.as_uri())
+        hers = grace.starts(f"{clone}\nexec {command} --count 1")
+        hers.until_said("two is merged as")
+
+        machine_command = pat.does(INVITE_MACHINE).strip()
+        pat.does("swoosh task add --id three 'The third' --label box")
+        its = box.starts(f"exec {machine_command} --count 1 --label box --tries 9")
+        its.until_said("three is merged as")
+        assert "may only run agents" in its.said() and "options for tasks, rules and budgets are ignored" in its.said()
+        assert its.interrupt() == 0 and box.types("swoosh task drop three").returncode == 1
+
+        audit = json.loads(pat.does("git fetch -q; swoosh audit -o json --approvals 1 origin/swoosh/merged"))
+        authors = [each["submitter"]["name"] for each in audit["merges"]]
+        assert authors == ["ada", "claude-1-grace", "claude-1-build-box"]
+
+        listed = pat.does(REVOKE)
+        assert "claude-review-1-grace" in listed and "invitation" not in listed
+        assert hers.wait(120) == 1 and "the key of grace was revoked" in hers.said()
+        assert "the key of grace was revoked" in grace.types("swoosh tasks").stderr
+        assert "three" in box.does("swoosh tasks -o json")
+    finally:
+        pat.types("swoosh stop")
+    secret = command.split()[2].encode()
+    files = (path for machine in (pat, grace) for path in (machine.clone / ".git" / "swoosh").rglob("*"))
+    assert not [path for path in files if path.is_file() and secret in path.read_bytes()]
