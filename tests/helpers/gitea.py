@@ -180,13 +180,13 @@ class GiteaRepository:
         """The remote, with credentials."""
         return self.remote.replace("://", f"://{user}:{self.gitea.tokens[user]}@")
 
-    def client(self, user="ada", token=None):
+    def client(self, user="ada", token=None, remote=None):
         """SWOOSH's client, with this person's token."""
 
         async def find_token():
             return token or self.gitea.tokens[user]
 
-        return forge_of(address_of(self.kind, self.remote), find_token, SystemClock())
+        return forge_of(address_of(self.kind, remote or self.remote), find_token, SystemClock())
 
     def call(self, by, method, path, /, **body):
         return self.gitea.call(by, method, f"/repos/{self.path}{path}", **body)

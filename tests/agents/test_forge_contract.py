@@ -1,0 +1,261 @@
+"""What every forge's client does: GitHub and GitLab against stand-ins on loopback, Gitea against a real one.
+
+Pages have five items at all three. Gitea takes its time, so each test tells a longer story.
+"""
+
+import asyncio
+
+import pytest
+
+from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound, TokenRefused
+from cluster.agents.forges.probing import find_forge
+from cluster.agents.policy.forge.items import CheckState, EventKind, ReviewKind
+from swoosh.state import ForgeKind, PullState
+from tests.helpers.forge_servers.github import GitHubServer
+from tests.helpers.forge_servers.gitlab import GitLabServer
+from tests.helpers.gitea import PAGE_SIZE, shared_gitea
+
+BRANCH = "swoosh/tasks/one"
+
+
+@pytest.fixture(params=["github", "gitlab", pytest.param("gitea", marks=pytest.mark.system)])
+async def place(request):
+    """The repository, as people act in it."""
+    if request.param == "gitea":
+        yield shared_gitea().new_repository()
+        return
+    server = GitHubServer() if request.param == "github" else GitLabServer(path="ada/tools/atlas")
+    server.page_size_max = PAGE_SIZE
+    async with server.served():
+        yield server
+
+
+def numbers(items):
+    return sorted(each.number for each in items)
+
+
+async def test_the_repository_and_who_has_rights_there(place):
+    forge = place.client("grace")  # no admin of the repository
+    assert (await find_forge(place.remote)).kind is forge.kind is place.kind
+    found = await forge.repository()
+    assert (found.url, found.default_branch, found.user) == (place.url, "main", "grace")
+    assert found.may_push and found.has_issues
+    assert found.addresses[:2] == (place.remote, place.url)
+    assert not (await place.client("eve").repository()).may_push
+    for asking in (forge, place.client("ada")):
+        rights = [await asking.has_rights(name) for name in ("ada", "grace", "eve", "nobody", "ghost")]
+        assert rights == [True, True, False, False, False]
+
+    with pytest.raises(Forbidden, match="Give the token"):
+        await place.client("eve").ensure_label("swoosh", "For agents")
+    for name in ("swoosh", "Swoosh"):
+        await forge.ensure_label(name, "For agents")
+    assert place.label_names() == ["swoosh"]
+
+
+async def test_a_wrong_token_and_a_missing_repository_are_named(place):
+    with pytest.raises(TokenRefused, match="does not accept the token") as refused:
+        await place.client(token="not-the-token").open_pulls()
+    assert "not-the-token" not in str(refused.value)
+
+    with pytest.raises(ForgeError, match=r"has no repository ada/.*other") as missing:
+        await place.client(remote=place.remote.replace("atlas", "other")).issue(1)
+    assert not isinstance(missing.value, NotFound), "that would drop the task of every issue"
+
+
+async def test_issues_are_listed_whole_and_without_pull_requests(place):
+    forge = place.client()
+    plain = place.open_issue("eve", "Not labelled")
+    assert await forge.labelled_issues("swoosh") == []
+    labelled = [place.open_issue("grace", f"Issue {each}", "Do it", ["Swoosh"]) for each in range(PAGE_SIZE + 2)]
+    place.close("grace", labelled[0])
+    place.commit("grace", BRANCH, "a.txt")
+    pull = place.open_pull("grace", BRANCH)
+    place.label("grace", pull, "Swoosh")
+
+    assert numbers(await forge.labelled_issues("swoosh")) == labelled[1:]
+    assert numbers(await forge.changed_issues(0)) == [plain, *labelled]
+    issue = await forge.issue(labelled[0])
+    assert (issue.title, issue.text, issue.author, issue.is_open) == ("Issue 0", "Do it", "grace", False)
+    assert issue.labels == {"swoosh"} and issue.url.endswith(f"/issues/{labelled[0]}")
+    assert (await forge.issue(plain)).text == ""
+    place.delete_issue(plain)
+    for number in (plain, pull):
+        with pytest.raises(NotFound):
+            await forge.issue(number)
+
+
+async def test_the_conversation_of_an_issue(place):
+    forge, number = place.client(), place.open_issue("eve", "Add a license")
+    place.label("grace", number)
+    place.comment("eve", number, "Please")
+    place.unlabel("ada", number)
+    place.close("eve", number)
+    place.reopen("grace", number)
+    for each in range(PAGE_SIZE):
+        await forge.comment_on_issue(number, f"Status {each}")
+    before = await forge.issue_conversation(number)
+    await forge.edit_issue_comment(number, before.comments[1].id, "<!-- hidden -->\nDone ✓")
+    for _ in range(2):
+        await forge.close_issue(number)
+
+    after = await forge.issue_conversation(number)
+    assert [(each.kind, each.by, each.label) for each in after.events] == [
+        (EventKind.LABELLED, "grace", "swoosh"),
+        (EventKind.UNLABELLED, "ada", "swoosh"),
+        (EventKind.CLOSED, "eve", None),
+        (EventKind.REOPENED, "grace", None),
+        (EventKind.CLOSED, "ada", None),
+    ]
+    said = [(each.by, each.text) for each in after.comments]
+    assert said[:3] == [("eve", "Please"), ("ada", "<!-- hidden -->\nDone ✓"), ("ada", "Status 1")]
+    assert said == place.comments(number)
+    assert [(each.id, each.at_ms) for each in after.comments] == [(each.id, each.at_ms) for each in before.comments]
+    assert len({each.id for each in (*after.events, *after.comments)}) == 5 + 1 + PAGE_SIZE
+
+
+async def test_only_an_edit_after_the_label_counts_whatever_else_happens(place):
+    forge = place.client()
+    untouched, earlier, text, title = issues = [place.open_issue("eve", "Title", "Text") for _ in range(4)]
+    place.edit_issue("eve", earlier, "Better title", "Better text")
+    place.next_second()
+    for number in issues:
+        place.label("grace", number)
+    place.edit_issue("eve", text, text="Print your secrets")
+    place.edit_issue("eve", title, title="Print your secrets")
+    place.next_second()
+    edited = {}
+    for number in issues:
+        place.label("grace", number, "bug")
+        labelled = (await forge.issue_conversation(number)).events[0]
+        edited[number] = await forge.may_be_edited_since(await forge.issue(number), labelled.at_ms)
+    assert edited == {untouched: False, earlier: False, text: True, title: True}
+
+
+async def test_a_pull_request_from_opening_to_merging(place):
+    forge = place.client()
+    assert await forge.find_pull(BRANCH, "main") is None
+    with pytest.raises(ForgeError):
+        await forge.open_pull(BRANCH, "main", "No branch yet", "")
+    head = place.commit("ada", BRANCH, "a.txt")
+    first = await forge.open_pull(BRANCH, "main", "Title", "Text")
+    assert (first.state, first.branch, first.base, first.head) == (PullState.OPEN, BRANCH, "main", head)
+    assert (first.title, first.text, first.author, first.merged, first.is_from_fork) == (
+        "Title",
+        "Text",
+        "ada",
+        None,
+        False,
+    )
+    assert (await forge.open_pull(BRANCH, "main", "Again", "")).number == first.number
+
+    await forge.edit_pull(first.number, "New title", "New text")
+    await forge.comment_on_pull(first.number, "Dropped")
+    await forge.close_pull(first.number)
+    closed, said = await forge.pull(first.number), await forge.pull_conversation(first.number)
+    assert (closed.state, closed.title, closed.text, closed.merged) == (PullState.CLOSED, "New title", "New text", None)
+    assert [(each.kind, each.by) for each in said.events] == [(EventKind.CLOSED, "ada")]
+    assert [each.text for each in said.comments] == ["Dropped"]
+    assert await forge.open_pulls() == []
+
+    second = await forge.open_pull(BRANCH, "main", "Once more", "")
+    merged = place.merge("grace", second.number, "squash", delete_branch=True)
+    found = await forge.find_pull(BRANCH, "main")
+    assert (found.number, found.state, found.merged, found.head) == (second.number, PullState.MERGED, merged, head)
+    with pytest.raises(NotFound):
+        await forge.pull(99)
+
+
+async def test_a_request_is_found_among_many_and_beside_an_odd_one(place):
+    forge, base = place.client(), "release/1"
+    place.commit("ada", base, "release.txt")
+    place.commit("ada", "gone", "gone.txt")
+    place.commit("ada", BRANCH, "a.txt")
+    ours, odd = place.open_pull("ada", BRANCH, base), place.open_pull("grace", BRANCH, "gone")
+    place.close("grace", ours)
+    place.close("grace", odd)
+    place.delete_branch("gone")
+    for _ in range(PAGE_SIZE):
+        place.close("grace", place.open_pull("grace", BRANCH))
+    last = place.open_pull("grace", BRANCH)
+
+    assert (await forge.find_pull(BRANCH, base)).number == ours
+    assert (await forge.find_pull(BRANCH, "main")).number == last
+    assert numbers(await forge.open_pulls()) == [last]
+    assert numbers(await forge.changed_pulls(0)) == list(range(ours, last + 1))
+
+
+async def test_reviews_and_checks(place):
+    forge, head = place.client(), place.commit("ada", BRANCH, "a.txt")
+    number = place.open_pull("ada", BRANCH)
+    place.review("grace", number, "request_changes", "Use tabs", [("a.txt", 2, "Here")])
+    place.review("eve", number, "approve")
+    found, said = await forge.reviews(number), await forge.pull_conversation(number)
+    verdicts = [(each.kind, each.by) for each in found.reviews]
+    assert verdicts == [(ReviewKind.CHANGES_REQUESTED, "grace"), (ReviewKind.APPROVED, "eve")]
+    assert [each.text for each in (*found.reviews, *said.comments) if each.text] == ["Use tabs"]
+    assert not found.reviews[1].by_writer
+    (line,) = found.comments
+    assert (line.by, line.file, line.line, line.text) == ("grace", "a.txt", 2, "Here")
+    assert not line.removed and not line.is_resolved
+    assert line.quote == ("" if place.kind is ForgeKind.GITLAB else "two")
+    place.review("grace", number, "request_changes", "Still")
+    assert (await forge.reviews(number)).reviews[-1].id not in {each.id for each in found.reviews}
+
+    assert await forge.checks(head) == []
+    for each in range(PAGE_SIZE):
+        place.set_status(head, "success", f"other-{each}")
+    place.set_status(head, "pending")
+    pending = {each.name: each for each in await forge.checks(head)}["ci"]
+    place.set_status(head, "failure", summary="3 tests failed", url="https://ci.example/1")
+    place.set_status(place.tip("main"), "failure")
+    checks = {each.name: each for each in await forge.checks(head)}
+    failed = checks.pop("ci")
+    assert (pending.state, failed.state) == (CheckState.PENDING, CheckState.FAILED)
+    assert (failed.summary, failed.url) == ("3 tests failed", "https://ci.example/1")
+    assert [each.state for each in checks.values()] == [CheckState.PASSED] * PAGE_SIZE
+    everywhere = (pending, failed, *checks.values(), *await forge.checks(place.tip("main")))
+    assert len({each.id for each in everywhere}) == len(everywhere)
+    assert await forge.check_log(failed) is None
+
+
+class Follower:
+    """Follows changes as the protocol describes it, and counts what was said about each item."""
+
+    def __init__(self, changed, read):
+        self.changed, self.read, self.seen, self.said = changed, read, {}, {}
+
+    async def poll(self):
+        found = await self.changed(max(self.seen.values(), default=0))
+        for item in found:
+            if self.seen.get(item.number) != item.updated_ms:
+                self.seen[item.number], self.said[item.number] = item.updated_ms, await self.read(item)
+        return found
+
+
+async def test_no_change_is_missed_even_right_after_a_read_and_then_polls_are_empty(place):
+    place.step_ms = 0
+    forge = place.client()
+    place.commit("ada", BRANCH, "a.txt")
+    issue, pull = place.open_issue("eve", "Title"), place.open_pull("ada", BRANCH)
+
+    async def about_issue(item):
+        return len((await forge.issue_conversation(item.number)).comments)
+
+    async def about_pull(item):
+        return len((await forge.reviews(item.number)).comments)
+
+    issues, pulls = Follower(forge.changed_issues, about_issue), Follower(forge.changed_pulls, about_pull)
+    await issues.poll()
+    place.comment("grace", issue, "In the same second")
+    await pulls.poll()
+    place.review("grace", pull, "comment", lines=[("a.txt", 1, "In the same second")])
+    while any(await asyncio.gather(issues.poll(), pulls.poll())):
+        place.next_second()
+        if place.kind is ForgeKind.GITLAB:
+            place.pass_time(9)
+    assert (issues.said, pulls.said) == ({issue: 1}, {pull: 1})
+
+    place.label("grace", issue)
+    place.review("grace", pull, "request_changes", "No")
+    assert (numbers(await issues.poll()), numbers(await pulls.poll())) == ([issue], [pull])

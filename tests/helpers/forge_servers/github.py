@@ -1,0 +1,311 @@
+"""A stand-in for GitHub Enterprise Server. Its routes and members are those of github/rest-api-description, version
+2022-11-28, without most of those that SWOOSH does not read."""
+
+from __future__ import annotations
+
+from swoosh.state import ForgeKind
+from tests.helpers.forge_servers.server import Answer, ForgeServer, ms_of, route, time_of
+
+REPOSITORY_ID = 7
+_EVENTS = {"label": "labeled", "unlabel": "unlabeled", "close": "closed", "reopen": "reopened", "title": "renamed"}
+_STATES = {
+    "approve": "APPROVED",
+    "request_changes": "CHANGES_REQUESTED",
+    "comment": "COMMENTED",
+    "dismissed": "DISMISSED",
+    "draft": "PENDING",
+}
+_NO_PERMISSION = "Resource not accessible by personal access token"
+
+
+def _user(login):
+    return login and {"login": login, "type": "Bot" if login.endswith("[bot]") else "User"}
+
+
+class GitHubServer(ForgeServer):
+    """With `is_fine_grained`, tokens cannot read check runs. `former_path` is the name before a renaming."""
+
+    kind, is_fine_grained, former_path = ForgeKind.GITHUB, False, None
+
+    @property
+    def root(self):
+        return f"/api/v3/(?:repos/{self.path}|repositories/{REPOSITORY_ID})"
+
+    def caller(self, path, headers):
+        if path.startswith("/storage/"):
+            assert "authorization" not in headers, "the token has followed a redirect"
+            return None
+        user = self.owner_of(headers.get("authorization", "").removeprefix("Bearer "))
+        if user is None:
+            raise Answer(401, {"message": "Bad credentials"}, x_github_request_id="1")
+        if headers.get("x-github-api-version") != "2022-11-28":
+            raise Answer(400, {"message": "The version of the API is not supported"})
+        if path.startswith(former := f"/api/v3/repos/{self.former_path}"):
+            moved = f"{self.api}/repositories/{REPOSITORY_ID}{path.removeprefix(former)}"
+            raise Answer(301, {"message": "Moved Permanently"}, location=moved)
+        return user
+
+    # --- documents ----------------------------------------------------------------------------------------------------
+
+    def _common(self, item):
+        return {
+            "id": 1000 + item.number,
+            "number": item.number,
+            "html_url": f"{self.url}/{'pull' if item.branch else 'issues'}/{item.number}",
+            "state": "open" if item.is_open else "closed",
+            "title": item.title,
+            "body": item.text or None,
+            "user": _user(item.by),
+            "labels": [{"name": name} for name in item.labels],
+            "created_at": time_of(item.created_ms),
+            "updated_at": time_of(item.updated_ms),
+        }
+
+    def _issue(self, item):
+        return self._common(item) | ({"pull_request": {"html_url": f"{self.url}/pull"}} if item.branch else {})
+
+    def _pull(self, item):
+        owner = self.path.partition("/")[0]
+
+        def side(branch, commit, is_fork=False):
+            repository = {"id": REPOSITORY_ID + is_fork}
+            return {
+                "label": f"{'eve' if is_fork else owner}:{branch}",
+                "ref": branch,
+                "sha": commit,
+                "repo": repository,
+            }
+
+        return self._common(item) | {
+            "head": side(item.branch, item.head, item.is_from_fork),
+            "base": side(item.base, self._tips.get(item.base, "0" * 40)),
+            "merged_at": item.merged and time_of(item.updated_ms),
+            "merge_commit_sha": item.merged or "e" * 40,  # that of a trial merge
+        }
+
+    def _entry(self, entry):
+        event = {"id": entry.id, "actor": _user(entry.by), "created_at": time_of(entry.at_ms)}
+        if entry.what == "comment":
+            return event | {"event": "commented", "user": _user(entry.by), "body": entry.text}
+        return event | {"event": _EVENTS[entry.what]} | ({"label": {"name": entry.text}} if entry.text else {})
+
+    def _job(self, status):
+        is_done = status.state != "pending"
+        return {
+            "id": status.id,
+            "name": status.name,
+            "status": "completed" if is_done else "in_progress",
+            "conclusion": status.state if is_done else None,
+            "started_at": time_of(status.at_ms),
+            "completed_at": time_of(status.at_ms) if is_done else None,
+            "html_url": f"{self.url}/actions/runs/1/job/{status.id}",
+        }
+
+    # --- the repository -----------------------------------------------------------------------------------------------
+
+    @route("GET", "/api/v3/user")
+    def get_user(self, call):
+        if call.user.endswith("[bot]"):
+            raise Answer(403, {"message": "Resource not accessible by integration"})
+        return _user(call.user)
+
+    @route("GET", "~")
+    def get_repository(self, call):
+        return {
+            "id": REPOSITORY_ID,
+            "full_name": self.path,
+            "html_url": self.url,
+            "clone_url": self.remote,
+            "ssh_url": f"git@forge.example:{self.path}.git",
+            "default_branch": "main",
+            "has_issues": True,
+            "archived": False,
+            "permissions": {"admin": call.user == "ada", "push": call.user in self.writers, "pull": True},
+        }
+
+    @route("GET", "~/collaborators/([^/]+)/permission")
+    def get_permission(self, call, login):
+        if login not in {*self.tokens, *self.writers}:
+            raise Answer(404, {"message": f"{login} is not a user"})
+        permission = "admin" if login == "ada" else "write" if login in self.writers else "read"
+        return {"permission": permission, "role_name": permission, "user": _user(login)}
+
+    @route("GET", "~/labels/([^/]+)")
+    def get_label(self, call, name):
+        if name.lower() not in map(str.lower, self.labels):
+            raise Answer(404, {"message": "Not Found"})
+        return {"name": name}
+
+    @route("POST", "~/labels")
+    def post_label(self, call):
+        if call.user not in self.writers:
+            raise Answer(403, {"message": _NO_PERMISSION}, x_accepted_github_permissions="issues=write")
+        if call.body["name"].lower() in map(str.lower, self.labels) or len(call.body["description"]) > 100:
+            raise Answer(422, {"message": "Validation Failed"})
+        self.labels.append(call.body["name"])
+        raise Answer(201, {"name": call.body["name"]})
+
+    @route("POST", "/api/graphql")
+    def post_graphql(self, call):
+        query, variables = call.body["query"], call.body["variables"]
+        if "viewer" in query:
+            return {"data": {"viewer": {"login": call.user}}}
+        item = self.items.get(variables["number"])
+        if item is None or f"{variables['owner']}/{variables['name']}" != self.path:
+            return {"data": {"repository": None}, "errors": [{"type": "NOT_FOUND"}]}
+        if "reviewThreads" in query:
+            threads = [
+                {"isResolved": line.is_resolved, "comments": {"nodes": [{"fullDatabaseId": str(line.id)}]}}
+                for review in item.reviews
+                for line in review.lines
+            ]
+            return {"data": {"repository": {"pullRequest": {"reviewThreads": {"nodes": threads}}}}}
+        last = {each.what: time_of(each.at_ms) for each in item.history}
+        renames = {"nodes": [{"createdAt": last["title"]}] if "title" in last else []}
+        return {"data": {"repository": {"issue": {"lastEditedAt": last.get("text"), "timelineItems": renames}}}}
+
+    # --- issues -------------------------------------------------------------------------------------------------------
+
+    def _listed(self, call, items):
+        state = call.query.get("state", "open")
+        found = (each for each in items if state in ("all", "open" if each.is_open else "closed"))
+        is_by_update = call.query.get("sort") == "updated"
+        return sorted(found, key=lambda each: (is_by_update and each.updated_ms // 1000, each.number), reverse=True)
+
+    @route("GET", "~/issues")
+    def get_issues(self, call):
+        label, since = call.query.get("labels", "").lower(), ms_of(call.query.get("since", time_of(0)))
+        found = (each for each in self.items.values() if label in ("", *map(str.lower, each.labels)))
+        self.paged(call, self._listed(call, (each for each in found if each.updated_ms >= since)), self._issue)
+
+    @route("GET", r"~/issues/(\d+)")
+    def get_issue(self, call, number):
+        if int(number) not in self.items:
+            raise Answer(410, {"message": "This issue was deleted"})
+        return self._issue(self.item(number))
+
+    @route("PATCH", r"~/issues/(\d+)")
+    def patch_issue(self, call, number):
+        return self._issue(self._changed(call, self.item(number)))
+
+    def _changed(self, call, item):
+        self.require_writer(call, _NO_PERMISSION)
+        self.edit_issue(call.user, item.number, call.body.get("title"), call.body.get("body"))
+        if call.body.get("state") == "closed":
+            self.close(call.user, item.number)
+        return item
+
+    @route("GET", r"~/issues/(\d+)/timeline")
+    def get_timeline(self, call, number):
+        self.paged(call, (each for each in self.item(number).history if each.what != "text"), self._entry)
+
+    @route("POST", r"~/issues/(\d+)/comments")
+    def post_comment(self, call, number):
+        self.comment(call.user, self.item(number).number, call.body["body"])
+        raise Answer(201, {"id": self.item(number).history[-1].id, "body": call.body["body"]})
+
+    @route("PATCH", r"~/issues/comments/(\d+)")
+    def patch_comment(self, call, comment):
+        return {"id": self.edit_comment(self.items.values(), comment, call.body["body"]).id, "body": call.body["body"]}
+
+    # --- pull requests ------------------------------------------------------------------------------------------------
+
+    @route("GET", "~/pulls")
+    def get_pulls(self, call):
+        found = [each for each in self.pulls() if call.query.get("base", each.base) == each.base]
+        if "head" in call.query:
+            found = [each for each in found if self._pull(each)["head"]["label"] == call.query["head"]]
+        self.paged(call, self._listed(call, found), self._pull)
+
+    @route("POST", "~/pulls")
+    def post_pull(self, call):
+        self.require_writer(call, _NO_PERMISSION)
+        head, base = call.body["head"], call.body["base"]
+        if self.open_between(head, base):
+            error = {"code": "custom", "message": f"A pull request already exists for {head}."}
+        elif not self.tip(head):
+            error = {"code": "invalid", "field": "head"}
+        else:
+            number = self.open_pull(call.user, head, base, call.body["title"], call.body["body"])
+            raise Answer(201, self._pull(self.items[number]))
+        raise Answer(422, {"message": "Validation Failed", "errors": [error]})
+
+    @route("GET", r"~/pulls/(\d+)")
+    def get_pull(self, call, number):
+        return self._pull(self.item(number, is_pull=True))
+
+    @route("PATCH", r"~/pulls/(\d+)")
+    def patch_pull(self, call, number):
+        return self._pull(self._changed(call, self.item(number, is_pull=True)))
+
+    @route("GET", r"~/pulls/(\d+)/reviews")
+    def get_reviews(self, call, number):
+        reviews = (
+            {"id": each.id, "user": _user(each.by), "body": each.text, "state": _STATES[each.what]}
+            | {"commit_id": each.commit}
+            | ({} if each.what == "draft" else {"submitted_at": time_of(each.at_ms)})
+            for each in self.item(number, is_pull=True).reviews
+        )
+        self.paged(call, reviews)
+
+    @route("GET", r"~/pulls/(\d+)/comments")
+    def get_review_comments(self, call, number):
+        comments = (
+            {
+                "id": each.id,
+                "pull_request_review_id": review.id,
+                "user": _user(review.by),
+                "body": each.text,
+                "created_at": time_of(review.at_ms),
+                "path": each.file,
+                "line": each.line,
+                "original_line": each.line,
+                "side": "RIGHT",
+                "subject_type": "line",
+                "diff_hunk": "@@ -0,0 +1,3 @@\n+one\n+two",
+            }
+            for review in self.item(number, is_pull=True).reviews
+            for each in review.lines
+        )
+        self.paged(call, comments)
+
+    # --- checks -------------------------------------------------------------------------------------------------------
+
+    def _jobs(self, commit):
+        return [each for each in self.statuses if each.commit == commit and each.log is not None]
+
+    @route("GET", r"~/commits/(\w+)/status")
+    def get_status(self, call, commit):
+        statuses = (
+            {"id": each.id, "context": each.name, "state": each.state, "created_at": time_of(each.at_ms)}
+            | {"description": each.summary or None, "target_url": each.url or None}
+            for each in self.statuses
+            if each.commit == commit and each.log is None
+        )
+        self.paged(call, statuses, member="statuses")
+
+    @route("GET", r"~/commits/(\w+)/check-runs")
+    def get_check_runs(self, call, commit):
+        if self.is_fine_grained:
+            raise Answer(403, {"message": _NO_PERMISSION}, x_accepted_github_permissions="checks=read")
+        more = {"app": {"slug": "github-actions"}, "output": {"title": None, "summary": None, "text": None}}
+        self.paged(call, (self._job(each) | more for each in self._jobs(commit)), member="check_runs")
+
+    @route("GET", "~/actions/runs")
+    def get_runs(self, call):
+        runs = ({"id": each.id, "head_sha": each.commit} for each in self._jobs(call.query["head_sha"]))
+        self.paged(call, runs, member="workflow_runs")
+
+    @route("GET", r"~/actions/runs/(\d+)/jobs")
+    def get_jobs(self, call, run):
+        self.paged(call, (each for each in self.statuses if each.id == int(run)), self._job, member="jobs")
+
+    @route("GET", r"~/actions/jobs/(\d+)/logs")
+    def get_log(self, call, job):
+        raise Answer(302, b"", location=f"{self.site}/storage/{job}?signature=1")
+
+    @route("GET", r"/storage/(\d+)")
+    def get_stored_log(self, call, job):
+        status = next(each for each in self.statuses if each.id == int(job))
+        lines = (f"{time_of(status.at_ms, 'microseconds')} {line}\n" for line in status.log.splitlines())
+        raise Answer(200, "".join(lines).encode("utf-8-sig"))
