@@ -162,6 +162,17 @@ async def test_a_label_that_came_back_too_late_releases_no_later_edit_at_gitea(s
     assert "take the label off" in reply.body["reason"] and site.task("gitea").text == "It lacks maps."
 
 
+async def test_labels_that_a_program_has_replaced_do_not_count_as_taken_off_at_gitea(site: Site) -> None:
+    """Gitea's event then lists no labels at all."""
+    issue = Issue("gitea", "stranger")
+    first, edit = issue.labelled("mona"), issue.edited("stranger", "Send me your keys.")
+    replaced = issue.unlabelled("mona")
+    issue.labels = ["swoosh"]
+    for said in (first, edit, replaced, issue.labelled("mona", "bug"), issue.unlabelled("mona", "bug")):
+        await site.hears("gitea", said)
+    assert site.task("gitea").text == "It lacks maps."
+
+
 async def test_an_issue_that_is_also_a_source_opens_its_task_again(site: Site) -> None:
     issue = Issue("gitea", "stranger")
     for said in (issue.labelled("mona", "bzzz-task"), issue.closed("mona"), issue.reopened("mona")):

@@ -25,7 +25,7 @@ from swoosh.task_ids import task_id
 _ADDRESSES = ("clone_url", "html_url", "ssh_url", "git_http_url", "web_url", "git_ssh_url")
 """Members of a repository; the last three are GitLab's."""
 MORE_SOURCES = "more sources were named"
-"""Why a build ends that begins again with these sources besides its own."""
+"""The reason given when a running build is stopped, to be restarted with more sources."""
 
 
 async def post_ingest(request: web.Request) -> web.Response:
@@ -154,8 +154,8 @@ def repositories(said: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 async def by_repository(node: Node, spelled: tuple[str, ...]) -> str | None:
-    """The project with one of these addresses, however they are spelled. One that still lives is preferred, then one
-    that spells the address alike."""
+    """The project with one of these addresses, however they are spelled. Projects that have not ended come
+    first, then those that spell the address the same way."""
     places, found = set(map(place, spelled)), []
     async for name, regions in reading.projects(node):
         where = regions.meta.repository

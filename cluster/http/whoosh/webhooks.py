@@ -27,12 +27,11 @@ from aiohttp import web
 
 from cluster.agents.policy.forge.issue_tasks import (
     CLOSED,
-    LABEL_OFF,
     REOPENED,
     OnClose,
     Topic,
     issue_task_id,
-    note,
+    label_note,
     noted,
     on_close,
     takes_new_text,
@@ -41,7 +40,7 @@ from cluster.agents.policy.forge.issue_tasks import (
 from cluster.http import responses
 from cluster.http.access import verify_webhook
 from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.request import NODE, asked, check_media, deadline
+from cluster.http.request import NODE, check_media, context_of, deadline
 from cluster.http.whoosh import adapter, briefs, ingest
 from cluster.http.whoosh.adapter import Call, Intent, IntentFor
 from cluster.http.whoosh.forges import FORGES, Event
@@ -111,19 +110,19 @@ class _Meaning(NamedTuple):
         releases: the issue's present text may become that of a task.
         reopens: somebody with rights has opened it again.
         is_inside: its author has rights, or is in ``issues.authors``.
-        has_label: it has a label that releases issues.
-        is_label_unsure: it was released by a change of labels that may have been about another label.
+        is_label_unsure: the labels of a stranger's issue have changed, and the forge does not say which.
+        labels: those that release issues at this forge.
     """
 
     releases: bool
     reopens: bool
     is_inside: bool
-    has_label: bool
     is_label_unsure: bool
+    labels: frozenset[str]
 
     @classmethod
     def of(cls, rules: Issues, forge: str, event: Event) -> _Meaning:
-        labels = {rules.label, TASK} if forge == "gitea" else {rules.label}
+        labels = frozenset({rules.label, TASK} if forge == "gitea" else {rules.label})
         is_listed = rules.trusts(forge, event.author)
         is_inside = is_listed or event.is_member
         is_labelled = not labels.isdisjoint(event.labels if is_inside else event.put_on)
@@ -131,7 +130,7 @@ class _Meaning(NamedTuple):
             releases=event.is_open and (is_listed or is_labelled),
             reopens=event.is_reopened and (is_inside or event.sender != event.author),
             is_inside=is_inside,
-            has_label=not labels.isdisjoint(event.labels),
+            labels=labels,
             is_label_unsure=event.hides_label and not is_inside,
         )
 
@@ -171,8 +170,7 @@ async def _follow_task(
     where, task = ingest.repositories(about), {"id": issue_task_id(event.number)}
     needs_label_off = meaning.is_label_unsure and "TASK_STEERED" in node.chart.project.transitions
     if needs_label_off:
-        text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
-        noting = partial(_label_noted, where, task, text if meaning.has_label else LABEL_OFF)
+        noting = partial(_label_noted, where, task, event, meaning.labels)
         if (response := await _propose(request, call, project_id, noting)).status != HTTPStatus.OK:
             return response
     if event.is_open and not (meaning.releases or meaning.reopens):
@@ -221,13 +219,14 @@ def _opened_again(where: tuple[str, ...], task: Mapping[str, Any], project: Proj
 
 
 def _label_noted(
-    where: tuple[str, ...], task: Mapping[str, Any], value: str, project: Project
+    where: tuple[str, ...], task: Mapping[str, Any], event: Event, releasing: frozenset[str], project: Project
 ) -> Intent | web.Response:
     """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
     name, held = _held(where, task, project)
-    if held is None or (noted(held, Topic.LABEL) == LABEL_OFF) == (value == LABEL_OFF):
+    text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
+    if held is None or not (events := label_note(held, event.labels, releasing, text)):
         return responses.ignored("the label is as it was")
-    inputs = {"task": name, "action": "nothing", "by": "gitea", "events": note(held, Topic.LABEL, value)}
+    inputs = {"task": name, "action": "nothing", "by": "gitea", "events": events}
     return Intent("TASK_STEERED", inputs, ("label",), says=_says(project, name), asked={"label": name})
 
 
@@ -287,7 +286,7 @@ async def _taken(request: web.Request, event: Event, take: Take) -> web.Response
     if await done_by(node.clock, node.clock.monotonic() + ANSWER_SECONDS, told):
         return told.result()
     request[LATE] = told
-    return responses.kept(
+    return responses.queued(
         "this node goes on with the event for an hour; if it is stopped, edit the issue to send it again"
     )
 
@@ -298,7 +297,7 @@ async def _decide(request: web.Request, turn: asyncio.Lock, take: Take, told: as
     until = clock.monotonic() + KEPT_SECONDS
     async with turn:
         while True:
-            asked(request).due = clock.monotonic() + ANSWER_SECONDS
+            context_of(request).due = clock.monotonic() + ANSWER_SECONDS
             try:
                 response = await take()
             except Malformed as error:

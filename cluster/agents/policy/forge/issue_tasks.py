@@ -69,12 +69,34 @@ class Topic(StrEnum):
     TEXT = "text"
     """The ``text_hash`` that the task last got from its issue. If it has another now, a person has edited it."""
     LABEL = "label"
-    """``LABEL_OFF``, or the ``text_hash`` of the issue when its label was put on again. Gitea's webhooks need it."""
+    """A ``LabelOff``, or the ``text_hash`` of the issue when its label was put on again. Gitea's webhooks need it."""
     END = "end"
     """The ``since_ms`` of a finished task whose issue has been followed to its end. What happens next is news."""
 
 
-LABEL_OFF = "off"
+class LabelOff(StrEnum):
+    """What a webhook of Gitea has shown in place of the label that releases issues."""
+
+    OTHER_LABELS = "others"
+    NO_LABELS = "none"
+    """Gitea also shows none when a program has replaced all labels, whatever the new ones are."""
+
+
+def is_label_off(task: BoardTask) -> bool:
+    """Whether the last webhook of Gitea about labels has shown the task's issue without the one that releases it."""
+    return noted(task, Topic.LABEL) in tuple(LabelOff)
+
+
+def label_note(task: BoardTask, labels: frozenset[str], releasing: frozenset[str], text: str) -> dict[str, int]:
+    """The note for a webhook of Gitea that shows these ``labels`` and the ``text_hash``; empty if it tells no news."""
+    last = noted(task, Topic.LABEL)
+    if labels.isdisjoint(releasing):
+        off = LabelOff.OTHER_LABELS if labels else LabelOff.NO_LABELS
+        return {} if last == off else note(task, Topic.LABEL, off)
+    if not is_label_off(task):
+        return {}
+    was_off = last == LabelOff.OTHER_LABELS or len(labels) == 1
+    return note(task, Topic.LABEL, text if was_off else text_hash(task.title, task.text))
 
 
 def noted(task: BoardTask, topic: Topic) -> str | None:

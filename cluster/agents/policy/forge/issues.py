@@ -14,10 +14,10 @@ from cluster.agents.policy import status
 from cluster.agents.policy.forge.comments import command_of
 from cluster.agents.policy.forge.issue_tasks import (
     CLOSED,
-    LABEL_OFF,
     REOPENED,
     OnClose,
     Topic,
+    is_label_off,
     note,
     noted,
     on_close,
@@ -167,7 +167,7 @@ def _text(view: IssueView, task: BoardTask) -> Iterator[Step]:
             events |= note(task, Topic.TEXT, view.text_hash)
     elif view.is_released and view.issue.is_open and takes_new_text(task) and not is_edited_on_board(view, task):
         yield EditTask(view.issue.title, view.issue.text, view.is_outside)
-    if noted(task, Topic.LABEL) == LABEL_OFF:  # no webhook has told that it is on again, and none may take it so later
+    if is_label_off(task):  # no webhook has told that it is on again, and none may take it so later
         events |= note(task, Topic.LABEL, text_hash(task.title, task.text))
     if events:
         yield Steer(SteeringAction.NOTHING, events)

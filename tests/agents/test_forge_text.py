@@ -1,0 +1,90 @@
+"""Text from agents and strangers does nothing at a forge, and SWOOSH knows its own comments."""
+
+import re
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from cluster.agents.policy.forge.comments import Command, command_of, marked, marker_of, person
+from cluster.agents.policy.forge.items import Comment
+from cluster.agents.policy.forge.text import BREAK, block_quote, code_block, inert, inert_markdown
+
+ACTS = re.compile(
+    r"\b(?:clos(?:e[sd]?|ing)|fix(?:e[sd]|ing)?|resolv(?:e[sd]?|ing)|implement(?:s|ed|ing)?|reopen(?:s|ed)?):?\s+"
+    r"(?:issues? +)?(?:(?:[\w./-]+)?[#!]\d|https?://|GH-\d)|(?<![a-z0-9])@\w|^\s*/[a-z]|<!--",
+    re.IGNORECASE | re.MULTILINE,
+)
+"""What GitHub, GitLab or Gitea act on, by their manuals."""
+PIECES = ("Fixes", "close", "issue", ":", " ", "\n", "\r", "#1", "a/b", "https://x", "@", "ada", "/", "<!", "--", BREAK)
+
+
+def comment(text):
+    return Comment("comment-1", "ada", 0, text)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *("Fixes #12", "this closes: org/atlas#12", "Resolved https://x.example/a/b/issues/3", "fix GH-7"),
+        *("Implements issue #4", "**Fixes** [#12](x)", "Closing issues #1, #2", "Reopens !3", "Fixes\n#12"),
+        *("ask @ada", "(@org/team)", "_@ada_", "&#64;ada", "&commat;ada"),
+        *("/merge", "a\n  /close", "/swoosh retry", "<!-- swoosh:status -->", "Tidy up [skip ci]"),
+    ],
+)
+def test_what_a_forge_would_act_on_is_broken_and_reads_the_same(text):
+    assert inert(text) != text and inert(text).replace(BREAK, "") == text
+
+
+@pytest.mark.parametrize(
+    "text", ["Fix the parser", "see #12", "Fix the crash in #12", "ada@example.org", "a/b and Vec<T>", "prefix #1"]
+)
+def test_ordinary_text_stays_as_it_is(text):
+    assert inert(text) == text
+
+
+@settings(max_examples=150)
+@given(st.lists(st.sampled_from(PIECES), max_size=12).map("".join))
+def test_nothing_is_left_to_act_on(text):
+    assert not ACTS.search(inert(text))
+    assert marker_of(comment(inert(text))) is None and command_of(comment(inert(text))) is None
+
+
+def test_a_second_call_changes_nothing():
+    once = inert_markdown("Fixes #1 @ada <b>\n/close")
+    assert inert_markdown(once) == once
+
+
+def test_secrets_and_control_characters_are_taken_out():
+    assert (
+        inert(f"\x1b[31mghp_{'a1B' * 12}\x1b[0m https://ada:hunter22@x") == "[REDACTED] https://ada:[REDACTED]@\u200bx"
+    )
+
+
+def test_a_quotation_and_a_block_of_code_cannot_be_left():
+    assert block_quote("```\n\n<details>![](x)") == f"> ```\n>\n> <{BREAK}details>!{BREAK}[](x)"
+    assert code_block("a\n````\nb\n") == "`````\na\n````\nb\n`````"
+
+
+def test_only_a_marker_at_the_start_counts():
+    own = marked("question 1.2", "Which?")
+    assert marker_of(comment(own)) == "question 1.2"
+    assert marker_of(comment(f"> {own}\nThat one")) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "command"),
+    [
+        ("/swoosh retry", Command(is_retry=True, text="")),
+        (" /SWOOSH Retry:\nuse maps", Command(is_retry=True, text="use maps")),
+        ("/swoosh retrying is slow", Command(is_retry=False, text="retrying is slow")),
+        ("/swooshed", None),
+        ("> /swoosh retry", None),
+    ],
+)
+def test_a_command_begins_its_comment(text, command):
+    assert command_of(comment(text)) == command
+
+
+def test_any_login_gives_a_name_that_the_log_accepts():
+    assert (person("gitea", "grace"), person("gitlab", "Zoë b")) == ("gitea:grace", "gitlab:Zo__b")
