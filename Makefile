@@ -66,8 +66,15 @@ test-system: $(STAMP) ## The slow suite: real processes, real disks, killed lead
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
 
+.PHONY: gitea
+gitea: ## Install Gitea from conda-forge for the slow suite, unless it is on PATH; needs micromamba
+	@if command -v gitea >/dev/null || [ -x $(TOOLS)/gitea/bin/gitea ]; then :; \
+	elif command -v micromamba >/dev/null; then \
+	  micromamba create --quiet --yes --prefix $(TOOLS)/gitea --override-channels --channel conda-forge gitea=1.25.5; \
+	else echo "neither gitea nor micromamba is installed: the tests against a real Gitea are skipped" >&2; fi
+
 .PHONY: test-tools
-test-tools: ## Install the programs from npm that the slow suite drives: a coding agent, an inspector of MCP servers, and axe-core
+test-tools: gitea ## Install the programs that the slow suite drives: Gitea, and from npm a coding agent, an inspector of MCP servers, and axe-core
 	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
 
 AGENTS ?= claude codex gemini opencode
