@@ -871,7 +871,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_unfinished, pull_request_open]
+      guards: [task_unfinished, pull_request_open, events_unhandled]
       inputs: PullRequestClosure
       entry: entries.task
       unseen: true

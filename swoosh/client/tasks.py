@@ -629,10 +629,21 @@ class Board:
         return await self._step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
 
     async def steer(
-        self, task: str, action: str, text: str, *, by: str, events: Mapping[str, int], idem_key: str | None = None
+        self,
+        task: str,
+        action: str,
+        text: str,
+        *,
+        by: str,
+        events: Mapping[str, int],
+        state: str | None = None,
+        idem_key: str | None = None,
     ) -> Outcome:
-        """Do what a person has asked for at the forge. ``action`` is a value of ``SteeringAction``."""
-        said = {"action": action, "by": by, "reason": text, "events": dict(events)}
+        """Do what a person has asked for at the forge. ``action`` is a value of ``SteeringAction``.
+
+        With ``state``, only while the task is in that state.
+        """
+        said = {"action": action, "by": by, "reason": text, "events": dict(events), **_given(state=state)}
         return await self._step("TASK_STEERED", idem_key, task=task, **said)
 
     async def _signed_step(

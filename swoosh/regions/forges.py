@@ -29,6 +29,7 @@ from swoosh.state import (
     PullState,
     RequestKind,
     SteeringAction,
+    TaskState,
     WaitCause,
 )
 
@@ -116,7 +117,8 @@ class PullRequestMerge(Inputs, frozen=True):
 class Steering(Inputs, frozen=True):
     """What the person ``by`` wants, in which ``events`` at the forge, and in which words (``reason``).
 
-    ``action`` is message, answer, retry, drop, or nothing if the events are only to be recorded as handled.
+    ``action`` is message, answer, retry, drop, or nothing if the events are only to be recorded as handled. With
+    ``state``, the step is refused if the task is in another state by now.
     """
 
     task: str
@@ -124,9 +126,12 @@ class Steering(Inputs, frozen=True):
     by: Word
     events: Events
     reason: OptionalText = ""
+    state: str = ""
 
     def __post_init__(self) -> None:
         check_member("action", self.action, SteeringAction)
+        if self.state:
+            check_member("state", self.state, TaskState)
         if not self.events:
             raise ValueError("events: name at least one event at the forge")
         if not self.reason and self.action != SteeringAction.NOTHING:
@@ -260,7 +265,7 @@ def steering_possible(c: Context) -> Verdict:
         SteeringAction.DROP: task.state not in ("MERGED", "DROPPED"),
         SteeringAction.NOTHING: True,
     }
-    if not possible[SteeringAction(sent.action)]:
+    if sent.state not in ("", task.state) or not possible[SteeringAction(sent.action)]:
         return refused(f"task {sent.task} is {task.state} and takes no such {sent.action} now; read the board again")
     return passed(f"task {sent.task} is {task.state}")
 

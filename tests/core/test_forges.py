@@ -73,6 +73,11 @@ def test_requests_for_changes_use_up_the_tries_and_a_retry_gives_them_back(story
     assert (story.tasks["parser"].state, story.tasks["parser"].failures) == ("OPEN", 0)
 
 
+def test_a_message_that_was_meant_for_a_running_agent_is_refused_once_it_has_submitted(story):
+    said = {"action": "message", "by": "gitea:grace", "reason": "Use tabs", "events": {"comment-1": 1}}
+    assert story.tries("pam", "TASK_STEERED", state="CLAIMED", **said).failing_guard == "steering_possible"
+
+
 def test_a_retry_at_the_forge_does_not_renew_a_budget():
     story = Story(the_chart())
     story.solo.propose("BUDGETS_SET", {"task": {"tokens": 10}}, signer="op")

@@ -232,7 +232,7 @@ def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Ite
     for name in record.board.active:
         task = record.tasks[name]
         why, step = cause(name, record.board), next_step(name, task)
-        if task.is_delivered and not task.delay:
+        if task.is_delivered:
             yield Need(name, why or "waits to be merged")
         elif task.state == TaskState.ACCEPTED:
             if task.delay or record.state is not RunState.RUNNING:

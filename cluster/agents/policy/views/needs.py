@@ -397,7 +397,7 @@ def _merges(source: Source) -> Iterator[Need]:
         return
     delayed: dict[str, list[str]] = {}
     for name, task in source.in_state(TaskState.ACCEPTED).items():
-        if task.delay and source.now_ms - task.since_ms >= DELAY_MS:
+        if task.delay and not task.is_delivered and source.now_ms - task.since_ms >= DELAY_MS:
             delayed.setdefault(task.delay, []).append(name)
     for why, names in delayed.items():
         name = min(names, key=lambda each: source.board.tasks[each].since_ms)
