@@ -61,6 +61,7 @@ _GROUPS = {
     },
     "Run a cluster": {
         "init": "init",
+        "move": "move",
         "serve": "serve",
         "status": "inspect",
         "health": "inspect",

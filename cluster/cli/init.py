@@ -99,6 +99,8 @@ class Plan:
     """The URL of a running WHOOSH, which answers its callers at first."""
     people: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: KEY_ROLES)
     """{name: roles} of the people and programs that get a key."""
+    private: bool = False
+    """Only admins and invited keys may read."""
 
     def addresses(self) -> dict[str, tuple[Address, Address]]:
         """{node id: (http, peer)}, the addresses at which others reach the nodes."""
@@ -183,7 +185,7 @@ def init(
         raise click.UsageError(
             "--at says how many nodes there are and where: leave out --nodes, --host and --base-port"
         )
-    places = _places(at)
+    places = places_of(at)
     if replaces and not is_http_url(replaces):
         raise click.BadParameter(f"--replaces: expected http(s)://host[:port], got {replaces[:80]!r}")
     where = (len(places) or int(nodes), host, base_port, places)
@@ -376,6 +378,7 @@ def _write_nodes(directory: Path, cluster_id: str, plan: Plan, node_keys: Mappin
             members=members,
             insecure=plan.insecure,
             replaces=plan.replaces,
+            private=plan.private,
         )
         _write(home / "swoosh.toml", text.encode())
 
@@ -402,7 +405,7 @@ def _summary(cluster_id: str, addresses: Mapping[str, tuple[Address, Address]]) 
     return {"cluster_id": cluster_id, "nodes": nodes}
 
 
-def _places(at: tuple[str, ...]) -> tuple[Address, ...]:
+def places_of(at: tuple[str, ...]) -> tuple[Address, ...]:
     """The addresses in ``--at``, one per node.
 
     Raises:

@@ -17,7 +17,7 @@ license = "../license.json"
 
 [http]
 listen = "{http}"
-
+{readers}
 [peer]
 listen = "{peer}"
 
@@ -41,16 +41,19 @@ def render(
     members: Mapping[str, Address],
     insecure: bool = False,
     replaces: str = "",
+    private: bool = False,
 ) -> str:
     """The file of a node that lives in ``DIR/<node>/``, beside ``genesis.json`` and ``license.json`` in ``DIR``.
 
     With ``insecure``, callers of the WHOOSH-compatible routes need no token. ``replaces`` is the URL of a WHOOSH.
+    Only admins and invited keys may read from a ``private`` node.
     """
     whoosh = (f"legacy_url = {json.dumps(replaces)}\n" if replaces else "") + (_INSECURE if insecure else "")
     text = _TEMPLATE.format(
         node=node,
         cluster_id=cluster_id,
         http=format_address(http),
+        readers='readers = "keys"\n' if private else "",
         peer=format_address(peer),
         members="\n".join(f'{name} = "{format_address(address)}"' for name, address in members.items()),
     )

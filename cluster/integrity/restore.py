@@ -80,11 +80,7 @@ def from_snapshot(path: Path, store: Path, chart: Chart) -> Earlier:
 
 def from_store(path: Path, store: Path, chart: Chart) -> Earlier:
     """The state that a stopped node left, with every entry of its log. See ``Source``."""
-    source = current_store(path)
-    if not (source / "CURRENT").exists():
-        raise Corrupt(f"{path} is no node's directory: there is no store at {source}")
-    if kv.is_open(source):
-        raise Corrupt(f"a node is running on {source}; stop it first, or take a backup with swoosh snapshot save")
+    source = _stopped_store(path)
     store.mkdir()
     _copy(source, store)
     history, left_out = _history_beside(store), ""
@@ -98,6 +94,31 @@ def from_store(path: Path, store: Path, chart: Chart) -> Earlier:
         manifest = snapshot.describe(stored.subject(held, chart).machine(), Store(held).last_hlc)
         known = _known(committed, last) + left_out
         return Earlier(store, history, origin_of(held, chart, manifest), manifest.chart_hash, known)
+
+
+def from_stores(paths: Sequence[Path], store: Path, chart: Chart) -> Earlier:
+    """The state that all the stopped nodes of a cluster left. See ``Source``.
+
+    It is that of the node whose log ends with the newest entry, which has every entry that a majority has stored.
+    """
+    return from_store(max(paths, key=_last_entry), store, chart)
+
+
+def _last_entry(path: Path) -> tuple[int, int]:
+    """Term and index of the last entry in a stopped node's log."""
+    with closing(RocksKeyValue.open(_stopped_store(path))) as held:
+        last = stored.last_logged(held)
+        [(index, term, _)] = stored.log(held, last, last)
+    return term, index
+
+
+def _stopped_store(path: Path) -> Path:
+    source = current_store(path)
+    if not (source / "CURRENT").exists():
+        raise Corrupt(f"{path} is no node's directory: there is no store at {source}")
+    if kv.is_open(source):
+        raise Corrupt(f"a node is running on {source}; stop it first, or take a backup with swoosh snapshot save")
+    return source
 
 
 def _history_beside(store: Path) -> History:

@@ -18,7 +18,7 @@ from click.testing import CliRunner, Result
 
 from cluster import config
 from cluster.cli import main
-from cluster.integrity import store_files, stored
+from cluster.integrity import restore, store_files, stored
 from cluster.integrity.earlier_state import Continued, Earlier, Question
 from cluster.integrity.keep_history import keep
 from cluster.raft.journal import decode_meta
@@ -287,3 +287,12 @@ def test_a_full_disk_leaves_nothing(left: Path, tmp_path: Path) -> None:
 def test_contradicting_options_are_refused(left: Path, tmp_path: Path, option: tuple[str, str]) -> None:
     assert init(tmp_path / "c", "--from-snapshot", left / "backup", *option).exit_code == 2
     assert not (tmp_path / "c").exists()
+
+
+def test_of_several_stopped_nodes_the_one_with_the_newest_entry_counts(left: Path, tmp_path: Path) -> None:
+    (tmp_path / "behind").mkdir()
+    with closing(RocksKeyValue.create(tmp_path / "behind" / "store")) as kv:
+        write_log(kv, history().entries[:KEPT])
+        create(kv)
+    nodes = [tmp_path / "behind", shutil.copytree(left, tmp_path / "ahead")]
+    assert restore.from_stores(nodes, tmp_path / "new", history().chart).origin.index == LAST

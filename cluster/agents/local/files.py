@@ -12,6 +12,11 @@ def nodes_folder(home: Home) -> Path:
     return home.folder / "cluster"
 
 
+def former_nodes_folder(home: Home) -> Path:
+    """The repository's own nodes, as they were before `swoosh move`."""
+    return home.folder / "cluster-before-move"
+
+
 def log_file(home: Home) -> Path:
     """All that `swoosh up` has said, with times."""
     return home.folder / "up.log"

@@ -1,0 +1,46 @@
+"""Moves a repository from the cluster that `swoosh up` runs for it to one on servers, which begins with its state."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from cluster.agents.home import Home, Membership
+from cluster.agents.local.background import exclusively, refuse_agents
+from cluster.agents.local.files import former_nodes_folder, listen_file, nodes_folder
+from cluster.runtime.durable import sync_names
+from cluster.security.key_tokens import token_for
+
+
+class NewCluster(NamedTuple):
+    """A cluster whose files have been made. It need not run yet."""
+
+    cluster_id: str
+    endpoints: tuple[str, ...]
+
+
+def move(home: Home, make_cluster: Callable[[Sequence[Path]], NewCluster]) -> NewCluster:
+    """Have a cluster made from the directories of the repository's nodes, and make the repository a member of it.
+
+    The old nodes are kept, but `swoosh up` no longer starts them: two clusters would each continue the history.
+
+    Raises:
+        OSError: `swoosh up` is running, or a file cannot be read or written.
+        ValueError: the repository has no cluster of its own.
+    """
+    refuse_agents(home, "move")
+    project, nodes, former = home.membership().project, nodes_folder(home), former_nodes_folder(home)
+    if not nodes.exists():
+        raise ValueError(
+            f"the nodes of {home.top} run elsewhere already; docs/backup.md says how such a cluster gets other nodes"
+        )
+    if former.exists():
+        raise OSError(f"{former} is left from an earlier move; put it elsewhere first")
+    with exclusively(home):
+        key, made = home.key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
+        nodes.rename(former)
+        sync_names(home.folder)
+        home.join(Membership(made.endpoints, project), key, token_for(key, made.cluster_id))
+        listen_file(home).unlink(missing_ok=True)
+    return made

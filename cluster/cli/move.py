@@ -1,0 +1,57 @@
+"""``swoosh move``: takes the project of `swoosh up` to a cluster on servers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from shlex import quote
+
+import click
+
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.local import moving
+from cluster.agents.local.files import former_nodes_folder
+from cluster.cli.init import Plan, create, places_of
+from cluster.cli.shared import fail, in_one_line, run, say
+from cluster.integrity import restore
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.randomness import SystemEntropy
+
+
+@click.command(epilog="Example: swoosh move ~/servers --at a.example:8080 --at b.example:8080 --at c.example:8080")
+@click.argument("directory", type=click.Path(file_okay=False, path_type=Path))
+@click.option(
+    "--at",
+    multiple=True,
+    required=True,
+    metavar="HOST:PORT",
+    help="Where a node will serve its callers; once for each node. The nodes talk to each other 100 ports above.",
+)
+def move(directory: Path, at: tuple[str, ...]) -> None:
+    """Move this repository's project to a cluster on servers.
+
+    It writes the files of the new nodes to DIRECTORY, with all tasks, their history and all identities. From then on,
+    `swoosh up` uses those nodes instead of running its own: docs/teams.md.
+    """
+    places = places_of(at)
+
+    def make_cluster(nodes: Sequence[Path]) -> moving.NewCluster:
+        plan, source = Plan(len(places), at=places, private=True), partial(restore.from_stores, nodes)
+        made = create(directory, plan, SystemClock(), SystemEntropy(), source)
+        return moving.NewCluster(made["cluster_id"], tuple(node["http"] for node in made["nodes"]))
+
+    try:
+        with in_one_line():
+            home = run(home_of(Path()))
+            endpoints = moving.move(home, make_cluster).endpoints
+    except (RepositoryError, ValueError) as error:
+        fail(str(error))
+    say(f"Made the new cluster in {directory}. Bring each node's folder to its server, with genesis.json and")
+    say("license.json beside it, and start it there:")
+    for number, endpoint in enumerate(endpoints, 1):
+        say(f"  swoosh serve --config {quote(str(directory / f'node-{number}' / 'swoosh.toml'))}    # {endpoint}")
+    say("Then `swoosh up` goes on here. Everybody who has joined types once:")
+    say(f"  swoosh up --join {quote(','.join(endpoints))} --key .git/swoosh/key.pem")
+    say(f"The old nodes are kept in {former_nodes_folder(home)}.")

@@ -1,0 +1,58 @@
+"""Types the commands of docs/teams.md that move a project to three servers. Only the addresses are others."""
+
+import json
+import re
+
+import pytest
+
+from chaos.live import free_base_port, free_port
+from tests.helpers.gits import Repository
+from tests.system.test_teams import HOST, PAGE, Machine, status_of
+
+pytestmark = pytest.mark.system
+
+SECTION = PAGE.partition("## From a laptop to three servers")[2]
+MOVE, SERVE, FOLLOW, GO_BACK = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)[:4]
+
+
+def work(machine, task):
+    machine.does(f"swoosh task add --id {task} 'A task'; swoosh agent --once --name ada -- touch {task}")
+    machine.does(f"until swoosh task show {task} | grep -q MERGED; do sleep 0.3; done")
+
+
+@pytest.mark.timeout(400)
+def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path, start):
+    pat, grace = (Machine(tmp_path / name, start) for name in ("pat", "grace"))
+    atlas, remote, base = Repository(pat.clone), tmp_path / "atlas.git", free_base_port(3)
+    atlas.commit({"readme": "hello\n"})
+    atlas.git("clone", "--quiet", "--bare", ".", str(remote))
+    atlas.git("remote", "add", "origin", remote.as_uri())
+
+    def here(text):
+        return re.sub(r"node-(\d)\.example:8080", lambda found: f"127.0.0.1:{base + int(found[1])}", text)
+
+    try:
+        pat.does(f"swoosh up --port {free_port()} --listen {HOST} --approvals 0 --check 'test -e readme' --detach")
+        grace.does(pat.does("swoosh invite grace").strip().removesuffix("--agent claude"))
+        work(pat, "before")
+        history = pat.does("swoosh log -o json")
+        assert "`swoosh stop` ends it" in pat.types(here(MOVE.splitlines()[1])).stderr
+
+        pat.does(here(MOVE))
+        nodes = [pat.starts("exec " + SERVE.replace("node-1", f"node-{number}")) for number in (1, 2, 3)]
+        grace.does(here(FOLLOW).strip() + " --detach")
+        assert pat.does("swoosh log -o json").startswith(history.rstrip().removesuffix("]").rstrip())
+        assert status_of(f"http://127.0.0.1:{base + 1}/state?project=atlas") == 401
+        assert "run elsewhere already" in pat.types(here(MOVE.splitlines()[1])).stderr
+
+        nodes.pop(0).interrupt()
+        work(grace, "after")
+        audit = json.loads(pat.does("git fetch -q; swoosh audit -o json origin/swoosh/merged"))
+        assert [each["submitter"]["name"] for each in audit["merges"]] == ["ada", "ada-grace"]
+
+        grace.does("swoosh stop")
+        pat.does(f"{GO_BACK}swoosh up --detach")
+        assert "before" in (tasks := pat.does("swoosh tasks --all")) and "after" not in tasks
+    finally:
+        for machine in (pat, grace):
+            machine.types("swoosh stop")
