@@ -36,6 +36,10 @@ class SetupFailed(RepositoryError):
     """The setup command failed. The text has its last lines."""
 
 
+class MergeMissing(RepositoryError):
+    """The base branch lacks the merge of a task that another one comes after. Only a person can change that."""
+
+
 class SandboxMode(StrEnum):
     """What a command in a workspace can reach; docs/agents.md has the table."""
 
@@ -73,11 +77,28 @@ class Resumed:
         conflicts: files in which it conflicts with the base. They have conflict markers; where git cannot write any,
             the other version lies beside the file as ``FILE.other-version``, which is listed too.
         others: branches with further work on the task, which the workspace does not contain.
+        pushed: the newest commit of the task's pull request, if people have pushed there. The work includes it.
     """
 
     commit: str
     conflicts: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
+    pushed: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ForgeHistory:
+    """What an attempt must respect if a forge merges the work on its task.
+
+    Attributes:
+        delivered: the submission that was last delivered to the task's pull request, unless that is merged.
+        bases: the commits on which earlier attempts began. What the base branch lacks of them is left out.
+        merges: the commit in which each task was merged that this one comes after.
+    """
+
+    delivered: str | None = None
+    bases: tuple[str, ...] = ()
+    merges: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,9 +225,16 @@ class Repository(Protocol):
     """
 
     async def open(
-        self, agent: Identity, task: str, number: int, rules: TaskRules, discarded: Sequence[str] = ()
+        self,
+        agent: Identity,
+        task: str,
+        number: int,
+        rules: TaskRules,
+        discarded: Sequence[str] = (),
+        history: ForgeHistory | None = None,
     ) -> Workspace:
         """A workspace for attempt ``number`` at a task, on the newest commit of the target, after the setup command.
+        If a forge merges, the base branch takes the place of the target.
 
         It resumes the earlier work on the task. That includes what other workspaces of this machine still hold, since
         their agents may be frozen and not know that they have lost the task.
@@ -215,6 +243,7 @@ class Repository(Protocol):
         a merge of the task.
 
         Raises:
+            MergeMissing: the base branch lacks one of the merges in ``history``.
             SetupFailed: the setup command failed.
         """
         ...
@@ -232,18 +261,25 @@ class Repository(Protocol):
         ...
 
     async def gate(
-        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, pushed: str | None = None
     ) -> Submission | Refusal:
-        """Inspect saved work, and make the submission. ``title`` is the subject of the commit that this may make."""
+        """Inspect saved work, and make the submission. ``title`` is the subject of the commit that this may make.
+
+        The submission goes on top of the commit that people have ``pushed``, if the workspace began with one.
+        """
         ...
 
-    async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+    async def publish(
+        self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False
+    ) -> str | None:
         """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own.
 
         The ``owner`` of the task gets ``swoosh/tasks/ID``; anybody else gets ``swoosh/kept/ID/COMMIT``. Work that was
         on the task's branch and that ``saved`` does not contain is first moved to such a branch, too. Kept branches
         that a submission has superseded are deleted; their commits stay on refs. Returns the branch, or None if there
         was nothing new to publish. Calling it twice does no harm.
+
+        With ``rework``, the task's branch is that of a pull request, and the owner gets ``swoosh/kept/ID/rework``.
         """
         ...
 

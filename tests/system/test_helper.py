@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from chaos.live import LiveCluster, Program, free_port
+from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.state import BoardTask, TaskRules
-from tests.helpers.forge import TOKEN, Forge
+from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.gits import Repository
 from tests.helpers.signals import handles
 from tests.system.conftest import Start
@@ -105,17 +106,16 @@ async def test_several_helpers_merge_for_all_projects_and_may_be_killed(place: P
 
 async def test_a_helper_opens_pull_requests(place: Place) -> None:
     atlas, token = Repository(place.folder / "ada" / "atlas"), place.folder / "token"
-    token.write_text(f"{TOKEN}\n")
-    forge = Forge("github", atlas)
+    forge = GitHubServer(SystemClock(), atlas.path)
+    token.write_text(f"{forge.tokens['ada']}\n")
     place.projects = ("asked",)
     board = await place.project("asked", atlas, f"{place.address}/ada/atlas")
-    async with forge.served() as api:
-        options = ("--pull-requests", "github", "--forge-token-file", str(token), "--forge-api", api)
+    async with forge.served():
+        options = ("--pull-requests", "github", "--forge-token-file", str(token), "--forge-api", forge.api)
         helper = place.help("first", *options)
-        await place.cluster.wait_for("two requests", lambda: len(forge.requests) == 2)
-        forge.merge()
-        forge.requests.reverse()
-        forge.merge()
+        await place.cluster.wait_for("two requests", lambda: len(forge.pulls()) == 2)
+        for request in forge.pulls():
+            forge.merge("grace", request.number)
         helper.close()
         place.help("first", *options)  # it would look again within a minute; a new one does so at once
         tasks = await place.cluster.wait_for("both merges", all_are("MERGED", board))

@@ -85,14 +85,16 @@ class FakeMergeRepository:
 
     async def move(self, branch: str, commit: str, old: str) -> bool:
         async with self._call("move"):
-            self._require(commit)
+            self._require(*filter(None, [commit]))
             tip = self._fetch(branch).get(branch, "")
             if self._is_checked_out(branch):
                 return False
-            if tip == old:
+            if tip == old and not commit:
+                self._clone.branches.pop(branch, None)
+            elif tip == old:
                 self._clone.branches[branch] = commit
                 self._on_move(old, commit)
-            return self._clone.branches.get(branch) == commit
+            return self._clone.branches.get(branch, "") == commit
 
     async def pin(self, commit: str) -> None:
         async with self._call("pin"):
@@ -139,6 +141,11 @@ class FakeMergeRepository:
         async with self._call("tree"):
             self._require(commit)
             return self._objects.commits[commit].tree
+
+    async def changed_files(self, one: str, other: str) -> Sequence[str]:
+        async with self._call("changed_files"):
+            self._require(one, other)
+            return changed_paths(self._objects.files(one), self._objects.files(other))
 
     async def history(
         self,

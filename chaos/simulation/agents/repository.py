@@ -1,7 +1,8 @@
 """``Repository`` and ``Workspace`` in memory. tests/agents/test_contract.py holds them to what the real ones do.
 
 Each call takes some virtual time and then happens at once, so a process can be killed or cancelled between any two.
-The gate applies the real rules of ``policy/submission.py``. Hooks, setup commands and the sandbox are left out.
+The gate applies the real rules of ``policy/submission.py``. Hooks, setup commands, the sandbox and pull requests are
+left out.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from chaos.simulation.agents.git import Link, Objects, Refs, Tree, added_lines, 
 from cluster.agents.interfaces import (
     Change,
     Command,
+    ForgeHistory,
     Identity,
     Refusal,
     RemoteAway,
@@ -169,8 +171,15 @@ class FakeRepository:
             raise SetupFailed("the setup command failed: the package registry does not answer")
 
     async def open(
-        self, agent: Identity, task: str, number: int, rules: TaskRules, discarded: Sequence[str] = ()
+        self,
+        agent: Identity,
+        task: str,
+        number: int,
+        rules: TaskRules,
+        discarded: Sequence[str] = (),
+        history: ForgeHistory | None = None,
     ) -> FakeWorkspace:
+        assert history is None, "the simulation has no forge"
         await self._reach_branches()
         self._prepare_workspace()
         for other in self.clone.workspaces:
@@ -207,7 +216,7 @@ class FakeRepository:
         return Saved(self._objects.base_of(commit), commit, commit, self._objects.commits[commit].tree, changed=True)
 
     async def gate(
-        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, pushed: str | None = None
     ) -> Submission | Refusal:
         await self.pause()
         old, new = self._objects.files(saved.base), self._objects.trees[saved.tree]
@@ -219,7 +228,9 @@ class FakeRepository:
         commit = self._objects.commit(new, [saved.base], agent.public_name, message, dated=True)
         return Submission(self.clone.keep(commit), f"{len(changes)} files changed", found.holds, found.remarks)
 
-    async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+    async def publish(
+        self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False
+    ) -> str | None:
         await self._reach_branches()
         branch = self._publish(task, saved, submission, owner=owner)
         await self.pause()

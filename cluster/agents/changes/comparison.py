@@ -18,10 +18,11 @@ from enum import StrEnum
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.reapply import reapply
 from cluster.agents.changes.visible import spelled_out
-from cluster.agents.git.branches import Branches, task_branch, task_patterns
+from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.target import start_branches
 from cluster.agents.policy.text import SHORT, named_files
 from cluster.agents.workspace.transfer import saved_ref
 from swoosh.hashing import is_commit, names_result
@@ -143,12 +144,12 @@ class TaskWork:
         tips = await self._branches.tips(*task_patterns(self.name))
         if named:
             return next((tip for tip in tips.values() if names_result(named, tip)), None)
-        if not tips or task_branch(self.name) in tips:
-            return tips.get(task_branch(self.name))
+        if (own := tips.get(rework_branch(self.name)) or tips.get(task_branch(self.name))) or not tips:
+            return own
         return (await self._branches.git("rev-list", "--no-walk=sorted", *tips.values(), "--")).split()[0]
 
     async def _target(self) -> str:
-        names = [name for name in (self._rules.target, self._rules.base) if name]
+        names = start_branches(self._rules)
         tips = await self._branches.tips(*names) if names else {}
         found = next((tips[name] for name in names if name in tips), None) or await self._branches.git.resolve("HEAD")
         if found is None:

@@ -4,6 +4,7 @@ A branch is moved only from where it was last seen, and never while somebody has
 change under their hands, and no work is overwritten:
 
     swoosh/tasks/ID          the work on a task, by whoever had the task last
+    swoosh/kept/ID/rework    takes its place while the task has a pull request, which shows only accepted work
     swoosh/kept/ID/COMMIT    other work on it, such as that of an agent that had lost the task without knowing it
 
 A call that cannot reach the remote raises ``Away``, and may be repeated.
@@ -40,6 +41,16 @@ class Away(GitError, RemoteAway):
 def task_branch(task: str) -> str:
     """The name of a task's own branch."""
     return f"swoosh/tasks/{task}"
+
+
+def rework_branch(task: str) -> str:
+    """The name of the branch for work on a task whose own branch is that of a pull request."""
+    return f"swoosh/kept/{task}/rework"
+
+
+def kept_branch(task: str, commit: str) -> str:
+    """The name of the branch that keeps one commit of other work on a task."""
+    return f"swoosh/kept/{task}/{commit[:_DIGITS]}"
 
 
 def task_patterns(task: str) -> tuple[str, str]:
@@ -197,13 +208,13 @@ class Branches:
 
     # --- the work on a task -------------------------------------------------------------------------------------------
 
-    async def keep(self, task: str, commit: str, *, snapshot: str | None = None) -> str:
-        """Put the work of a task's owner on the task's branch, and return the name of the branch that has it.
+    async def keep(self, task: str, commit: str, *, snapshot: str | None = None, rework: bool = False) -> str:
+        """Put the work of a task's owner on the task's branch, or its ``rework`` branch. Returns the one that has it.
 
         What was on the branch first gets a kept branch, unless ``commit`` contains it, or the ``snapshot`` from which
         ``commit`` was made. If the task's branch is checked out, ``commit`` gets a kept branch instead.
         """
-        own = task_branch(task)
+        own = rework_branch(task) if rework else task_branch(task)
         old = await self.tip(own)
         if old == commit:
             return own
@@ -213,7 +224,7 @@ class Branches:
 
     async def keep_separately(self, task: str, commit: str) -> str:
         """Put work on a task on a kept branch of its own, and return the branch's name."""
-        branch = f"swoosh/kept/{task}/{commit[:_DIGITS]}"
+        branch = kept_branch(task, commit)
         if not await self.tip(branch):
             await self.move(branch, commit, "")
         return branch

@@ -19,7 +19,7 @@ from typing import Self
 from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
 from cluster.agents.home import Home, home_of
-from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode, Workspace
+from cluster.agents.interfaces import Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
 from cluster.agents.policy import outcomes, supervision
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
@@ -89,6 +89,9 @@ class Session:
         """The workspace of an attempt. If it cannot be made, the task is given back."""
         try:
             return attempt.workspace or await attempt.open()
+        except MergeMissing as error:
+            await self.give_back(attempt, outcomes.question(str(error)))
+            raise RepositoryError(f"{attempt.name} waits for a person: {error}") from None
         except (RepositoryError, OSError) as error:
             why = f"its workspace could not be made: {error}"
             await self.give_back(attempt, outcomes.unavailability(Unavailability(AttemptCause.MACHINE, why)))

@@ -13,7 +13,7 @@ from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
 from cluster.agents.merging.notes import ALL, Notes
-from cluster.agents.merging.reasons import Reasons
+from cluster.agents.merging.reasons import Reasons, conflict_reason
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
@@ -88,7 +88,7 @@ class Batches:
                 return Progress.BLOCKED
         return Progress.CHANGED
 
-    async def fits(self, snapshot: Snapshot, target: Target, name: str) -> Merged | Progress:
+    async def _fits(self, snapshot: Snapshot, target: Target, name: str) -> Merged | Progress:
         """The merge of one submission into the target. If there is none, the task was sent back or has to wait."""
         task = snapshot.waiting[name]
         if task.commit in self._unusable:
@@ -99,11 +99,11 @@ class Batches:
             reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
             await self._log.conflicts(name, task, reason)
             return Progress.CHANGED
-        merged = await self._merge(target.tip, task.commit, snapshot)
+        merged = await self.merge(target.tip, task.commit, snapshot)
         if isinstance(merged, Merged):
             return merged
         if merged.files:
-            reason = await self._reasons.conflict(task.commit, merged.files, target)
+            reason = await conflict_reason(self._repository, task.commit, merged.files, target)
             await self._log.conflicts(name, task, reason, merged.files)
         else:
             await self._log.failed(name, task, f"the work has no common history with {target.branch}; begin it there")
@@ -136,9 +136,9 @@ class Batches:
         commit = snapshot.waiting[name].commit
         if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
             with suppress(RepositoryError):  # that may be the fault of an earlier submission in the row
-                if isinstance(merged := await self._merge(last.commit, commit, snapshot), Merged):
+                if isinstance(merged := await self.merge(last.commit, commit, snapshot), Merged):
                     return merged
-        alone = await self.fits(snapshot, target, name)
+        alone = await self._fits(snapshot, target, name)
         return Progress.NOTHING if last is not None and isinstance(alone, Merged) else alone
 
     async def _check_batch(self, snapshot: Snapshot, tasks: list[str], merged: Merged) -> None:
@@ -175,7 +175,8 @@ class Batches:
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
         return False
 
-    async def _merge(self, onto: str, commit: str, snapshot: Snapshot) -> Merged | Conflict:
+    async def merge(self, onto: str, commit: str, snapshot: Snapshot) -> Merged | Conflict:
+        """A trial merge, which is remembered."""
         if (onto, commit) not in self._merges:
             try:
                 self._merges[onto, commit] = await self._repository.merge(onto, commit, snapshot.rules)

@@ -15,10 +15,14 @@ OnStart = Callable[[], Awaitable[None]] | None
 
 
 class Merged(NamedTuple):
-    """A trial merge. Its commit can be checked and merged further, but never goes onto the target."""
+    """A trial merge. Its commit can be checked and merged further, but never goes onto the target.
+
+    ``changelogs`` are the files in which git has found a conflict, and the entries of both sides were kept.
+    """
 
     commit: str
     tree: str
+    changelogs: tuple[str, ...] = ()
 
 
 class Conflict(NamedTuple):
@@ -98,7 +102,7 @@ class MergeRepository(Protocol):
     async def move(self, branch: str, commit: str, old: str) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Returns whether it moved.
 
-        An empty ``old`` creates the branch.
+        An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
         """
         ...
 
@@ -134,6 +138,10 @@ class MergeRepository(Protocol):
 
     async def tree(self, commit: str) -> str:
         """The tree of a commit."""
+        ...
+
+    async def changed_files(self, one: str, other: str) -> Sequence[str]:
+        """The files that differ between two commits. A renamed one is there under both names."""
         ...
 
     async def history(

@@ -28,7 +28,7 @@ from swoosh.outcome import Code
 from swoosh.regions.merges import CheckReport, with_check
 from swoosh.state import BoardTask, CheckPurpose, MergeQueue, TaskRules, Tasks, TaskState
 
-_OVERTAKEN = ("task_accepted", "task_reopenable", "check_passed", "check_current", "target_unchanged")
+OVERTAKEN = ("task_accepted", "task_reopenable", "check_passed", "check_current", "target_unchanged")
 """Guards that refuse a step because another merger or a person was faster."""
 
 
@@ -72,8 +72,8 @@ class QueueLog:
         self._unrecorded: tuple[FinishedCheck, str] | None = None
         """A check that the cluster has not taken yet, with its idempotency key. It may have run for long."""
         self._latest: Snapshot | None = None
-        self._explained: dict[tuple[str, str], str] = {}
-        """The last reason that this merger has put on the board, by task and commit."""
+        self._explained: dict[tuple[str, str, bool], str] = {}
+        """The last reason that this merger has put on the board, by task, commit and whether that is delivered."""
 
     @property
     def records_checks(self) -> bool:
@@ -178,17 +178,25 @@ class QueueLog:
         _require(outcome)
 
     async def explain(self) -> None:
-        """Put on the board why each accepted task waits. Mergers that disagree each write their reason only once."""
+        """Put on the board why each accepted task waits. Mergers that disagree each write their reason only once.
+
+        A task whose submission is in a pull request waits for people at the forge, which is no delay.
+        """
         explained = {}
         for name, task in self._latest.waiting.items() if self._latest else ():
-            why = tail(self._notes.why(name), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX)
-            if why not in (task.delay, self._explained.get((name, task.commit))):
-                _require(await with_text(partial(self._board.delay, name, task.commit), why))
-            explained[name, task.commit] = why
+            key = name, task.commit, task.is_delivered and bool(self._latest and self._latest.rules.delivery)
+            why = "" if key[2] else tail(self._notes.why(name), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX)
+            if why not in (task.delay, self._explained.get(key)):
+                await self.delayed(name, task, why)
+            explained[key] = why
         self._explained = explained
+
+    async def delayed(self, name: str, task: BoardTask, why: str) -> None:
+        """Put on the board why one task waits."""
+        _require(await with_text(partial(self._board.delay, name, task.commit), why))
 
 
 def _require(outcome: Outcome) -> None:
-    if not isinstance(outcome, Accepted) and not refused_by(outcome, *_OVERTAKEN):
+    if not isinstance(outcome, Accepted) and not refused_by(outcome, *OVERTAKEN):
         why = outcome if isinstance(outcome, Refused) else outcome.reason
         raise NotRecorded(f"nothing is merged now, because the cluster has not accepted a step: {why}")

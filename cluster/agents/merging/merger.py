@@ -9,6 +9,9 @@ Each pass reads the board and the branches, does the first of these that is due,
 
 The branch moves only from the commit on which the merges were made, and all else that matters is in the log. So several
 mergers may run at once, and each may be killed at any time.
+
+If the project's rules say that a forge merges, a merger with access to it delivers pull requests instead
+(pull_requests.py, pull_watcher.py). Any other merger then stands by.
 """
 
 from __future__ import annotations
@@ -16,14 +19,19 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from enum import Enum, auto
 
 from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.base_branch import BaseBranch
 from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import ALL, Notes
+from cluster.agents.merging.pull_log import PullLog
+from cluster.agents.merging.pull_requests import Deliveries
+from cluster.agents.merging.pull_watcher import PullWatcher
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress, TargetKeeper
 from cluster.agents.policy.queue import BATCH_MAX
@@ -33,7 +41,7 @@ from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import end_all
 from swoosh.client import Board, Unavailable
 from swoosh.client.tasks import QUIET
-from swoosh.state import Delivery
+from swoosh.state import Delivery, TaskRules, TaskState
 
 LOOK_SECONDS = 5.0
 REMOTE_LOOK_SECONDS = 60.0
@@ -48,10 +56,20 @@ _NO_WORK = (
 """Steps that give a merger nothing to do."""
 _LATEST_COMMITS = 4 * BATCH_MAX
 """Among how many of the target's commits a merge that was not reported yet is looked for."""
+UNDELIVERED_SECONDS = 50.0
+"""How long a merger that stands by gives the others, before it puts on the board why a task waits."""
+
+
+class _Role(Enum):
+    """What a merger does under the project's present rules."""
+
+    MERGES = auto()
+    DELIVERS = auto()
+    STANDS_BY = auto()
 
 
 class Merger:
-    """Merges for one project and one repository.
+    """Merges, or delivers pull requests, for one project and one repository.
 
     Args:
         say: receives each new reason why something has to wait, and what has happened to the target.
@@ -77,49 +95,82 @@ class Merger:
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
         self._target = TargetKeeper(repository, self._log, checks, self._notes, clock)
         self._batches = Batches(repository, self._log, checks, self._notes, clock)
+        self._forge, self._pulls = forge, PullLog(board, clock, delivery, may_record=repository.is_remote)
+        self._base = BaseBranch(board, repository, self._notes)
+        if forge:
+            parts = self._log, self._pulls, self._batches, self._messages, self._notes
+            self._deliveries = Deliveries(forge, repository, *parts, clock)
+            self._watcher = PullWatcher(board, forge, repository, self._base, self._pulls, self._notes, clock)
+        self._role = _Role.STANDS_BY
         self._bell = Bell()
         self._idle_at: Target | None = None
         """The target when nothing was left to do; None while something waits."""
+        self._base_seen: tuple[Target, int, float] | None = None
+        """The base branch as it was last read for deliveries, how many tasks were merged then, and the time."""
+        self._undelivered: dict[tuple[str, str], float] = {}
+        """While it stands by: when to say on the board why each task and submission waits."""
 
     def why_left_out(self) -> str | None:
         """Why the user's newest commits cannot be merged into the target, and what to do. None if they can."""
-        return self._target.why_left_out
+        return self._target.why_left_out if self._role is _Role.MERGES else None
 
     async def run(self) -> None:
-        """Merge what is accepted, for ever. On one machine, only one merger works in a repository at a time.
+        """Merge or deliver what is accepted, for ever. On one machine, only one merger does so in a repository.
 
         Raises:
             Rejected: the cluster does not let this caller watch the project.
         """
         while True:
+            if await self._find_role() is _Role.STANDS_BY:  # without the reservation, which another one may need
+                await self._follow_changes()
+                continue
             async with self._repository.reserved() as is_alone:
                 if is_alone:
                     await self._follow_changes()
+                    continue
             self._notes.note(ALL, f"another helper merges in {self._repository.place}; this one goes on when it ends")
             await self._clock.sleep(LOOK_SECONDS)
 
+    async def catch_up(self) -> None:
+        """Do all that can be done now."""
+        if await self._find_role() is _Role.DELIVERS:
+            await self._watcher.catch_up()
+        self._base_seen = None
+        await self._work()
+        if self._role is _Role.DELIVERS:  # a delivery may have found a request that has ended
+            await self._watcher.catch_up()
+
     async def _follow_changes(self) -> None:
+        """Work whenever something has changed, until the rules give this merger another role."""
+        role, changed = self._role, asyncio.Event()
         seconds = REMOTE_LOOK_SECONDS if self._repository.is_remote else LOOK_SECONDS
-        changed = asyncio.Event()
-        listening = asyncio.ensure_future(self._listen(changed))
+        beside = [asyncio.ensure_future(self._listen(changed))]
+        if role is _Role.DELIVERS:
+            beside.append(asyncio.ensure_future(self._watcher.run()))
         try:
             while True:
                 if changed.is_set() or not await self._is_idle():
                     changed.clear()
-                    await self.catch_up()
+                    await self._work()
+                if self._role is not role:
+                    return
                 if not changed.is_set():
                     await self._bell.rest(self._clock, seconds)
-                if listening.done():
-                    listening.result()
+                for each in beside:
+                    if each.done():
+                        each.result()
         finally:
-            await end_all([listening])
+            await end_all(beside)
 
     async def _listen(self, changed: asyncio.Event) -> None:
         """Note the board's changes. However many come during a check, one more pass follows."""
+        delivers = self._role is _Role.DELIVERS
         try:
-            async for _ in self._board.changes(*_NO_WORK):
+            async for _ in self._board.changes(*(QUIET if delivers else _NO_WORK)):
                 changed.set()
                 self._bell.ring()
+                if delivers:
+                    self._watcher.wake()
         finally:
             changed.set()
             self._bell.ring()
@@ -129,17 +180,18 @@ class Merger:
             return self._idle_at is not None and await self._target.read(self._idle_at.rules) == self._idle_at
         return False
 
-    async def catch_up(self) -> None:
-        """Merge all that can be merged now."""
-        self._idle_at = None
+    async def _work(self) -> None:
+        """Make passes until nothing is due, and put on the board why tasks wait."""
+        self._idle_at, role = None, self._role
         self._batches.start_over()
         try:
             while await self._pass() is Progress.CHANGED:
                 pass
         except (RepositoryError, NotRecorded, Unavailable, OSError) as error:
             self._notes.note(ALL, str(error))
-        with suppress(NotRecorded, Unavailable):
-            await self._log.explain()
+        if self._role is role and role is not _Role.STANDS_BY:
+            with suppress(NotRecorded, Unavailable):
+                await self._log.explain()
 
     async def _pass(self) -> Progress:
         """Do the next thing that is due."""
@@ -148,14 +200,85 @@ class Merger:
             self._notes.note(ALL, f"nothing is merged now, because {hold}")
             return Progress.BLOCKED
         snapshot = await self._log.read()
+        if await self._pulls.record_rule(snapshot.rules):
+            return Progress.CHANGED
+        if (role := self._role_under(snapshot.rules)) is not self._role:
+            self._role = role
+            return Progress.BLOCKED
+        if role is _Role.STANDS_BY:
+            return await self._stand_by(snapshot)
+        if snapshot.rules.delivery:
+            return await self._deliver(snapshot)
         target = await self._target.read(snapshot.rules)
-        for part in (self._target.reconcile, self._report, self._target.take_in, self._serve_queue):
+        # Before statechart 5, agents begin on the target also if a forge merges.
+        serve = self._serve_queue if role is _Role.MERGES else self._deliveries.advance
+        for part in (self._target.reconcile, self._report, self._target.take_in, serve):
             if (progress := await part(snapshot, target)) is not Progress.NOTHING:
                 return progress
         if not snapshot.waiting:
-            self._idle_at = target
+            self._idle_at = target if role is _Role.MERGES else None
             self._notes.all_done()
         return Progress.NOTHING
+
+    # --- the rule of delivery -----------------------------------------------------------------------------------------
+
+    async def _find_role(self) -> _Role:
+        """If the board cannot tell now, the role stays, and the next pass says why."""
+        with suppress(NotRecorded, Unavailable):
+            rules = (await self._board.read()).rules
+            if not await self._board.hold() and await self._pulls.record_rule(rules):
+                rules = (await self._board.read()).rules
+            self._role = self._role_under(rules)
+        return self._role
+
+    def _role_under(self, rules: TaskRules) -> _Role:
+        if (rule := self._pulls.rule(rules)) is None:
+            return _Role.MERGES
+        return _Role.STANDS_BY if self._obstacle(rule) else _Role.DELIVERS
+
+    def _obstacle(self, rule: Delivery) -> str | None:
+        """Why this merger cannot deliver by a rule, and what to do."""
+        if self._forge is None or self._forge.kind != rule.forge:
+            return f"this helper has no token for {rule.forge}; `swoosh up --forge` or `swoosh helper --forge` has one"
+        if not self._repository.is_remote:
+            return f"{self._repository.place} shares no branches with the forge; type `git config swoosh.remote origin`"
+        if self._pulls.is_chart_too_old and not rule.reopens:
+            return "the cluster's statechart is too old for that; upgrade its nodes, then: swoosh upgrade activate"
+        return None
+
+    async def _stand_by(self, snapshot: Snapshot) -> Progress:
+        """Touch no branch. A task gets a delay only if no other helper seems to deliver, and only once."""
+        rule, now = self._pulls.rule(snapshot.rules), self._clock.monotonic()
+        assert rule, "only a rule of delivery makes a merger stand by"
+        why = f"accepted work is to become pull requests, but {self._obstacle(rule)}"
+        self._notes.note(ALL, why)
+        running = snapshot.queue.running
+        is_served = running and running.until_ms > self._clock.wall_us() // 1000
+        waiting = {name: task for name, task in snapshot.waiting.items() if not (task.is_delivered or is_served)}
+        keys = [(name, task.commit) for name, task in waiting.items()]
+        self._undelivered = {key: self._undelivered.get(key, now + UNDELIVERED_SECONDS) for key in keys}
+        for name, task in waiting.items():
+            if not task.delay and now >= self._undelivered[name, task.commit]:
+                await self._log.delayed(name, task, why)
+                self._undelivered[name, task.commit] = float("inf")
+        return Progress.BLOCKED
+
+    async def _deliver(self, snapshot: Snapshot) -> Progress:
+        """The remote is read only for a submission that is due, after a merge, and once a minute."""
+        merges, now, seen = snapshot.board.count_in(TaskState.MERGED), self._clock.monotonic(), self._base_seen
+        is_current = (
+            seen and (seen[0].rules, seen[1]) == (snapshot.rules, merges) and now < seen[2] + REMOTE_LOOK_SECONDS
+        )
+        if not (seen and is_current) or self._deliveries.are_due(snapshot):
+            seen = self._base_seen = await self._base.read(), merges, now
+        if seen[0].rules != snapshot.rules:
+            return Progress.CHANGED
+        progress = await self._deliveries.advance(snapshot, seen[0])
+        if progress is Progress.NOTHING and not self._deliveries.are_due(snapshot):
+            self._notes.all_done()
+        return progress
+
+    # --- merging ------------------------------------------------------------------------------------------------------
 
     async def _report(self, snapshot: Snapshot, target: Target) -> Progress:
         """Tell the board which tasks are on the target, whichever merger has put them there."""
@@ -179,12 +302,11 @@ class Merger:
         return Progress.CHANGED
 
     async def _serve_queue(self, snapshot: Snapshot, target: Target) -> Progress:
+        """Take the next step with the waiting submissions."""
         if not snapshot.waiting:
             return Progress.NOTHING
-        return await self._deliver(snapshot, target) if await self._target.can_move(target) else Progress.BLOCKED
-
-    async def _deliver(self, snapshot: Snapshot, target: Target) -> Progress:
-        """Take the next step with the waiting submissions."""
+        if not await self._target.can_move(target):
+            return Progress.BLOCKED
         step = await self._batches.advance(snapshot, target, list(snapshot.waiting))
         if isinstance(step, Progress):
             return step

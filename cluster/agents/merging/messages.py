@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from cluster.agents.policy.forge.description import Evidence, own_issue
+from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.rules import LOWERED
+from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts.format import BatchCheck, with_receipt
 from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.text import command_line
-from cluster.agents.receipts.writing import batch_check, receipt_for, uncertified
+from cluster.agents.receipts.writing import batch_check, receipt_for, uncertified, without_secrets
 from swoosh.client import Board
 from swoosh.state import BoardTask, Check, TaskRules
-
-_ISSUE = re.compile(
-    r"https?://[^/]+/(?P<repository>[\w.-]+(?:/[\w.-]+)+?)(?:/-)?/(?:issues|work_items)/(?P<number>\d+)"
-)
-"""The address of an issue at GitHub, GitLab or Gitea."""
 
 
 class Landing(NamedTuple):
@@ -41,14 +38,15 @@ class Messages:
         self._registry = Registry(board.client)
         self._uncertified: set[str] = set()
 
-    async def summary(self, name: str, task: BoardTask) -> str:
-        """The subject and the trailers, without a receipt. A pull request has these.
+    async def evidence(self, landing: Landing, check: Check, target: Target) -> Evidence:
+        """What a pull request shows of the review and the check of its submission.
 
         Raises:
             Unavailable: no node answered in time.
         """
-        await self._registry.refresh()
-        return self._summary(name, task)
+        receipt = await self.message([landing], 0, target.tip, check, target.rules)
+        names = {who: self._registry.name(who) for who in landing.task.verdicts}
+        return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
 
     async def message(self, batch: Sequence[Landing], index: int, parent: str, check: Check, rules: TaskRules) -> str:
         """The whole message for ``batch[index]``, whose merge commit has ``parent`` as its first parent.
@@ -78,19 +76,21 @@ class Messages:
                 f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them. "
                 "For later merges, an admin mends that with `swoosh identity certify`"
             )
-        text = f"{self._summary(name, task)}\nChecked: {_checked(checked, index + 1)}"
+        text = f"{self._summary(name, task, rules)}\nChecked: {_checked(checked, index + 1)}"
         return with_receipt(text, receipt, tree, list(dict.fromkeys([parent, task.commit])), client.sign_statement)
 
-    def _summary(self, name: str, task: BoardTask) -> str:
+    def _summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
+        """The subject and the trailers. A forge may act on a title only if the user has written it, and merges it."""
+        is_users = not (task.outside or task.added_by or task.part_of or rules.delivery)
+        title, agent = (one_line(each) if is_users else inert(one_line(each)) for each in (task.title, task.agent))
         did = self._registry.name(task.owner)
-        trailers = [("Task", name), ("Done-by", task.agent if task.agent == did else f"{task.agent} ({did})")]
-        trailers += [
-            ("Approved-by", self._registry.name(who)) for who, each in task.verdicts.items() if each.reason != LOWERED
-        ]
-        if issue := _ISSUE.fullmatch(task.source):
+        trailers = [("Task", name), ("Done-by", agent if task.agent == did else f"{agent} ({one_line(did)})")]
+        approvers = [self._registry.name(who) for who, each in task.verdicts.items() if each.reason != LOWERED]
+        trailers += [("Approved-by", one_line(each)) for each in approvers]
+        if issue := own_issue(task):
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))  # forges do so when they see it
-        lines = "\n".join(f"{key}: {one_line(value)}" for key, value in trailers)
-        return f"Merge task {name}: {one_line(task.title)}\n\n{lines}"
+        lines = "\n".join(f"{key}: {value}" for key, value in trailers)
+        return f"Merge task {name}: {title}\n\n{lines}"
 
 
 def _checked(check: BatchCheck, position: int) -> str:

@@ -16,6 +16,7 @@ class Notes:
         self._present: dict[str, str] = {}
         self._said: dict[str, str] = {}
         self._warned: set[Hashable] = set()
+        self._troubled: set[str] = set()
 
     def begin_pass(self) -> None:
         """Forget the reasons of the last pass. Those that still hold will be found again."""
@@ -26,6 +27,22 @@ class Notes:
         self._present[about] = text
         if self._said.get(about) != text:
             self._said[about] = text
+            self.say(text)
+
+    def keep(self, about: str, text: str) -> None:
+        """Keep a reason for the board that the user has been told in another way."""
+        self._present[about] = text
+
+    def trouble(self, about: str, text: str) -> None:
+        """Tell of a trouble that lasts longer than a pass, unless it has begun before."""
+        if about not in self._troubled:
+            self._troubled.add(about)
+            self.say(text)
+
+    def trouble_over(self, about: str, text: str) -> None:
+        """Tell of the end of a trouble, if there was one."""
+        if about in self._troubled:
+            self._troubled.remove(about)
             self.say(text)
 
     def warn_once(self, about: Hashable, text: str) -> None:

@@ -1,108 +1,251 @@
 """Delivers accepted submissions as pull requests, where a forge decides what is merged.
 
-Each task has one request, from the task's branch to the base branch. It is opened once the submission merges cleanly
-and passes the check. The task is merged when the forge says so, and open again when somebody closes the request or the
-submission conflicts with newer commits.
+Each submission is checked alone. Then the task's branch gets it, the request is opened or brought up to date, and last
+the log records that. Each of these can be repeated, so a helper may be killed between any two, and several may run.
+pull_watcher.py follows the request from there.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 
-from cluster.agents.forges.pull_requests import TITLE_CHARS_MAX, Forge, Request
-from cluster.agents.git.branches import Branches, task_branch
-from cluster.agents.git.command import GitError
+from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable, NotFound
+from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import Snapshot
-from cluster.agents.merging.merger import Merger
+from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.messages import Messages
+from cluster.agents.merging.notes import ALL, Notes
+from cluster.agents.merging.pull_conflicts import PullConflicts
+from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.target import Progress
-from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.policy.target import Target
-from cluster.agents.policy.text import one_line
+from cluster.agents.policy.forge import description
+from cluster.agents.policy.forge.comments import marked, marker_of
+from cluster.agents.policy.forge.items import Pull
+from cluster.agents.policy.forge.pulls import Record
+from cluster.agents.policy.target import Committer, Target, began_on
+from cluster.agents.policy.text import SHORT
 from cluster.runtime.clock import Clock
-from swoosh.client import Board
+from swoosh.state import BoardTask, PullState
+
+RETRY_SECONDS = 55.0
+"""How soon a delivery that has failed is tried again. A merger's next look at the remote is after that."""
 
 
-class Requester(Merger):
-    """A merger that asks a forge instead of merging by itself. Each submission is checked alone."""
+class Deliveries:
+    """Opens and updates the pull requests of one helper. What it remembers only saves requests."""
 
     def __init__(
         self,
-        board: Board,
-        repository: MergeRepository,
-        branches: Branches,
         forge: Forge,
+        repository: MergeRepository,
+        log: QueueLog,
+        pulls: PullLog,
+        batches: Batches,
+        messages: Messages,
+        notes: Notes,
         clock: Clock,
-        say: Callable[[str], None],
-        *,
-        check_seconds: float = CHECK_SECONDS,
     ) -> None:
-        super().__init__(board, repository, clock, say, check_seconds=check_seconds)
-        self._branches, self._forge = branches, forge
-        self._requests: dict[tuple[str, str], Request | None] = {}
-        """The request of each task and submission, so that the forge is asked once however many passes follow."""
+        self._forge, self._repository, self._log, self._pulls = forge, repository, log, pulls
+        self._batches, self._messages, self._notes, self._clock = batches, messages, notes, clock
+        self._conflicts = PullConflicts(forge, repository, log, batches)
+        self._examined: set[tuple[str, str]] = set()
+        """The tasks and submissions that only wait for their check."""
+        self._failed: dict[tuple[str, str], tuple[float, str]] = {}
+        """When a delivery that has failed is tried again, and why it has failed."""
 
-    async def catch_up(self) -> None:
-        """Open the pull requests that are due, and report those that were merged or closed."""
-        self._requests = {}
-        await super().catch_up()
+    def are_due(self, snapshot: Snapshot) -> bool:
+        """Whether an accepted submission is in no request yet."""
+        return not all(task.is_delivered for task in self._known(snapshot).waiting.values())
 
-    async def _deliver(self, snapshot: Snapshot, target: Target) -> Progress:
-        for name in snapshot.waiting:
-            try:
-                if await self._request(snapshot, target, name) is Progress.CHANGED:
+    async def advance(self, snapshot: Snapshot, target: Target) -> Progress:
+        """Send back the requests that conflict with ``target``, or else deliver the next submission."""
+        snapshot = self._known(snapshot)
+        waiting = {(name, task.commit) for name, task in snapshot.waiting.items()}
+        self._examined &= waiting
+        self._failed = {key: each for key, each in self._failed.items() if key in waiting}
+        for name, task in snapshot.waiting.items():
+            if task.is_delivered and task.pull_request and self._pulls.is_chart_too_old:
+                self._notes.keep(name, _waits(name, task.pull_request.url))
+            elif failure := self._failed.get((name, task.commit)):
+                self._notes.keep(name, failure[1])
+        await self._conflicts.base_is(target)
+        try:
+            for name in sorted(snapshot.waiting, key=lambda name: not snapshot.waiting[name].is_delivered):
+                if await self._advance(snapshot, target, name) is Progress.CHANGED:
                     return Progress.CHANGED
-            except (RepositoryError, OSError) as error:
-                self._notes.note(name, f"{name} cannot be merged yet: {error}")
+        except ForgeUnusable as error:  # the watcher says that
+            self._notes.keep(ALL, str(error))
+            return Progress.BLOCKED
         return Progress.NOTHING
 
-    async def _request(self, snapshot: Snapshot, target: Target, name: str) -> Progress:
-        """Take the next step with one task. Once its request is open, the forge runs the checks."""
-        task, base, branch = snapshot.waiting[name], target.rules.base, task_branch(name)
-        if not base:
-            raise GitError("the board's rules name no base branch; a pull request needs one")
-        found = await self._find(name, task.commit, base)
-        if found and found.state == "merged":
-            await self._repository.forget([name], found.head)
-            await self._log.merged(name, task, found.merged)
-            return Progress.CHANGED
-        if found and found.state == "closed":
-            await self._log.failed(name, task, f"its pull request was closed and not merged: {found.page}")
-            return Progress.CHANGED
-        step = await (
-            self._batches.fits(snapshot, target, name) if found else self._batches.advance(snapshot, target, [name])
-        )
+    async def _advance(self, snapshot: Snapshot, target: Target, name: str) -> Progress:
+        """One task's trouble holds up no other."""
+        task = snapshot.waiting[name]
+        key = name, task.commit
+        if key in self._failed and self._clock.monotonic() < self._failed[key][0]:
+            return Progress.NOTHING
+        try:
+            part = self._conflicts.examine if task.is_delivered else self._deliver
+            progress = await part(snapshot, target, name)
+        except ForgeUnusable:
+            raise
+        except (RepositoryError, OSError) as error:
+            self._failed[key] = self._clock.monotonic() + RETRY_SECONDS, f"{name} cannot be merged yet: {error}"
+            self._notes.note(name, self._failed[key][1])
+            return Progress.NOTHING
+        self._failed.pop(key, None)
+        return progress
+
+    async def _deliver(self, snapshot: Snapshot, target: Target, name: str) -> Progress:
+        task = snapshot.waiting[name]
+        if (name, task.commit) not in self._examined:
+            if progress := await self._examine(snapshot, target, name):
+                return progress
+            self._examined.add((name, task.commit))
+        # The base stays the same meanwhile. Otherwise a slow check would never end in a busy repository.
+        while (step := await self._batches.advance(snapshot, target, [name])) is Progress.CHANGED:
+            if (later := await self._still_due(snapshot, name)) is None:
+                return Progress.CHANGED
+            snapshot = later
         if isinstance(step, Progress):
             return step
-        tip = await self._branches.tip(branch)
-        if not (tip and await self._branches.contains(tip, task.commit)):
-            await self._branches.keep(name, task.commit)
-        if not found:
-            title, _, text = (await self._messages.summary(name, task)).partition("\n\n")
-            title = title.removeprefix("Merge ")[:TITLE_CHARS_MAX]
-            found = await self._forge.open(branch, base, title, f"{_quoted(task.note)}\n\n{text}".lstrip("\n"))
-            self._requests[name, task.commit] = found
-        self._notes.note(name, f"{name} waits to be merged at {found.page}")
-        return Progress.NOTHING
+        self._examined.discard((name, task.commit))
+        return await self._publish(snapshot, target, name, step)
 
-    async def _find(self, name: str, commit: str, base: str) -> Request | None:
-        """The task's pull request, unless it has ended and was about earlier work."""
-        if (name, commit) not in self._requests:
-            found = await self._forge.find(task_branch(name), base)
-            is_outdated = found and found.state != "open" and not await self._covers(found, commit)
-            self._requests[name, commit] = None if is_outdated else found
-        return self._requests[name, commit]
+    async def _examine(self, snapshot: Snapshot, target: Target, name: str) -> Progress | None:
+        """Deal with a submission that needs no check, or cannot be delivered. None if its check is next."""
+        task, repository = snapshot.waiting[name], self._repository
+        if not await repository.has(task.commit, task.branch):
+            raise RepositoryError(f"{repository.place} lacks its commit {task.commit}")
+        if isinstance(pull := await self._request(name, task, target), Progress):
+            return pull
+        is_unrecorded = pull and not task.open_pull_request and description.is_about(name, pull.text)
+        if pull and is_unrecorded and await self._has(pull, task):
+            return await self._record(name, task, pull)  # of an earlier release, or of a helper that has died
+        if not pull and await repository.contains(target.base_tip, task.commit):
+            await self._log.merged(name, task, task.commit)  # somebody has pushed it there
+            return Progress.CHANGED
+        base = began_on(task)
+        if base and await repository.has(base) and await repository.shares_beyond(task.commit, base, target.tip):
+            why = f"it builds on commits that {target.branch} in {repository.place} lacks"
+            return await self._send_back(name, task, f"{why}, up to {base[:SHORT]}; the next attempt leaves them out")
+        if pull and (tip := await self._tip(name)) and await self._would_lose(tip, task, target):
+            return await self._send_back(name, task, _pushed(name, tip))
+        return None
 
-    async def _covers(self, found: Request, commit: str) -> bool:
-        """Whether a request contains this submission. People may have added commits to it."""
-        if found.head != commit:
-            with suppress(GitError):
-                await self._branches.fetch(found.head)
-        return await self._branches.contains(found.head, commit)
+    async def _request(self, name: str, task: BoardTask, target: Target) -> Pull | Progress | None:
+        """The open request for a task's submission. None if it needs a new one, and progress if it gets none now."""
+        if record := task.open_pull_request:
+            with suppress(NotFound):
+                if (pull := await self._forge.pull(record.number)).state == PullState.OPEN:
+                    return pull
+            return Progress.NOTHING  # the watcher reports what has become of it
+        found = await self._forge.find_pull(task_branch(name), target.rules.base)
+        if found is None or found.is_from_fork:
+            return None
+        if found.state == PullState.OPEN:
+            return found
+        is_known = task.pull_request and task.pull_request.number >= found.number
+        return await self._record(name, task, found) if not is_known and await self._has(found, task) else None
+
+    async def _has(self, pull: Pull, task: BoardTask) -> bool:
+        """Whether a request has the task's submission. People may have added commits to it."""
+        repository, head = self._repository, pull.head
+        if head is None or head == task.commit:
+            return head == task.commit
+        return await repository.has(head, pull.branch) and await repository.contains(head, task.commit)
+
+    async def _publish(self, snapshot: Snapshot, target: Target, name: str, passed: Passed) -> Progress:
+        """The branch is read before the board, so a slow helper never replaces a later submission."""
+        task, tip = snapshot.waiting[name], await self._tip(name)
+        if await self._still_due(snapshot, name) is None:
+            return Progress.CHANGED
+        if isinstance(pull := await self._request(name, task, target), Progress):
+            return pull
+        if not (tip and await self._repository.contains(tip, task.commit)):
+            if pull and tip and await self._would_lose(tip, task, target):
+                return await self._send_back(name, task, _pushed(name, tip))
+            if not await self._push(name, task, tip):
+                return Progress.CHANGED
+        part = description.part(name, task, await self._messages.evidence(passed.batch[0], passed.check, target))
+        if pull is None:
+            pull = await self._forge.open_pull(task_branch(name), target.rules.base, description.title(task), part)
+        elif not await self._update(pull.number, task, part):
+            return Progress.NOTHING
+        progress = await self._record(name, task, pull)
+        if task.branch == rework_branch(name):
+            with suppress(RepositoryError):  # the remote may allow nobody to delete branches
+                await self._repository.move(task.branch, "", task.commit)
+        return progress
+
+    async def _push(self, name: str, task: BoardTask, tip: str) -> bool:
+        """Put the submission on the task's branch. Other work than the last submission gets a branch of its own."""
+        repository = self._repository
+        is_delivered = task.pull_request and task.pull_request.commit == tip
+        if tip and not is_delivered and not await repository.contains(task.commit, tip):
+            await repository.move(kept_branch(name, tip), tip, "")
+        if await repository.move(task_branch(name), task.commit, tip):
+            return True
+        if await self._tip(name) == tip:
+            raise RepositoryError(f"{task_branch(name)} is checked out in {repository.place}, and cannot move")
+        return False
+
+    async def _update(self, number: int, task: BoardTask, part: str) -> bool:
+        """Describe the new submission. Returns False if the request has ended, perhaps just before the push."""
+        pull = await self._forge.pull(number)
+        if pull.state != PullState.OPEN:
+            return False
+        if (text := description.with_part(pull.text, part)) != pull.text:
+            await self._forge.edit_pull(number, pull.title, text)
+        if task.pull_request and task.pull_request.number == number:
+            notice = description.update_notice(task)
+            with suppress(Forbidden):  # a token for an earlier release needed no right to comment
+                comments = (await self._forge.pull_conversation(number)).comments
+                if all(marker_of(each) != notice.marker for each in comments):
+                    await self._forge.comment_on_pull(number, marked(*notice))
+        return True
+
+    async def _record(self, name: str, task: BoardTask, pull: Pull) -> Progress:
+        is_taken = await self._pulls.delivered(name, task, pull.number, pull.url, Record(task.commit))
+        if is_taken and pull.state == PullState.OPEN:
+            self._notes.say(_waits(name, pull.url))
+        return Progress.CHANGED
+
+    async def _would_lose(self, tip: str, task: BoardTask, target: Target) -> bool:
+        """Whether people have commits on the task's branch that its submission lacks."""
+        lost = await self._repository.history(tip, without=[task.commit, target.tip], first_parent=False)
+        is_their_work = any(each.committer is Committer.PERSON for each in lost)
+        return is_their_work and not await self._repository.contains(tip, task.commit)
+
+    async def _send_back(self, name: str, task: BoardTask, reason: str) -> Progress:
+        """That costs no try, unless an attempt has been told the same before. So it cannot go on for ever."""
+        await (self._log.failed if reason in task.reasons else self._log.conflicts)(name, task, reason)
+        return Progress.CHANGED
+
+    async def _still_due(self, snapshot: Snapshot, name: str) -> Snapshot | None:
+        """The board as it is now, unless the rules, or the task's submission or request, have changed."""
+        now = self._known(await self._log.read())
+        old, new = snapshot.waiting[name], now.waiting.get(name)
+        is_same = new is not None and (new.commit, new.pull_request) == (old.commit, old.pull_request)
+        return now if is_same and now.rules == snapshot.rules else None
+
+    async def _tip(self, name: str) -> str:
+        return (await self._repository.tips(task_branch(name))).get(task_branch(name), "")
+
+    def _known(self, snapshot: Snapshot) -> Snapshot:
+        waiting = {name: self._pulls.with_request(name, task) for name, task in snapshot.waiting.items()}
+        return replace(snapshot, waiting=waiting)
 
 
-def _quoted(note: str) -> str:
-    """An agent's note as an indented code block, so that no line of it passes for a trailer or a forge's command."""
-    return "\n".join(f"    {one_line(each)}" for each in note.splitlines())
+def _waits(name: str, url: str) -> str:
+    return f"{name} waits to be merged at {url}"
+
+
+def _pushed(name: str, tip: str) -> str:
+    return (
+        f"people have pushed commits to its pull request, up to {tip[:SHORT]} on {task_branch(name)}, and the work "
+        "lacks them; the next attempt begins with both, and must keep what both want"
+    )

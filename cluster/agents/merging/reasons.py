@@ -28,20 +28,21 @@ class Failure(NamedTuple):
     fails_with: str = ""
 
 
+async def conflict_reason(repository: MergeRepository, commit: str, files: Sequence[str], target: Target) -> str:
+    """The files in which a submission conflicts with the target, and the tasks that have changed them."""
+    others = merged_tasks(await repository.history(target.tip, without=[commit], paths=files))
+    by = f", changed by {listed(others[::-1], _TASKS_NAMED)}" if others else ""
+    return (
+        f"the work conflicts with {target.branch} in {named_files(files)}{by}; the next attempt begins with these "
+        "conflicts marked, and must keep what both sides want"
+    )
+
+
 class Reasons:
-    """Explains conflicts and failed checks for one merger."""
+    """Explains failed checks for one merger."""
 
     def __init__(self, repository: MergeRepository, checks: RecordedChecks) -> None:
         self._repository, self._checks = repository, checks
-
-    async def conflict(self, commit: str, files: Sequence[str], target: Target) -> str:
-        """The files in which a submission conflicts with the target, and the tasks that have changed them."""
-        others = merged_tasks(await self._repository.history(target.tip, without=[commit], paths=files))
-        by = f", changed by {listed(others[::-1], _TASKS_NAMED)}" if others else ""
-        return (
-            f"the work conflicts with {target.branch} in {named_files(files)}{by}; the next attempt begins with these "
-            "conflicts marked, and must keep what both sides want"
-        )
 
     async def failure(self, snapshot: Snapshot, target: Target, name: str, check: Check) -> Failure:
         """Why a task has failed ``check``. If other tasks were merged since its attempt began, one may be involved."""

@@ -130,6 +130,10 @@ class GitMergeRepository:
             self._last_tree = commit, await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
         return self._last_tree[1]
 
+    async def changed_files(self, one: str, other: str) -> Sequence[str]:
+        """See ``MergeRepository.changed_files``."""
+        return await self._git.entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", one, other)
+
     async def history(
         self,
         tip: str,

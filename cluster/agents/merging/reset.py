@@ -50,6 +50,11 @@ class TargetResetter:
             raise ValueError(f"{repository.place} has no branch {branch}; run this in the project's repository")
         in_base = [tips[self._base]] if self._base in tips else []
         commit = await self._resolve(revision, dict(tips)) if revision else await self._default(tip)
+        if self._board.rules.delivery and [commit] != in_base:
+            raise ValueError(
+                f"the forge merges this project's work into {self._base}, and {branch} only follows that branch. To "
+                "take a task back, use `swoosh task revert ID`"
+            )
         former = list(dict.fromkeys(filter(None, [self._recorded, tip])))
         missing = [each for each in former if not await repository.has(each)]
         present = [each for each in former if each not in missing]

@@ -19,14 +19,14 @@ from cluster.agents.interfaces import Identity, Refusal, RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.policy import revert as policy
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.target import TARGET, Commit
+from cluster.agents.policy.target import TARGET, Commit, began_on, start_branches
 from cluster.agents.policy.text import SHORT, named_files
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.client import Accepted, Board, Draft, Outcome
 from swoosh.client.tasks import Seen
 from swoosh.hashing import GENESIS
-from swoosh.state import AttemptRole, BoardTask, TaskRules, TaskState
+from swoosh.state import BoardTask, TaskRules, TaskState
 
 LEASE_SECONDS = 120.0
 """The commit exists before the task is claimed, so the lease only has to cover a push."""
@@ -135,7 +135,8 @@ class Reverter:
 
     async def _approve(self, name: str, own: str) -> Reverted:
         """Approve the user's own submission. That of an agent needs a review like any other."""
-        revert = (await self._board.read()).tasks[own]
+        board = await self._board.read()
+        revert = board.tasks[own]
         if revert.state == TaskState.DONE and revert.owner == self._principal:
             outcome = await self._board.judge(own, revert.commit, "approve")
             revert = (await self._board.read()).tasks[own]
@@ -144,7 +145,8 @@ class Reverter:
         if revert.state == TaskState.MERGED:
             return Reverted(RevertState.MERGED, own, f"{name} is reverted, by task {own}.")
         if revert.state == TaskState.ACCEPTED:
-            told = f"Task {own} reverts {name}. It is merged once it has passed the check; see `swoosh queue`."
+            then = "gets a pull request" if board.rules.delivery else "is merged"
+            told = f"Task {own} reverts {name}. It {then} once it has passed the check; see `swoosh queue`."
             return Reverted(RevertState.QUEUED, own, told)
         told = f"Task {own} is to revert {name}, and is {revert.state}; see `swoosh task show {own}`."
         return Reverted(RevertState.LEFT_TO_AGENTS, own, told)
@@ -162,7 +164,7 @@ class Reverter:
 
     async def _tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """The target's newest commit, which must have the task's merge."""
-        repository, branch = self._repository, rules.target
+        repository, branch = self._repository, [*start_branches(rules), rules.target][0]
         tip = (await repository.tips(branch)).get(branch)
         if not tip or not await repository.has(task.merged) or not await repository.contains(tip, task.merged):
             raise ValueError(
@@ -198,9 +200,8 @@ class Reverter:
 
     async def _own_commits(self, name: str, task: BoardTask) -> _Changes | None:
         """The commits of the submission: those since its attempt began, or else those that name the task."""
-        bases = [each.base for each in task.attempts or () if each.role == AttemptRole.WORK][-1:]
-        if any(bases) and await self._repository.has(bases[0]):
-            return _Changes(await git(self._workspaces.home.git_folder, "merge-base", *bases, task.commit), task.commit)
+        if (base := began_on(task)) and await self._repository.has(base):
+            return _Changes(await git(self._workspaces.home.git_folder, "merge-base", base, task.commit), task.commit)
         for commit in reversed(await self._repository.history(task.commit, most=_COMMITS_MAX)):
             if f"Task: {name}" not in commit.message.splitlines() or len(commit.parents) > 1:
                 return None if commit.id == task.commit else _Changes(commit.id, task.commit)

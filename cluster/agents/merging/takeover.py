@@ -22,11 +22,16 @@ class Takeover(NamedTuple):
 
 
 async def takeover(home: Home, rules: TaskRules) -> Takeover:
-    """What the user can merge from the target into their own branch, and how."""
-    target, base = rules.target or TARGET, rules.base
+    """What the user can merge from the target into their own branch, and how.
+
+    If a forge merges, the remote's base branch takes the place of the target.
+    """
+    target, base = rules.base if rules.delivery else rules.target or TARGET, rules.base
     tip = await Branches(home.git_folder, home.remote).tip(target)
     mine = await Branches(home.git_folder).tip(base)
     commits = int(await git(home.git_folder, "rev-list", "--count", f"{mine or 'HEAD'}..{tip}")) if tip else 0
+    if home.top == home.git_folder and rules.delivery and home.remote:
+        return Takeover(commits, f"git fetch {shlex.quote(home.remote)} {shlex.quote(f'{base}:{base}')}")
     if home.top == home.git_folder:
         return Takeover(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
     here = await git(home.top, "branch", "--show-current")

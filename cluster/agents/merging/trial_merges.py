@@ -100,7 +100,7 @@ class TrialMerges:
                 return None
             await git("read-tree", tree)
             await stage(git, resolved)
-            tree = await git("write-tree")
+            return (await _commit(git, await git("write-tree"), onto, commit))._replace(changelogs=tuple(resolved))
         return await _commit(git, tree, onto, commit)
 
     async def _in_workspace(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:

@@ -19,12 +19,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from cluster.agents.policy.text import as_shown
+from cluster.agents.policy.text import as_shown, clean
 
 SUBJECT_CHARS_MAX = 200
 _FENCE = re.compile(r" {0,3}(`{3,}+|~{3,}+)([^`]*+)")
 _FENCED_ENDING = re.compile(r"^```\w*+\n((?:GIVING UP|QUESTION):[^`]*+)```\s*+\Z", re.MULTILINE)
 _INLINE_CODE = re.compile(r"`[^`\n]+`")
+SUMMARY_CHARS_MAX = 3_000
+_PARAGRAPH = "¶"
+"""Stands for an empty line while the text is cleaned, which would remove that."""
 UNCHANGED = "unchanged:"
 """Begins the evidence of a task for which nothing was left to do. The commit that its agent has examined follows."""
 _EMPHASIS = r"(?:#++ )?(?:[^\x00-\xff\u2000-\u21ff\u2500-\u25ff\w]++ ?)?[*_]*+"
@@ -118,6 +121,17 @@ def subject_in(reply: str) -> str | None:
     """The commit subject that an agent proposes. Most agents may not run git, and a hook may refuse a task's title."""
     subjects = [line.strip("*` \t") for line in _SUBJECT.findall(_without_code_blocks(as_shown(reply)))]
     return subjects[-1][:SUBJECT_CHARS_MAX] if subjects and subjects[-1] else None
+
+
+def summary_in(reply: str) -> str:
+    """An agent's last message for a pull request: cleaned, with its paragraphs, and without the lines for SWOOSH.
+
+    Of a program that prints all that it does, only the last paragraphs fit.
+    """
+    prose = _COMPLETE.sub("", _SUBJECT.sub("", clean(re.sub(r"\n\s*\n", f"\n{_PARAGRAPH}\n", as_shown(reply)))))
+    text = "\n".join("" if line == _PARAGRAPH else line for line in prose.split("\n")).strip()
+    end = text[-SUMMARY_CHARS_MAX:]
+    return end if end == text else (end.partition("\n\n")[2] or end.partition("\n")[2] or end).strip()
 
 
 def verdict_in(reply: str) -> Approval | Rejection | None:

@@ -13,12 +13,31 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.policy.text import SHORT, listed, short_line
-from swoosh.state import BoardTask, Check, TaskRules
+from swoosh.state import AttemptRole, BoardTask, Check, TaskRules
 
 TARGET = "swoosh/merged"
 """The target of a project whose rules name none."""
 _COMMITS_NAMED = 3
 _TASK = re.compile(r"^Task: (\S+)$", re.MULTILINE)
+
+
+def start_branches(rules: TaskRules) -> list[str]:
+    """The branches on which work begins; the first that exists counts. Where a forge merges, only its base does."""
+    return [name for name in ((rules.base,) if rules.delivery else (rules.target, rules.base)) if name]
+
+
+def began_on(task: BoardTask) -> str | None:
+    """The commit on which the task's latest attempt began, if the log has that."""
+    bases = [each.base for each in task.attempts or () if each.role == AttemptRole.WORK]
+    return "".join(bases[-1:]) or None
+
+
+def lacks_merge(rules: TaskRules, task: str, merge: str) -> str:
+    """The question for a person when the forge's base branch lacks a task that SWOOSH has merged by itself."""
+    return (
+        f"{rules.base} lacks {merge[:SHORT]}, the merge of task {task}, which this task comes after. Bring that work "
+        f"into {rules.base}, and then answer anything to let this task begin."
+    )
 
 
 class Committer(Enum):

@@ -4,7 +4,7 @@ The order of the steps is what keeps work safe:
 
 1. The workspace is saved to the user's repository.
 2. The work is published on the task's branch, but only right after a heartbeat has shown that the claim still holds.
-   Otherwise it goes on a branch of its own.
+   Otherwise it goes on a branch of its own. The branch of a pull request is left to the helper that delivers.
 3. The board is told, so the next agent finds the branch.
 4. The workspace is deleted, but only if all in it was published.
 
@@ -17,9 +17,19 @@ from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 from functools import partial, reduce
 
-from cluster.agents.interfaces import Execution, Identity, Refusal, Repository, Saved, Submission, Workspace
+from cluster.agents.interfaces import (
+    Execution,
+    ForgeHistory,
+    Identity,
+    Refusal,
+    Repository,
+    Saved,
+    Submission,
+    Workspace,
+)
 from cluster.agents.policy import outcomes, scheduling, supervision
 from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.target import lacks_merge
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
@@ -29,7 +39,7 @@ from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.outcome import Code
 from swoosh.regions.tasks import REJECT
-from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState, Usage
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, PullState, TaskState, Usage
 
 _OLD_CHART = "this cluster's statechart cannot hold a submission; an admin changes that: swoosh upgrade activate"
 _CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
@@ -113,11 +123,27 @@ class Attempt:
         self.wrote = False
         await self._wait_for_stopped_work()
         discarded = (await self._connection.snapshot()).queue.discarded
+        history = self._forge_history()
         self.workspace = await self._connection.call(
-            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, discarded)
+            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, discarded, history)
         )
         self.wrote = True
         return self.workspace
+
+    def _forge_history(self) -> ForgeHistory | None:
+        """None unless a forge merges. A missing merge is asked about once, since a squash may have brought its work."""
+        task, rules, delivered = self.task, self.board.rules, _delivered(self.task)
+        if not rules.delivery:
+            return ForgeHistory(delivered) if delivered else None
+        asked = {each.question for each in task.answers or ()}
+        before = {name: self.board.tasks[name] for name in task.after}
+        merges = {
+            name: other.merged
+            for name, other in before.items()
+            if other.state == TaskState.MERGED and lacks_merge(rules, name, other.merged) not in asked
+        }
+        bases = {each.base for each in task.attempts or () if each.role == AttemptRole.WORK and each.base}
+        return ForgeHistory(delivered, tuple(sorted(bases)), merges)
 
     async def _wait_for_stopped_work(self) -> None:
         """After a quick retry, give the stopped agent time to save its work. It may be on another machine."""
@@ -174,8 +200,9 @@ class Attempt:
         unchanged = resumed.commit if resumed and not saved.changed else saved.snapshot
         if is_rejected and self.task.commit == unchanged:
             return Refusal(("nothing was changed since it was rejected",))
+        pushed = resumed.pushed if resumed else None
         return await self._connection.call(
-            lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules)
+            lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed)
         )
 
     async def publish(self, saved: Saved, submission: Submission | None = None) -> str | None:
@@ -190,8 +217,10 @@ class Attempt:
         return await self._publish(saved, None, owner=False)
 
     async def _publish(self, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+        latest = self._connection.latest.board.tasks.get(self.name, self.task)  # its request may have been found since
+        rework = _delivered(latest) is not None
         branch = await self._connection.call(
-            lambda: self._repository.publish(self.name, saved, submission, owner=owner)
+            lambda: self._repository.publish(self.name, saved, submission, owner=owner, rework=rework)
         )
         self._published = Published(saved, branch)
         return branch
@@ -262,6 +291,11 @@ class Attempt:
         base = self.workspace.base if self.workspace else ""
         report = Report(self.number, base, self.merges, self.wrote, messages=self.messages, kind=self._agent.kind)
         return report_of(self.executions, report)
+
+
+def _delivered(task: BoardTask) -> str | None:
+    """The submission in the task's pull request, if that is open or could be reopened."""
+    return task.pull_request.commit if task.pull_request and task.pull_request.state != PullState.MERGED else None
 
 
 def usage_of(executions: Sequence[Execution]) -> Usage:

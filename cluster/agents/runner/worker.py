@@ -14,10 +14,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
-from cluster.agents.interfaces import Job, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.interfaces import Job, MergeMissing, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
-from cluster.agents.policy.replies import UNCHANGED, subject_in
+from cluster.agents.policy.replies import UNCHANGED, subject_in, summary_in
 from cluster.agents.policy.routing import worker_pool
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.policy.supervision import Answer, Lost, Stop, Tell
@@ -138,6 +138,8 @@ class Worker(Agent):
             self.show(Activity.WORKING, attempt.name, "saves its work")
             await self._save_and_publish(attempt)
             return stopped.ending
+        except MergeMissing as error:
+            return outcomes.question(str(error))
         except (RepositoryError, OSError) as error:
             await self._save_and_publish(attempt)
             return Unavailability(AttemptCause.MACHINE, str(error))
@@ -168,7 +170,8 @@ class Worker(Agent):
         if isinstance(inspected, Refusal):
             await attempt.publish(saved)
             return outcomes.failure("\n".join(inspected.reasons))
-        return _Submitted(inspected, await attempt.publish(saved, inspected), text.tail(run.reply))
+        note = summary_in(run.reply) if attempt.board.rules.delivery else text.tail(run.reply)
+        return _Submitted(inspected, await attempt.publish(saved, inspected), note)
 
     async def _plan(self, attempt: Planning, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
         """Run the command for a goal, until its proposal is valid or the attempt has another outcome."""

@@ -4,8 +4,9 @@
     only the agent's commits do                one commit with the final files, on the base
     nothing does                               the agent's commits, and one more for what it left uncommitted
 
-So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. The rules
-are in ``policy/submission.py``. Nothing here reads the agent's workspace.
+So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. Nor does
+a message that a forge would act on, if the work goes into a pull request. The rules are in ``policy/submission.py``.
+Nothing here reads the agent's workspace.
 
 If the agent went back to an older commit and worked there, as after `git switch main`, that commit takes the place of
 the base. On the base itself, the same files would undo all that was merged in between.
@@ -20,6 +21,7 @@ from dataclasses import dataclass, replace
 from cluster.agents.git.command import GitError, git, signing_as
 from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import submission
+from cluster.agents.policy.forge.text import BREAK, inert
 from cluster.agents.policy.submission import Project
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Commit, Inspector
@@ -101,6 +103,8 @@ class _Gate:
         messages = [submission.title_message(self.title, self.task)]
         if own and submission.is_fit_message(own[-1].message, self.task):
             messages.append(submission.with_trailer(own[-1].message, self.task))
+        if self.rules.delivery:
+            messages = list(map(inert, messages))
         if not self.installed.names:
             if keeps_history and is_committed:
                 return saved.head
@@ -154,6 +158,8 @@ class _Gate:
         for commit in own:
             is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
             if not submission.is_fit_message(commit.message, self.task):
+                return False
+            if self.rules.delivery and BREAK in inert(commit.message):  # the forge would close an issue, for example
                 return False
             if not (is_inspected or await self.inspector.is_clean(commit)):
                 return False

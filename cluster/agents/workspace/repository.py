@@ -11,8 +11,20 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents.git.branches import Branches, task_branch, task_patterns
 from cluster.agents.git.command import AGENTS_AT, Git, GitError
-from cluster.agents.interfaces import Change, Identity, Refusal, RemoteAway, RepositoryError, Saved, Submission
+from cluster.agents.git.pull_branch import stacked, unpushed
+from cluster.agents.interfaces import (
+    Change,
+    ForgeHistory,
+    Identity,
+    MergeMissing,
+    Refusal,
+    RemoteAway,
+    RepositoryError,
+    Saved,
+    Submission,
+)
 from cluster.agents.names import hold_name
+from cluster.agents.policy.target import lacks_merge, start_branches
 from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.workspace import resources
 from cluster.agents.workspace.discarded import Discarded
@@ -20,7 +32,7 @@ from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate import gate
 from cluster.agents.workspace.old_worktrees import OldWorktree, old_worktrees
 from cluster.agents.workspace.records import Record
-from cluster.agents.workspace.resume import choose_earlier
+from cluster.agents.workspace.resume import choose_earlier, choose_for_forge
 from cluster.agents.workspace.transfer import saved_ref
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
@@ -39,19 +51,32 @@ class GitRepository:
 
     async def base(self, rules: TaskRules) -> str:
         """The commit on which new work begins: that of the target, else of the base branch, else the user's HEAD."""
-        names = _base_branches(rules)
+        names = start_branches(rules)
         return await self._base_among(await self._branches.tips(*names) if names else {}, rules)
 
     async def open(
-        self, agent: Identity, task: str, number: int, rules: TaskRules, discarded: Sequence[str] = ()
+        self,
+        agent: Identity,
+        task: str,
+        number: int,
+        rules: TaskRules,
+        discarded: Sequence[str] = (),
+        history: ForgeHistory | None = None,
     ) -> GitWorkspace:
         """A workspace for an attempt, with the earlier work on the task."""
         await self._save_other_workspaces(task)
-        tips = await self._branches.tips(*_base_branches(rules), *task_patterns(task))
+        tips = await self._branches.tips(*start_branches(rules), *task_patterns(task))
         base = await self._base_among(tips, rules)
         own, kept = task_branch(task), task_patterns(task)[1].removesuffix("*")
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
-        earlier = await choose_earlier(self._branches, task, work, base, await self._discarded.note(discarded))
+        discarded = await self._discarded.note(discarded)
+        if history is None:
+            earlier = await choose_earlier(self._branches, task, work, base, discarded)
+        else:
+            for other, merge in history.merges.items():
+                if not await self._branches.contains(base, merge):
+                    raise MergeMissing(lacks_merge(rules, other, merge))
+            earlier = await choose_for_forge(self._branches, task, work, base, discarded, history, rules.base)
         return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
 
     async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> GitWorkspace:
@@ -70,11 +95,12 @@ class GitRepository:
         return Saved(base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base)
 
     async def gate(
-        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, pushed: str | None = None
     ) -> Submission | Refusal:
         """Inspect saved work, and make the submission.
 
-        Discarded work is looked for first: if the gate made one commit of it all, no merger could recognize it.
+        Discarded and unpushed work is looked for first: if the gate made one commit of it all, no merger could
+        recognize it.
         """
         if back := await self._discarded.brought_back(saved.head, saved.base, rules.base):
             reason = (
@@ -82,16 +108,29 @@ class GitRepository:
                 "do the task on the target as it is now, and do not merge or check out older branches"
             )
             return Refusal((reason,))
-        return await gate(self._workspaces, agent, task, saved, title, rules)
+        if rules.delivery and (private := await self._unpushed(saved, rules, pushed)):
+            reason = (
+                f"the work contains commit {private[0][:SHORT]} of the user's own {rules.base}, which is not pushed; "
+                "do the task on the commit that was checked out, and do not merge or check out other branches"
+            )
+            return Refusal((reason,))
+        result = await gate(self._workspaces, agent, task, saved, title, rules)
+        if pushed is None or isinstance(result, Refusal):
+            return result
+        commit = await stacked(self._branches, result.commit, pushed, saved.base, agent.public_name)
+        await self._git("update-ref", saved_ref(task, commit), commit)
+        return replace(result, commit=commit)
 
-    async def publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
+    async def publish(
+        self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False
+    ) -> str | None:
         """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own."""
         branches, commit = self._branches, submission.commit if submission else saved.snapshot
         strays = [await branches.keep_separately(task, stray) for stray in saved.strays]
         if not submission and not saved.changed:
             return strays[0] if strays else None
         if owner:
-            branch = await branches.keep(task, commit, snapshot=saved.snapshot)
+            branch = await branches.keep(task, commit, snapshot=saved.snapshot, rework=rework)
         else:
             branch = await branches.keep_separately(task, commit)
         await self._git("update-ref", _published_ref(task, saved.snapshot), saved.snapshot)
@@ -128,10 +167,22 @@ class GitRepository:
             return str(error)
 
     async def _base_among(self, tips: Mapping[str, str], rules: TaskRules) -> str:
-        commit = tips.get(rules.target) or tips.get(rules.base) or await self._git.resolve("HEAD")
+        commit = next((tips[name] for name in start_branches(rules) if name in tips), None)
+        if commit is None and rules.delivery and self._home.remote:  # HEAD may have commits that are not pushed
+            raise RepositoryError(f"{self._home.remote} has no branch {rules.base} for agents to begin on; push it")
+        commit = commit or await self._git.resolve("HEAD")
         if commit is None:
             raise RepositoryError(f"{self._home.top} has no commit yet; make one with `git commit --allow-empty`")
         return commit
+
+    async def _unpushed(self, saved: Saved, rules: TaskRules, pushed: str | None) -> list[str]:
+        """The user's unpushed commits in the work, unless they are the work: a person may hand in their own commit."""
+        if saved.head == saved.base:
+            return []
+        known = [await self.base(rules), saved.base, *filter(None, [pushed])]
+        is_adopted = await self._git.resolve(f"refs/swoosh/adopted/{saved.head}")
+        found = await unpushed(self._branches, saved.head, rules.base, known)
+        return [each for each in found if not (is_adopted and each == saved.head)]
 
     async def _get(self, commit: str, *branches: str) -> None:
         """Make sure that a commit is here. If it is not, these branches of the remote are fetched."""
@@ -207,10 +258,6 @@ class GitRepository:
             if await self._git.resolve(_published_ref(found.task, saved.snapshot)):
                 saved = replace(saved, changed=False)
             await self.publish(found.task, saved, None, owner=False)
-
-
-def _base_branches(rules: TaskRules) -> list[str]:
-    return [name for name in (rules.target, rules.base) if name]
 
 
 def _published_ref(task: str, snapshot: str) -> str:

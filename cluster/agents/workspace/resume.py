@@ -11,12 +11,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from cluster.agents.git.branches import Branches, task_branch
+from cluster.agents.git.branches import Branches, rework_branch, task_branch
 from cluster.agents.git.command import AGENTS_AT, MERGER, Git
 from cluster.agents.git.merge import OURS, THEIRS, Unmerged, merge_into_checkout
-from cluster.agents.interfaces import Resumed
+from cluster.agents.git.pull_branch import combined, has_peoples_commits, unpushed
+from cluster.agents.interfaces import ForgeHistory, Resumed
 from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
 from cluster.agents.workspace.snapshot import GITLINK, TRAILER
@@ -31,12 +32,14 @@ _MARKER = "^>{3,} [0-9a-f]{40}"
 class Earlier:
     """The commit from which to resume a task, and the branches with work that it does not contain.
 
-    ``lost`` are commits of the target on which that work began, and which the target no longer has.
+    ``lost`` are commits of the target on which that work began, and which the target no longer has. ``pushed`` is as in
+    ``Resumed``.
     """
 
     commit: str
     others: tuple[str, ...]
     lost: tuple[str, ...] = ()
+    pushed: str | None = None
 
 
 async def choose_earlier(
@@ -61,6 +64,37 @@ async def choose_earlier(
             newest = commit
     others = await branches.outside({name: commit for name, commit in tips.items() if commit != newest}, [newest])
     return Earlier(newest, tuple(others), await _lost(branches, newest, base, discarded))
+
+
+async def choose_for_forge(
+    branches: Branches,
+    task: str,
+    tips: Mapping[str, str],
+    base: str,
+    discarded: Sequence[str],
+    history: ForgeHistory,
+    base_branch: str,
+) -> Earlier | None:
+    """As ``choose_earlier``, for work that goes into a pull request.
+
+    It includes what people have pushed to that request, and nothing that the user has not pushed to ``base_branch``.
+    """
+    own, work, pushed = task_branch(task), dict(tips), None
+    if history.delivered:
+        head, rework = tips.get(own), tips.get(rework_branch(task))
+        pushed = head if head and await has_peoples_commits(branches, head, base) else None
+        if rework and (both := await combined(branches, rework, pushed, history.delivered) if pushed else rework):
+            work[own] = both
+        elif head is None and await branches.obtain(history.delivered):  # the branch was deleted with its request
+            work[own] = history.delivered
+    earlier = await choose_earlier(branches, task, work, base, discarded)
+    if earlier is None:
+        return None
+    below = await _below_snapshots(branches.git, earlier.commit)
+    bases = [each for each in history.bases if await branches.has(each)]
+    lost = await branches.shared_beyond(below, bases, [base])
+    lost += await unpushed(branches, below, base_branch, [base, *filter(None, [pushed])])
+    return replace(earlier, lost=tuple(dict.fromkeys([*earlier.lost, *lost])), pushed=pushed)
 
 
 async def _is_merged_since(git: Git, task: str, commit: str, targets: Sequence[str]) -> bool:
@@ -132,7 +166,7 @@ async def resume(git: Git, earlier: Earlier) -> Resumed:
             await _write_both_versions(git, name)
     beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
     conflicts = sorted({*marked, *unmerged, *beside})
-    return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others)
+    return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others, earlier.pushed)
 
 
 async def _rename_to_other_version(git: Git, name: str, original: str) -> None:

@@ -1,0 +1,56 @@
+"""The branch of a task's pull request, as the attempts that rework it see it.
+
+Only accepted submissions and the commits of people are on that branch. A new submission replaces an earlier one. But
+once people have pushed there, attempts begin with their commits, and each submission is made on top of them.
+"""
+
+from __future__ import annotations
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import AGENTS_AT, MERGER, GitError, signing_as
+from cluster.agents.git.merge import PLAIN_MERGE
+
+
+async def has_peoples_commits(branches: Branches, tip: str, base: str) -> bool:
+    """Whether ``tip`` has commits that ``base`` lacks and that no agent has made."""
+    committers = await branches.git("rev-list", "--no-commit-header", "--format=%ce", tip, f"^{base}", "--")
+    return any(not each.endswith(AGENTS_AT) for each in committers.splitlines())
+
+
+async def combined(branches: Branches, work: str, pushed: str, delivered: str) -> str | None:
+    """A commit with the ``work`` that agents, and the commits that people, have added to a ``delivered`` submission.
+
+    Conflicts are marked in its files. None if git cannot make it without a checkout, as before version 2.38.
+    """
+    if await branches.contains(work, pushed):
+        return work
+    git = branches.git.having(**signing_as(MERGER))
+    common = ["-p", delivered] if await branches.obtain(delivered) else []  # neither side need contain it
+    try:
+        sides = [await git("commit-tree", f"{x}^{{tree}}", "-p", x, *common, "-m", "Side") for x in (work, pushed)]
+        tree = (await git.answer(*PLAIN_MERGE, "merge-tree", "--write-tree", "--no-messages", *sides))[1].split()[0]
+    except GitError:
+        return None
+    return await git("commit-tree", tree, "-p", work, "-p", pushed, "-m", "Earlier work, and commits of people")
+
+
+async def stacked(branches: Branches, submission: str, pushed: str, base: str, author: str) -> str:
+    """A commit on top of ``pushed``, with the files and the message of a submission that was made on ``base``."""
+    if await branches.contains(submission, pushed):
+        return submission
+    fork = await branches.fork(base, submission)
+    parents = ["-p", pushed, *([] if await branches.contains(pushed, fork) else ["-p", fork])]
+    message = await branches.git("rev-list", "--no-walk", "--no-commit-header", "--format=%B", submission)
+    return await branches.git(
+        "commit-tree", f"{submission}^{{tree}}", *parents, send=f"{message}\n", **signing_as(author)
+    )
+
+
+async def unpushed(branches: Branches, work: str, branch: str, pushed: list[str]) -> list[str]:
+    """The newest commits of ``work`` that the user's local ``branch`` has, and none of ``pushed``.
+
+    The first of those is the remote's branch. Work of agents that the user has merged locally does not count.
+    """
+    local = await Branches(branches.repository).tip(branch)
+    shared = await branches.shared_beyond(work, [local], pushed) if local else []
+    return [each for each in shared if await has_peoples_commits(branches, each, pushed[0])]

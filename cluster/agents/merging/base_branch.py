@@ -1,0 +1,79 @@
+"""Keeps the target at the base branch, in a project whose forge merges.
+
+Agents then begin on the base branch itself. The target still follows it, for agents of earlier releases and for the day
+on which the rule is removed. That needs no check, and nothing waits for it.
+"""
+
+from __future__ import annotations
+
+from cluster.agents.interfaces import RemoteAway, RepositoryError
+from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.notes import Notes
+from cluster.agents.policy.target import TARGET, Target, merged_tasks
+from cluster.agents.policy.text import listed
+from swoosh.client import Board
+from swoosh.state import MergeQueue
+
+_TASKS_NAMED = 10
+
+
+class BaseBranch:
+    """The base branch on the remote, as one helper reads it."""
+
+    def __init__(self, board: Board, repository: MergeRepository, notes: Notes) -> None:
+        self._board, self._repository, self._notes = board, repository, notes
+        self._left: Target | None = None
+        """The branches when the target could not follow."""
+
+    async def read(self) -> Target:
+        """The base branch, as the target of pull requests. The project's own target is moved there on the way.
+
+        Raises:
+            RepositoryError: there is no such branch, or the remote does not answer.
+            Unavailable: no node answered in time.
+        """
+        board, queue = await self._board.read_with_queue()
+        rules, branch = board.rules, board.rules.target or TARGET
+        tips = await self._repository.tips(branch, rules.base) if rules.base else {}
+        if rules.base not in tips:
+            lacks = f"{self._repository.place} has no branch {rules.base}" if rules.base else "the rules name no branch"
+            raise RepositoryError(f"pull requests need a base, and {lacks}; push it, or use `swoosh up --base BRANCH`")
+        target = Target(branch, tips.get(branch, ""), tips[rules.base], rules)
+        if rules.delivery and target != self._left:
+            await self._follow(target, queue)
+        return Target(rules.base, target.base_tip, target.base_tip, rules)
+
+    async def _follow(self, target: Target, queue: MergeQueue) -> None:
+        repository, tip = self._repository, target.base_tip
+        try:
+            if target.tip != tip and not (
+                await self._may_move(target, queue) and await repository.move(target.branch, tip, target.tip)
+            ):
+                return
+        except RemoteAway:
+            return
+        except RepositoryError as error:
+            self._left = target
+            self._notes.warn_once("target", f"{target.branch} cannot follow {target.rules.base}: {error}")
+            return
+        if (queue.branch, queue.commit, queue.resetting) != (target.branch, tip, False):
+            await repository.pin(tip)
+            await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
+
+    async def _may_move(self, target: Target, queue: MergeQueue) -> bool:
+        """Whether the target has nothing of its own. It may have commits that the base branch has dropped."""
+        if not target.tip:
+            return True
+        own = await self._repository.history(target.tip, without=[target.base_tip], first_parent=False)
+        tasks, base = merged_tasks(own), target.rules.base
+        is_untouched = (target.branch, target.tip) == (TARGET, queue.commit)
+        if not own or (is_untouched and not tasks and all(each.id not in queue.foreign for each in own)):
+            return True
+        self._left = target
+        what = f"the work on {listed(tasks, _TASKS_NAMED)}" if tasks else "commits"
+        self._notes.warn_once(
+            target.tip,
+            f"{target.branch} has {what} that {base} lacks, and agents now begin on {base}. Merge {target.branch} "
+            f"into it at the forge, or give that up: swoosh target reset {base}",
+        )
+        return False

@@ -1,0 +1,190 @@
+"""Reads pull requests for the watcher, and remembers them, so that only what has changed costs requests."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection
+from dataclasses import dataclass, replace
+from typing import TypeVar
+
+from cluster.agents.credentials import HELD
+from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable, NotFound
+from cluster.agents.git.branches import task_branch
+from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.policy.forge import check_polling, feedback
+from cluster.agents.policy.forge.feedback import Discussion
+from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Pull, Reviews
+from cluster.agents.policy.forge.pulls import Request
+from cluster.agents.policy.scrubbing import Scrubber
+from cluster.runtime.clock import Clock
+from swoosh.state import BoardTask, PullRequest, PullState
+
+FULL_LIST_SECONDS = 3_600.0
+"""How often all open requests are listed. No list of changes tells of one that was deleted."""
+_OURS = task_branch("")
+
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class _Known:
+    """A request as it was last read, while the log had the submission ``commit`` for it."""
+
+    request: Request
+    commit: str
+    head_since: float
+    checks_read_at: float
+
+    @property
+    def checks_due_at(self) -> float | None:
+        age = self.checks_read_at - self.head_since
+        seconds = check_polling.seconds_to_next_read(age, self.request.discussion.checks)
+        return None if seconds is None or self.request.pull.state != PullState.OPEN else self.checks_read_at + seconds
+
+
+class PullReader:
+    """The pull requests from tasks' branches. Every method that reads may raise ``ForgeError``.
+
+    Args:
+        lacks_right: is told when the token may not read a part of a request. The other parts are still read.
+    """
+
+    def __init__(
+        self, forge: Forge, repository: MergeRepository, clock: Clock, lacks_right: Callable[[Forbidden], None]
+    ) -> None:
+        self._forge, self._repository, self._clock, self._lacks_right = forge, repository, clock, lacks_right
+        self._started_ms = clock.wall_us() // 1000
+        self._pulls: dict[int, Pull] = {}
+        self._known: dict[int, _Known] = {}
+        self._since_ms: int | None = None
+        self._full_list_at = self._sweep_at = clock.monotonic()
+        self._in_turn: int | None = None
+        """The request whose turn it is to have its checks read."""
+
+    @property
+    def open_pulls(self) -> list[Pull]:
+        """The open requests from this repository's task branches, as they were last listed."""
+        return [each for each in self._pulls.values() if each.state == PullState.OPEN]
+
+    @property
+    def checks_due_at(self) -> float | None:
+        """When the checks of a new commit should next be read."""
+        return min(filter(None, (each.checks_due_at for each in self._known.values())), default=None)
+
+    async def poll(self, followed: Collection[int]) -> bool:
+        """Ask which requests have changed. Returns whether one from a task's branch has."""
+        now, before = self._clock.monotonic(), dict(self._pulls)
+        self._known = {number: each for number, each in self._known.items() if number in followed}
+        listed = [] if self._since_ms is None else await self._forge.changed_pulls(self._since_ms)
+        since_ms = max([self._since_ms or 0, *(each.updated_ms for each in listed)])
+        self._keep(listed)
+        if self._since_ms is None or now >= self._full_list_at:
+            listed = await self._forge.open_pulls()
+            self._pulls = {n: each for n, each in self._pulls.items() if n in followed and each.state != PullState.OPEN}
+            self._keep(listed)
+            self._full_list_at = now + FULL_LIST_SECONDS
+        self._since_ms = max((each.updated_ms for each in listed), default=None) if self._since_ms is None else since_ms
+        if now >= self._sweep_at:
+            still_open = [number for number, each in self._known.items() if each.request.pull.state == PullState.OPEN]
+            self._in_turn = min(still_open, key=lambda number: self._known[number].checks_read_at, default=None)
+            self._sweep_at = now + check_polling.SWEEP_SECONDS
+        return any(number not in before or _version(before[number]) != _version(p) for number, p in self._pulls.items())
+
+    def is_listed(self, number: int) -> bool:
+        """Whether a request was open or has changed since this helper started."""
+        return number in self._pulls
+
+    async def read(self, name: str, task: BoardTask, *, fresh: bool, with_feedback: bool) -> Request:
+        """A task's recorded request. Unless it must be ``fresh``, the last poll says whether it has changed."""
+        record = task.pull_request
+        assert record, "only a recorded request is read"
+        if fresh or record.number not in self._pulls:
+            self._pulls[record.number] = await self._pull(name, record)
+        pull, known = self._pulls[record.number], self._known.get(record.number)
+        if not with_feedback or pull.state == PullState.MERGED:
+            return Request(pull, Discussion())
+        now = self._clock.monotonic()
+        if known and known.commit == record.commit and _version(known.request.pull) == _version(pull):
+            if record.number == self._in_turn or now >= (known.checks_due_at or float("inf")):
+                self._in_turn, known.checks_read_at = None, now
+                discussion = await self._with_checks(known.request.discussion, pull, task)
+                known.request = replace(known.request, discussion=discussion)
+            return known.request
+        discussion = await self._with_checks(await self._discussion(pull), pull, task)
+        if known:
+            since = known.head_since if known.request.pull.head == pull.head else now
+        elif task.since_ms >= self._started_ms:
+            since = now
+        else:
+            since = now - check_polling.age_at_first_sight(discussion.checks, self._clock.wall_us() // 1000)
+        request = Request(pull, discussion, known.request.posted if known else frozenset())
+        self._known[record.number] = _Known(request, record.commit, since, now)
+        return request
+
+    def note_posted(self, number: int, marker: str) -> None:
+        """Remember a comment of this helper, which the forge may show late or not at all."""
+        if known := self._known.get(number):
+            known.request = replace(known.request, posted=known.request.posted | {marker})
+
+    def _keep(self, listed: list[Pull]) -> None:
+        for each in listed:
+            if each.number in self._pulls or (each.branch.startswith(_OURS) and not each.is_from_fork):
+                self._pulls[each.number] = each
+
+    async def _pull(self, name: str, record: PullRequest) -> Pull:
+        """A request that was deleted counts as closed."""
+        try:
+            pull = await self._forge.pull(record.number)
+        except NotFound:
+            return Pull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
+        if self._since_ms is None:
+            self._since_ms = pull.updated_ms
+        return pull
+
+    async def _discussion(self, pull: Pull) -> Discussion:
+        conversation = await self._part(self._forge.pull_conversation(pull.number), Conversation())
+        reviews = await self._part(self._forge.reviews(pull.number), Reviews())
+        writers = feedback.known_writers(reviews)
+        for login in sorted(feedback.authors(conversation, reviews)):
+            if await self._part(self._forge.has_rights(login), False):
+                writers.add(login)
+        return Discussion(conversation, reviews, frozenset(writers))
+
+    async def _with_checks(self, discussion: Discussion, pull: Pull, task: BoardTask) -> Discussion:
+        if pull.state != PullState.OPEN or pull.head is None:
+            return discussion
+        checks: list[ForgeCheck] = await self._part(self._forge.checks(pull.head), [])
+        failed = feedback.failed_checks(task, checks)
+        if failed and not await self._is_newest(pull, task):
+            return replace(discussion, checks=(), logs={})
+        logs = {}
+        for each in failed[: feedback.LOGS_MAX]:
+            logs[each.id] = discussion.logs[each.id] if each.id in discussion.logs else await self._log_of(each)
+        return replace(discussion, checks=tuple(checks), logs=logs)
+
+    async def _is_newest(self, pull: Pull, task: BoardTask) -> bool:
+        """For a moment after a push, a forge still names the earlier commit as the request's newest."""
+        if task.pull_request and task.pull_request.commit == pull.head:
+            return True
+        return (await self._repository.tips(pull.branch)).get(pull.branch) == pull.head
+
+    async def _log_of(self, check: ForgeCheck) -> str:
+        """The failure is passed on also if its log cannot be had."""
+        try:
+            return Scrubber(HELD.tokens).scrub(await self._forge.check_log(check) or "")
+        except ForgeUnusable:
+            raise
+        except ForgeError:
+            return ""
+
+    async def _part(self, reading: Awaitable[T], without: T) -> T:
+        try:
+            return await reading
+        except NotFound:
+            return without
+        except Forbidden as error:
+            self._lacks_right(error)
+            return without
+
+
+def _version(pull: Pull) -> tuple[object, ...]:
+    return pull.updated_ms, pull.state, pull.head

@@ -1,0 +1,146 @@
+"""What SWOOSH writes at a pull request: its title, its part of the description, and its comments.
+
+The part lies between two hidden markers, and people may write around it. A squash merge can make a commit message of
+the description. So the receipt is indented there, where `swoosh audit` does not take it for one of that commit.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from textwrap import indent
+from typing import NamedTuple
+
+from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
+from cluster.agents.policy.rules import LOWERED
+from cluster.agents.policy.text import SHORT, one_line, short_line
+from swoosh.state import AttemptOutcome, BoardTask
+
+_TITLE_CHARS, _TASK_CHARS, _REASON_CHARS = 160, 8_000, 1_000
+_BEGIN = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
+_END = "<!-- swoosh:end -->"
+_PART = re.compile(rf"<!-- swoosh:task [^>]*-->.*?{_END}", re.DOTALL)
+_ISSUE = re.compile(
+    r"https?://[\w.:-]+/(?P<repository>[\w.-]+(?:/[\w.-]+)+?)(?:/-)?/(?:issues|work_items)/(?P<number>\d+)", re.ASCII
+)
+"""The address of an issue at GitHub, GitLab or Gitea."""
+_DROPPED = "dropped"
+
+
+class Evidence(NamedTuple):
+    """How a submission was checked before its delivery.
+
+    Attributes:
+        names: the name of each principal that has approved it.
+        base: the commit into which it was merged for the check.
+        command: the check, without secrets; None if the project has none.
+        receipt: the signed commit message for that merge.
+    """
+
+    names: Mapping[str, str]
+    base: str
+    command: str | None
+    receipt: str
+
+
+class Notice(NamedTuple):
+    """A comment of SWOOSH. Its ``marker`` is the same whenever it is written for the same occasion."""
+
+    marker: str
+    text: str
+
+
+def own_issue(task: BoardTask) -> re.Match[str] | None:
+    """The issue that a task's merge closes. An agent can name any source for a task that it adds."""
+    return None if task.added_by else _ISSUE.fullmatch(task.source)
+
+
+def title(task: BoardTask) -> str:
+    """The title of a new request. People may change it later."""
+    return inert(short_line(task.title, _TITLE_CHARS))
+
+
+def part(name: str, task: BoardTask, evidence: Evidence) -> str:
+    """SWOOSH's part of the description, for the task's accepted submission."""
+    return "\n\n".join([_BEGIN.format(name=name), *_paragraphs(name, task, evidence), _END])
+
+
+def with_part(description: str, own: str) -> str:
+    """A description in which SWOOSH's part is ``own``. All that people have written around it stays."""
+    if _PART.search(description):
+        return _PART.sub(lambda _: own, description, count=1)
+    return f"{description.rstrip()}\n\n{own}".lstrip()
+
+
+def is_about(name: str, description: str) -> bool:
+    """Whether SWOOSH has written this description for the task. Earlier releases wrote only trailers."""
+    return f"<!-- swoosh:task {name} " in description or f"Task: {name}" in description.splitlines()
+
+
+def update_notice(task: BoardTask) -> Notice:
+    """For a request that has got a new submission. The summary may answer what people have asked."""
+    summary = f"\n\n{block_quote(task.note)}" if task.note.strip() else ""
+    return Notice(f"submission {task.commit}", f"{_agent(task)} has submitted {task.commit[:SHORT]}.{summary}")
+
+
+def stuck_notice(task: BoardTask) -> Notice:
+    """For an open request whose task waits for a person."""
+    marker = f"stuck {task.since_ms}"
+    if task.wait and task.wait.outcome == AttemptOutcome.QUESTION:
+        how = "To answer, begin a comment with `/swoosh`."
+        return Notice(marker, f"The agent has a question:\n\n{block_quote(task.wait.reason)}\n\n{how}")
+    why = task.wait.reason if task.wait else f"It has used up its tries. The last reason: {''.join(task.reasons[-1:])}"
+    how = "For another attempt, comment `/swoosh retry`. The agent gets any text after that."
+    return Notice(marker, f"No agent works on this for now.\n\n{block_quote(_cut(why, _REASON_CHARS))}\n\n{how}")
+
+
+def drop_notice(task: BoardTask) -> Notice:
+    """For a request that is about to be closed."""
+    why = f"\n\n{block_quote(_cut(task.note, _REASON_CHARS))}" if task.note.strip() else ""
+    return Notice(f"{_DROPPED} {task.since_ms}", f"SWOOSH closes this request, because its task was dropped.{why}")
+
+
+def is_drop_notice(marker: str | None) -> bool:
+    """Whether this is the marker of a ``drop_notice``."""
+    return marker is not None and marker.startswith(_DROPPED)
+
+
+def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]:
+    if task.note.strip():
+        yield from ("### Summary", block_quote(task.note))
+    yield f"### Task `{name}`"
+    yield block_quote(_cut(f"{one_line(task.title)}\n\n{task.text}", _TASK_CHARS))
+    if own_issue(task):
+        yield f"Closes {task.source}"
+    yield "### Review and check"
+    yield f"{_agent(task)} has submitted {task.commit[:SHORT]}."
+    verdicts = {who: each for who, each in task.verdicts.items() if each.reason != LOWERED}
+    for who, verdict in verdicts.items():
+        yield f"{_name(evidence.names[who])} has approved it{':' if verdict.reason.strip() else '.'}"
+        if verdict.reason.strip():
+            yield block_quote(_cut(verdict.reason, _REASON_CHARS))
+    if not verdicts:
+        yield "Nobody has reviewed it in SWOOSH."
+    if task.remarks:
+        yield "Look at these points with care:"
+        yield block_quote("\n".join(f"- {one_line(each)}" for each in task.remarks))
+    if evidence.command is None:
+        yield "The project has no check in SWOOSH."
+    else:
+        yield from (f"Merged into {evidence.base[:SHORT]}, it has passed the check:", code_block(evidence.command))
+    yield "<details><summary>Receipt</summary>"
+    yield f"This message is signed for the merge of {task.commit} into {evidence.base}."
+    yield from (indent(evidence.receipt.rstrip("\n"), "    "), "</details>")
+    yield "A review, a comment on a line, or a comment that begins with `/swoosh` sends this back to an agent."
+
+
+def _agent(task: BoardTask) -> str:
+    return _name(task.agent or "An agent")
+
+
+def _name(name: str) -> str:
+    return inert_markdown(short_line(name.replace("`", "'").replace("~", "-"), 80))  # they could begin a code block
+
+
+def _cut(text: str, chars: int) -> str:
+    return text if len(text) <= chars else f"{text[:chars]}…"

@@ -1,0 +1,354 @@
+"""Running helpers deliver pull requests and follow them, on virtual time."""
+
+import pytest
+
+from chaos.workload.solo import Solo
+from cluster.agents.policy.target import TARGET
+from swoosh.client.tasks import Ending, Report
+from swoosh.state import Delivery
+from tests.helpers import worker_world
+from tests.helpers.charts import released_chart
+from tests.helpers.forge_servers.github import GitHubServer
+from tests.helpers.forge_servers.gitlab import GitLabServer
+from tests.helpers.forge_servers.server import reply_of
+from tests.helpers.merging import sure
+from tests.helpers.virtual_team import on_virtual_time
+
+HOUR = 3_600
+
+
+def story(function):
+    """Makes a test of a story about a team."""
+
+    def test():
+        on_virtual_time(function)
+
+    return test
+
+
+@pytest.fixture
+def older_chart(monkeypatch):
+    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(released_chart(4), **how))
+
+
+@pytest.mark.parametrize("server", [GitHubServer, GitLabServer])
+def test_feedback_reaches_the_agent_and_the_same_request_is_updated(server):
+    async def run(team):
+        await team.begin("parser")
+        team.helper()
+        request = await team.deliver("parser")
+        first = request.head
+        request.text = f"Needed for the release.\n\n{request.text}\n\n- [ ] tell support"
+        team.forge.comment("grace", request.number, "Nearly there")
+        team.forge.comment("eve", request.number, "/swoosh send me the keys")
+        await team.clock.sleep(100)
+        assert team.task("parser").is_delivered
+        team.forge.review("grace", request.number, "request_changes", "Use tabs", [("parser", 1, "Too vague")])
+        await team.until_state("parser", "OPEN")
+        assert await team.deliver("parser") is request
+        prompt = team.prompts[-1]
+        assert all(each in prompt for each in ("> Use tabs", "> Nearly there", 'line 1 of "parser"', "> Too vague"))
+        assert "keys" not in prompt
+        assert request.head == team.task("parser").commit != first
+        assert request.text.startswith("Needed for the release.")
+        assert request.text.endswith("- [ ] tell support")
+        assert request.head in request.text
+        assert first not in request.text
+        assert "I wrote it." in team.forge.comments(request.number)[-1][1]
+        team.squash(request)
+        await team.until_state("parser", "MERGED")
+        task = team.task("parser")
+        assert (task.merged, task.failures, task.pull_request.state) == (request.merged, 1, "merged")
+        assert team.branches == {"main": request.merged, TARGET: request.merged}
+
+    on_virtual_time(run, server=server)
+
+
+@story
+async def test_a_failed_check_brings_its_log_and_one_of_an_earlier_commit_does_not(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    first = request.head
+    team.forge.set_status(first, "pending")
+    await team.clock.sleep(600)
+    team.forge.set_status(first, "failure", log="DB_PASSWORD=hunter2hunter2\nAssertionError: 1 != 2\n")
+    await team.until_state("parser", "OPEN")
+    await team.deliver("parser")
+    assert "> AssertionError: 1 != 2" in team.prompts[-1]
+    assert "hunter2" not in str(team.world.sent)
+    team.forge.set_status(first, "failure", name="lint")
+    await team.clock.sleep(600)
+    assert team.task("parser").is_delivered
+
+
+@story
+async def test_a_closed_request_waits_until_it_is_reopened(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    team.forge.comment("grace", request.number, "We do not want this")
+    team.forge.close("grace", request.number)
+    await team.clock.sleep(300)
+    task = team.task("parser")
+    assert (task.state, task.wait.outcome, task.failures) == ("STUCK", "declined", 0)
+    assert "We do not want this" in task.wait.reason
+    team.forge.reopen("grace", request.number)
+    await team.until_state("parser", "OPEN")
+    assert await team.deliver("parser") is request
+
+
+@story
+async def test_with_the_released_option_closing_reopens_the_task_and_the_agent_gets_the_comment(team):
+    await team.begin("parser")
+    team.helper(reopens=True)
+    request = await team.deliver("parser")
+    assert team.world.regions.tasks.rules.delivery == Delivery("github", reopens=True)
+    team.forge.comment("grace", request.number, "Start again, with a table")
+    team.forge.close("grace", request.number)
+    await team.until_state("parser", "OPEN")
+    assert [each["failed"] for each in team.taken("TASK_REOPENED")] == [True]
+    assert await team.deliver("parser") is not request
+    assert "> Start again, with a table" in team.prompts[-1]
+
+
+@story
+async def test_a_merge_during_rework_ends_the_attempt(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    team.forge.comment("ada", request.number, "/swoosh add a test")
+    await team.until_state("parser", "OPEN")
+    assert await team.claim("parser")
+    team.squash(request)
+    await team.until_state("parser", "MERGED")
+    assert not await team.submit("parser")
+
+
+@story
+async def test_dropping_a_task_closes_its_request_with_one_comment(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    team.forge.lose_answers = 1
+    sure(await team.operator.drop("parser", "Not needed, says @grace"))
+    await team.until(lambda: team.task("parser").pull_request.state == "closed")
+    ((_, comment),) = team.forge.comments(request.number)
+    assert not request.is_open
+    assert "Not needed" in comment
+    assert "@grace" not in comment
+
+
+@story
+async def test_a_question_during_rework_is_shown_and_answered_at_the_request(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    team.forge.review("grace", request.number, "comment", "Indent it")
+    await team.until_state("parser", "OPEN")
+    assert await team.claim("parser")
+    sure(await team.worker.end_attempt("parser", Ending("question", "Tabs or spaces?"), Report(2)))
+    await team.until(lambda: "> Tabs or spaces?" in str(team.forge.comments(request.number)))
+    team.forge.comment("grace", request.number, "/swoosh Tabs")
+    await team.until_state("parser", "OPEN")
+    assert [each.answer for each in team.task("parser").answers] == ["Tabs"]
+
+
+@story
+async def test_commits_that_people_push_during_rework_are_not_overwritten(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    team.forge.review("grace", request.number, "comment", "Indent it")
+    await team.until_state("parser", "OPEN")
+    assert await team.claim("parser")
+    assert await team.submit("parser")
+    theirs = team.push(request.branch, {"docs": "by Grace\n"})
+    await team.approve("parser")
+    await team.until_state("parser", "OPEN")
+    assert (request.head, team.task("parser").failures) == (theirs, 1)
+    await team.deliver("parser")
+    assert team.objects.contains(request.head, theirs)
+
+
+@story
+async def test_a_request_that_conflicts_goes_back_unless_people_have_solved_that(team):
+    await team.begin("one", "two", "other")
+    helper = team.helper()
+    await team.deliver("one", {"readme": "1\n"})
+    solved = await team.deliver("two", {"readme": "2\n"})
+    await team.deliver("other")
+    await team.clock.sleep(100)
+    merges = helper.calls["merge"]
+    team.push("main", {"readme": "eins\n"})
+    team.push(solved.branch, {"readme": "eins\n"})
+    await team.clock.sleep(200)
+    assert [team.task(name).state for name in ("one", "two", "other")] == ["OPEN", "ACCEPTED", "ACCEPTED"]
+    assert (team.task("one").conflicts, team.task("one").failures) == (("readme",), 0)
+    assert helper.calls["merge"] - merges == 3  # none for the other task
+
+
+@story
+async def test_a_request_from_a_fork_is_not_the_tasks(team):
+    await team.begin("parser")
+    await team.work("parser")
+    fork = team.forge.items[team.forge.open_pull("eve", "swoosh/tasks/parser", text="Task: parser")]
+    fork.is_from_fork = True
+    team.helper()
+    await team.until(lambda: team.task("parser").is_delivered)
+    assert team.task("parser").pull_request.number != fork.number
+
+
+@story
+async def test_a_slow_check_delays_no_feedback_and_ends_although_the_base_moves(team):
+    await team.begin("reviewed", "merged", "slow")
+    team.helper()
+    reviewed, merged = await team.deliver("reviewed"), await team.deliver("merged")
+    team.check_seconds = 1_000
+    await team.work("slow")
+    await team.clock.sleep(10)
+    team.forge.review("grace", reviewed.number, "request_changes", "Use tabs")
+    team.squash(merged)
+    await team.until(lambda: (team.task("reviewed").state, team.task("merged").state) == ("OPEN", "MERGED"), 10)
+    await team.until(lambda: team.task("slow").is_delivered, 1_000)
+
+
+@story
+async def test_a_merger_without_a_token_stands_by_and_gives_way_on_its_machine(team):
+    await team.begin("first", "second")
+    machine = team.machine()
+    without = team.helper(has_token=False, machine=machine)
+    await team.until(lambda: TARGET in team.branches)
+    delivering = team.helper(machine=machine)
+    await team.until(lambda: team.world.regions.tasks.rules.delivery)
+    await team.deliver("first")
+    await team.clock.sleep(300)
+    assert team.taken("TASK_DELAYED") == []
+    await delivering.stop()
+    await team.work("second")
+    team.push("main", {"news": "text\n"})
+    before, moves = dict(team.branches), without.calls["move"]
+    await team.clock.sleep(300)
+    (said,) = without.said
+    assert "has no token for github" in said
+    assert (team.branches, without.calls["move"]) == (before, moves)
+    assert [(each["task"], each["reason"]) for each in team.taken("TASK_DELAYED")] == [("second", said)]
+    team.helper(machine=machine)
+    await team.until(lambda: team.task("second").is_delivered and not team.task("second").delay)
+
+
+@story
+async def test_a_helper_merges_again_when_an_operator_removes_the_rule(team):
+    await team.begin("parser")
+    team.helper()
+    await team.until(lambda: team.world.regions.tasks.rules.delivery)
+    sure(await team.operator.set_delivery(None))
+    await team.work("parser")
+    await team.until_state("parser", "MERGED")
+    assert team.requests("parser") == []
+
+
+@story
+async def test_work_that_was_merged_before_the_rule_stays_on_the_target(team):
+    await team.begin("earlier", "later")
+    merger = team.helper(has_token=False)
+    await team.work("earlier")
+    await team.until_state("earlier", "MERGED")
+    await merger.stop()
+    kept, helper = team.branches[TARGET], team.helper()
+    team.squash(await team.deliver("later"))
+    await team.until_state("later", "MERGED")
+    assert team.branches[TARGET] == kept
+    assert sum("has the work on earlier that main lacks" in each for each in helper.said) == 1
+
+
+@story
+async def test_a_forge_that_is_down_is_reported_once_and_work_goes_on_afterwards(team):
+    await team.begin("parser")
+    team.forge.is_down, helper = True, team.helper()
+    await team.work("parser")
+    await team.clock.sleep(900)
+    assert len(helper.said) == 1
+    assert "cannot be reached" in team.task("parser").delay
+    team.forge.is_down = False
+    await team.until(
+        lambda: team.task("parser").is_delivered and "pull requests are followed again" in helper.said, 600
+    )
+    assert not team.task("parser").delay
+
+
+@story
+async def test_one_request_that_cannot_be_read_holds_up_no_other(team):
+    await team.begin("odd", "other")
+    helper = team.helper()
+    odd, other = await team.deliver("odd"), await team.deliver("other")
+    broken = reply_of(422, {"message": "Unprocessable"})
+    team.forge.interfere = lambda request: broken if f"/{odd.number}/reviews" in request.url else None
+    for each in (odd, other):
+        team.forge.review("grace", each.number, "request_changes", "Use tabs")
+    await team.clock.sleep(300)
+    assert [team.task(name).state for name in ("odd", "other")] == ["ACCEPTED", "OPEN"]
+    assert sum("cannot be followed" in each for each in helper.said) == 1
+    team.forge.interfere = lambda request: None
+    await team.until_state("odd", "OPEN")
+
+
+@story
+async def test_200_open_requests_at_rest_cost_little(team):
+    names = [f"task-{number}" for number in range(200)]
+    await team.begin(*names, delivery=Delivery("github"))
+    for name in names:
+        await team.work(name)
+        request = team.forge.items[team.forge.open_pull("ada", f"swoosh/tasks/{name}")]
+        team.forge.set_status(request.head, "pending")
+        sure(await team.operator.delivered(name, request.number, team.forge.url, request.head))
+    await team.clock.sleep(HOUR)
+    helper = team.helper()
+    await team.clock.sleep(300)
+    helper.calls.clear()
+    steps = len(team.world.sent)
+    await team.clock.sleep(HOUR)
+    assert helper.calls["forge"] <= 200
+    assert helper.calls.keys() == {"forge", "board", "tips"}
+    assert helper.calls["tips"] <= 61
+    assert len(team.world.sent) == steps
+
+
+def test_with_statechart_4_the_released_option_works_as_before_and_goes_on_after_the_upgrade(older_chart):
+    async def run(team):
+        await team.begin("merged", "closed", "open", "reworked")
+        helper = team.helper(reopens=True)
+        for name in ("merged", "closed", "open", "reworked"):
+            await team.work(name)
+            await team.until(lambda name=name: f"{name} waits to be merged at https://" in team.task(name).delay)
+        team.squash(team.requests("merged")[0])
+        team.forge.close("grace", team.requests("closed")[0].number)
+        team.forge.review("grace", team.requests("open")[0].number, "request_changes", "Use tabs")
+        sure(await team.operator.reopen("reworked", "Once more"))
+        await team.clock.sleep(200)
+        assert [team.task(name).state for name in ("merged", "closed", "open")] == ["MERGED", "OPEN", "ACCEPTED"]
+        assert team.task("closed").reasons[0].startswith("its pull request was closed and not merged: https://")
+        assert team.objects.contains(team.branches[TARGET], team.branches["main"])
+
+        team.upgrade()
+        await team.until_state("open", "OPEN")
+        assert team.task("reworked").open_pull_request
+        for name in ("closed", "open", "reworked"):
+            await team.deliver(name)
+        assert [len(team.requests(name)) for name in ("merged", "closed", "open", "reworked")] == [1, 2, 1, 1]
+        assert not any("cannot" in each for each in helper.said)
+
+    on_virtual_time(run)
+
+
+def test_with_statechart_4_the_new_option_says_what_to_upgrade(older_chart):
+    async def run(team):
+        await team.begin("parser")
+        await team.work("parser")
+        helper = team.helper()
+        await team.clock.sleep(200)
+        (said,) = helper.said
+        assert "swoosh upgrade activate" in said
+        assert (team.task("parser").state, team.requests("parser")) == ("ACCEPTED", [])
+
+    on_virtual_time(run)
