@@ -7,7 +7,7 @@ index. Both then wait until the index is applied here, and the caller reads the 
 
 * A read joins only a round whose questions are sent after the read arrived. One round is open at a time, and all reads
   that arrive meanwhile share the next. So a busy leader confirms itself once per round trip, however many reads there
-  are.
+  are. Likewise, reads that reach a follower in one iteration of the event loop share one question to the leader.
 * A new leader knows its commit index only when an entry of its own term is committed; reads wait for that no-op.
 * No clock is trusted: there is no lease.
 """
@@ -103,8 +103,10 @@ class Reads:
         self._waiting: list[Read] = []
         """On the leader: the reads for the next round."""
         self._round: Round | None = None
-        self._asked: dict[int, tuple[str, Read]] = {}
-        """On a follower: the open questions to leaders, by number."""
+        self._unasked: list[Read] = []
+        """On a follower: the reads for the next question to the leader."""
+        self._asked: dict[int, tuple[str, list[Read]]] = {}
+        """On a follower: the open questions by number, each with the leader that was asked and the reads that wait."""
         self._unapplied: list[tuple[int, int, asyncio.Future[None]]] = []
         self._ids = itertools.count(1)
         self._closed = False
@@ -154,9 +156,9 @@ class Reads:
             answer(NotLeader(f"{self._me} is stopping"))
         elif self._core.is_leader():
             self._wait_for_round(answer, deadline)
+            self._kick()
         else:
-            self._ask_leader(answer, deadline)
-        self._kick()
+            self._wait_for_question(answer, deadline)
 
     async def wait_applied(self, index: int, deadline: float) -> None:
         """Return once `index` is applied here. Raises NoQuorum at `deadline` (monotonic seconds)."""
@@ -198,15 +200,15 @@ class Reads:
         self._refuse_own(refusal)
         for _, _, applied in self._unapplied:
             _set(applied, refusal)
-        for _, read in self._asked.values():
-            read.settle(refusal)
+        for reads in (self._unasked, *(reads for _, reads in self._asked.values())):
+            _settle(reads, refusal)
 
     def refuse_asked(self, peer: str | None, reason: str) -> None:
         """Refuse the reads for which `peer` was asked."""
-        for number, (asked, read) in list(self._asked.items()):
+        for number, (asked, reads) in list(self._asked.items()):
             if asked == peer:
                 del self._asked[number]
-                read.settle(NotLeader(reason))
+                _settle(reads, NotLeader(reason))
 
     def _read(self, answer: Answer, deadline: float, late: str) -> Read:
         """A read that is refused at its deadline."""
@@ -222,8 +224,7 @@ class Reads:
     def _refuse_own(self, refusal: Unavailable) -> None:
         reads = (self._round.reads if self._round else []) + self._waiting
         self._round, self._waiting = None, []
-        for read in reads:
-            read.settle(refusal)
+        _settle(reads, refusal)
 
     def _open_round(self) -> None:
         reads, self._waiting = self._waiting, []
@@ -240,8 +241,7 @@ class Reads:
     def _close_if_confirmed(self, current: Round) -> None:
         if 2 * (len(current.confirmed) + 1) > len(self._peers) + 1:
             self._round = None
-            for read in current.reads:
-                read.settle(current.index)
+            _settle(current.reads, current.index)
 
     def _on_answer(self, peer: str, message: Message) -> None:
         current = self._round
@@ -272,20 +272,36 @@ class Reads:
         if message["t"] == self._core.raftCurrentTerm and not self._journal.rejoining:  # it may have forgotten a term
             self._raw(peer, {"type": "ri_ok", "id": message["id"], "t": message["t"]})
 
-    def _ask_leader(self, answer: Answer, deadline: float) -> None:
-        leader, number = self._leader(), next(self._ids)
-        if leader is None or not self._raw(leader, {"type": "index_query", "id": number}):
+    def _wait_for_question(self, answer: Answer, deadline: float) -> None:
+        leader = self._leader()
+        if leader is None:
             answer(NotLeader(f"{self._me} knows no leader it can reach"))
             return
+        if not self._unasked:
+            self._clock.call_later(0, self._ask_leader)
         late = f"the leader, {leader}, did not confirm a read index in time"
-        self._asked[number] = (leader, self._read(answer, deadline, late))
+        self._unasked.append(self._read(answer, deadline, late))
+
+    def _ask_leader(self) -> None:
+        """Send one question for all reads that have arrived since the last one."""
+        reads, self._unasked = self._unasked, []
+        leader, number = self._leader(), next(self._ids)
+        if not self._closed and leader is not None and self._raw(leader, {"type": "index_query", "id": number}):
+            self._asked[number] = (leader, reads)
+        else:
+            _settle(reads, NotLeader(f"{self._me} knows no leader it can reach"))
 
     def _on_index_answer(self, peer: str, message: Message) -> None:
-        asked, read = self._asked.get(message["id"], ("", None))
-        if read is not None and asked == peer:
+        asked, reads = self._asked.get(message["id"], ("", []))
+        if asked == peer:
             del self._asked[message["id"]]
             index = message["index"]
-            read.settle(NotLeader(f"{peer} could not confirm that it leads") if index is None else index)
+            _settle(reads, NotLeader(f"{peer} could not confirm that it leads") if index is None else index)
+
+
+def _settle(reads: list[Read], outcome: int | Unavailable) -> None:
+    for read in reads:
+        read.settle(outcome)
 
 
 def _set(future: asyncio.Future[Any], outcome: object) -> None:

@@ -42,6 +42,26 @@ def test_a_read_on_a_follower_sees_everything_the_leader_acknowledged(
         assert reader.state()[-1] == b"w%d" % number
 
 
+def test_reads_that_reach_a_follower_together_share_a_question_and_later_ones_do_not(group, leader, follower):
+    """The leader may have answered a question before a later read arrived."""
+    questions, reads = [], follower.raft.reads
+    on_query = leader.raft._handlers["index_query"]
+    leader.raft._handlers["index_query"] = lambda *query: questions.append(query)
+    waiting = []
+    for _ in range(2):
+        waiting += [group.loop.create_task(reads.catch_up(soon(follower))) for _ in range(5)]
+        group.run(0.05)
+    first, second = questions
+    on_query(*first)
+    leader.raft.kick()
+    group.run(0.05)
+    assert [read.done() for read in waiting] == [True] * 5 + [False] * 5
+    on_query(*second)
+    leader.raft.kick()
+    group.run(0.05)
+    assert all(read.result() == leader.raft.commit_index for read in waiting)
+
+
 def test_an_isolated_leader_answers_no_reads(group: Cluster, leader: OurHost) -> None:
     """It still believes that it leads, but another leader may have acknowledged writes meanwhile."""
     group.isolate(leader)
