@@ -54,7 +54,9 @@ class Server(ABC):
         """Listen, always on the same port."""
         app = web.Application()
         app.router.add_post(self.path, self._serve)
-        await self._running.enter_async_context(listening(app, self._host, self._port, farewell=FAREWELL_SECONDS))
+        await self._running.enter_async_context(
+            listening(app, self._host, self._port, shutdown_seconds=FAREWELL_SECONDS)
+        )
 
     async def _serve(self, request: web.Request) -> web.Response:
         try:

@@ -14,7 +14,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.rate import charge_caller
-from cluster.http.request import LIMITS, NODE, hand_over
+from cluster.http.request import LIMITS, NODE, stream_body
 from cluster.security.bearer_tokens import ANONYMOUS, ROLES, Caller, Unknown, identify
 from cluster.security.webhook_seals import Seal
 from swoosh.inputs import is_printable
@@ -143,7 +143,7 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
             seal.take(piece)
         take(piece)
 
-    await hand_over(request, check_and_take, node.clock, request.app[LIMITS].body)
+    await stream_body(request, check_and_take, node.clock, request.app[LIMITS].body)
     if any(seal.holds() for seal in seals):
         return  # without a limit: forges do not send an event again
     charge_caller(request, "")

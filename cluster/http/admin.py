@@ -95,15 +95,15 @@ class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 async def post_snapshot(request: web.Request) -> web.Response:
     """Take a snapshot on this node: now, or once the minimum interval since the last one has passed."""
     node = request.app[NODE]
-    await ordered(request, "snapshot")
+    await read_order(request, "snapshot")
     node.snapshots.order()
-    return done(node)
+    return order_done(node)
 
 
 @routes.post("/admin/backup")
 async def post_backup(request: web.Request) -> web.StreamResponse:
     """Send this node's newest snapshot and its history as an archive (cluster/storage/backup.py)."""
-    order = await ordered(request, "backup")
+    order = await read_order(request, "backup")
     look_back = request.app[NODE].look_back
     history = None if look_back is None else look_back.history
     with ExitStack() as stack:
@@ -117,7 +117,7 @@ async def post_backup(request: web.Request) -> web.StreamResponse:
 
 
 async def _send_backup(request: web.Request, ordered_at: str, history: History | None) -> web.StreamResponse:
-    """The snapshot is kept meanwhile, as if a peer were reading it. The history is listed first, so that it ends with
+    """Send the archive. The snapshot is not deleted meanwhile. The history is listed first, so that it ends with
     this snapshot or an earlier one."""
     node = request.app[NODE]
     earlier = () if history is None else await list_files(history.directory, history.names())
@@ -167,7 +167,7 @@ async def get_snapshots(request: web.Request) -> web.Response:
 async def post_transfer(request: web.Request) -> web.Response:
     """Move leadership to the member `to`, or to the most up-to-date member. Only the leader can do this."""
     node = request.app[NODE]
-    order = await ordered(request, "transfer-leadership")
+    order = await read_order(request, "transfer-leadership")
     try:
         moved = await within(node.clock, request.app[LIMITS].answer, node.raft.transfer_leadership(order.to))
     except TimeoutError:
@@ -179,10 +179,10 @@ async def post_transfer(request: web.Request) -> web.Response:
     if not moved:
         reason = f"leadership did not move; role {node.raft.role.name.lower()}, leader {node.raft.leader}"
         return responses.refuse(Code.NO_LEADER, reason, admitted=False)
-    return done(node)
+    return order_done(node)
 
 
-async def ordered(request: web.Request, wanted: str) -> Order:
+async def read_order(request: web.Request, wanted: str) -> Order:
     """Read the order from a request. Raises Ended unless an admin signed it for this node."""
     document = canonical.parse(await read_body(request, limits.BODY_BYTES_MAX, responses.JSON))
     [order] = await checks.admit(request, partial(_verified, request.app[NODE], wanted), [document])
@@ -191,8 +191,8 @@ async def ordered(request: web.Request, wanted: str) -> Order:
     return order
 
 
-def done(node: Node) -> web.Response:
-    """An order was carried out."""
+def order_done(node: Node) -> web.Response:
+    """The response to an order that was carried out."""
     return responses.ok({"success": True, "node": node.config.node_id, "leader": node.raft.leader})
 
 

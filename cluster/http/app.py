@@ -35,7 +35,7 @@ from cluster.http import (
 )
 from cluster.http.board_metrics import board_gauges
 from cluster.http.listener import guarded_connection
-from cluster.http.rate import METERS, Brake, Buckets, Meters
+from cluster.http.rate import RATE_LIMITS, Buckets, RateLimits, RefusalDelay
 from cluster.http.read_throttle import ReadThrottle
 from cluster.http.request import (
     LIMITS,
@@ -66,7 +66,7 @@ def public_app(
     node: Node,
     metrics: Metrics,
     limits: Limits | None = None,
-    roll: members.Roll | None = None,
+    member_reports: members.MemberReports | None = None,
     traces: Traces | None = None,
 ) -> web.Application:
     """Build the public application. Every node serves all of it."""
@@ -74,15 +74,19 @@ def public_app(
     app = web.Application(middlewares=[_limit_time, middleware.check_and_handle, shared_answers.share])
     app[NODE], app[LIMITS], app[METRICS], app[TRACES] = node, limits, metrics, traces
     config, clock = node.config, node.clock
-    app[READ_THROTTLE], app[members.ROLL], app[middleware.UNCHECKED] = ReadThrottle(), roll or members.Roll(node), ()
-    app[METERS] = Meters(
+    app[READ_THROTTLE], app[members.MEMBER_REPORTS], app[middleware.UNCHECKED] = (
+        ReadThrottle(),
+        member_reports or members.MemberReports(node),
+        (),
+    )
+    app[RATE_LIMITS] = RateLimits(
         address=Buckets(config.file.http.rate_per_ip, clock),
         signer=Buckets(config.file.http.rate_per_signer, clock),
         project=Buckets(config.file.http.rate_per_project, clock),
         caller=Buckets(config.whoosh.rate_per_minute, clock, 60.0, "requests a minute on WHOOSH's routes"),
-        brake=Brake(clock),
+        refusal_delay=RefusalDelay(clock),
     )
-    app[members.BULLETIN] = members.Shared(node, partial(members.event, app))
+    app[members.MEMBERS_EVENT] = members.Cached(node, partial(members.event, app))
     app[state.ENCODED] = {}
     app[shared_answers.ANSWERS] = shared_answers.Answers()
     app[whoosh.webhooks.TURNS] = WeakValueDictionary()
@@ -90,7 +94,7 @@ def public_app(
     node.on_applied += [watchers.see, *(each.on_applied for each in (metrics, traces) if each), logs.transitions]
     board.follow(app, node)
     key_readers.follow(app, node)
-    node.on_leader.append(lambda: watchers.lead(node.raft.leader))
+    node.on_leader.append(lambda: watchers.on_leader(node.raft.leader))
     metrics.observe(lambda: health.gauges(node, watchers=watchers.count))
     app.on_shutdown.append(watchers.stop)
     app.on_response_prepare.append(middleware.on_response_prepare)

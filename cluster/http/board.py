@@ -97,7 +97,7 @@ def counts_of(board: Seen) -> dict[str, int]:
 
 
 def first_of_each_state(board: Seen, each: int) -> list[str]:
-    """At most ``each`` tasks of every state, those first that need somebody."""
+    """At most ``each`` tasks of every state, beginning with the states that need attention."""
     return [name for listed in LISTED_STATES for name in first_in_state(board.tasks, listed, each)]
 
 

@@ -14,16 +14,14 @@ its project is quarantined. Only admitted proposals are scanned, so strangers ca
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, TypeAlias, TypeVar
 
 from aiohttp import web
 
-from cluster.http.rate import METERS
-from cluster.http.request import NODE, Asked, asked
-from cluster.node.node import Node
+from cluster.http.rate import RATE_LIMITS
+from cluster.http.request import NODE, context_of
 from cluster.shhh.report import quarantining
-from cluster.shhh.scanner import Finding
 from swoosh import principal
 from swoosh.outcome import Code, Refused, Unavailable
 from swoosh.proposal import DEFAULT_PROJECT
@@ -32,13 +30,12 @@ T = TypeVar("T")
 Judge = Callable[[Any], T | Refused]
 """An admission check for one document."""
 Verdict: TypeAlias = T | Refused | Unavailable
-Soon: TypeAlias = Verdict[T] | Coroutine[Any, Any, Verdict[T]]
-"""Most verdicts are there at once. A coroutine gives one for which this node must first ask the others."""
 
-CHECKED_A_SLICE = 8
+CHECKED_PER_SLICE = 8
 """How many documents are checked before other requests get a turn: about a millisecond of work."""
 
 OF_REGISTRY = frozenset({Code.UNKNOWN_SIGNER, Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
+"""Refusals that depend on the registered identities, of which this node may have an old state."""
 PROVEN = frozenset({Code.NOT_AUTHORISED, Code.IDEM_KEY_RESERVED})
 """Refusals that are given only after the signature was verified."""
 
@@ -51,57 +48,40 @@ async def admit(request: web.Request, judge: Judge[T], documents: Sequence[Any])
     """
     verdicts: list[Verdict[T]] = []
     for position, document in enumerate(documents):
-        if position and position % CHECKED_A_SLICE == 0:
+        if position and position % CHECKED_PER_SLICE == 0:
             await request.app[NODE].clock.sleep(0)
-        verdict = document if isinstance(document, Refused) else check(request.app, asked(request), judge, document)
-        verdicts.append(await verdict if isinstance(verdict, Coroutine) else verdict)
+        verdicts.append(document if isinstance(document, Refused) else await check(request, judge, document))
     return verdicts
 
 
-def check(app: web.Application, asked: Asked, judge: Judge[T], document: Any) -> Soon[T]:
+async def check(request: web.Request, judge: Judge[T], document: Any) -> Verdict[T]:
     """Check one document.
 
     Raises:
         Malformed: as `judge` does.
     """
-    node, verdict = app[NODE], judge(document)
+    node, context, verdict = request.app[NODE], context_of(request), judge(document)
+    if isinstance(verdict, Refused) and verdict.code in OF_REGISTRY and not context.is_current:
+        missing = await node.reader.read("linearizable", context.due)
+        if missing is not None:
+            return missing
+        context.is_current, verdict = True, judge(document)
     if isinstance(verdict, Refused):
-        if verdict.code in OF_REGISTRY and not asked.is_current:
-            return _check_again(app, asked, judge, document)
         verdict = node.secret_check.unquoted(verdict)
     signer = _proven_signer(document, verdict)
     if signer:
         signed = document.get("proposals", [document])
         proposals = () if isinstance(verdict, Refused) else [each for each in signed if "transition" in each]
-        excess = app[METERS].charge(signer, len(signed), [each.get("project", DEFAULT_PROJECT) for each in proposals])
+        projects = [each.get("project", DEFAULT_PROJECT) for each in proposals]
+        excess = request.app[RATE_LIMITS].charge(signer, len(signed), projects)
         if excess is not None:
             return excess
-    if isinstance(verdict, Refused):
-        if signer and not asked.dry_run:
-            node.refusals.add(verdict, signer)
-        return verdict
-    grave = quarantining(node.secret_check.look(document))
-    return _quarantine(node, asked, document, grave, signer) if grave else verdict
-
-
-async def _check_again(app: web.Application, asked: Asked, judge: Judge[T], document: Any) -> Verdict[T]:
-    """Check a document once this node has applied what was committed."""
-    missing = await app[NODE].reader.read("linearizable", asked.due)
-    if missing is not None:
-        return missing
-    asked.is_current = True
-    verdict = check(app, asked, judge, document)
-    return await verdict if isinstance(verdict, Coroutine) else verdict
-
-
-async def _quarantine(
-    node: Node, asked: Asked, document: Any, grave: Sequence[Finding], signer: str
-) -> Refused | Unavailable:
-    """Refuse a document that contains something that may not enter the log."""
-    refused = await node.secret_check.refuse(document, grave, asked.due, dry_run=asked.dry_run)
-    if isinstance(refused, Refused) and signer and not asked.dry_run:
-        node.refusals.add(refused, signer)
-    return refused
+    result: Verdict[T] = verdict
+    if not isinstance(verdict, Refused) and (secrets := quarantining(node.secret_check.look(document))):
+        result = await node.secret_check.refuse(document, secrets, context.due, dry_run=context.dry_run)
+    if isinstance(result, Refused) and signer and not context.dry_run:
+        node.refusals.add(result, signer)
+    return result
 
 
 def _proven_signer(document: Any, verdict: object) -> str:

@@ -33,7 +33,7 @@ PHRASES = (
     "Transfer-Encoding can't be present with Content-Length",
     "Invalid character in chunk size",
 )
-"""How aiohttp begins to tell what is wrong. Some texts go on with a quotation."""
+"""The beginnings of aiohttp's error messages that are safe to repeat. Some messages go on to quote the request."""
 _log = structlog.get_logger(__name__)
 
 
@@ -85,14 +85,14 @@ def handlers(runner: web.AppRunner, **options: Any) -> Callable[[], Handler]:
 
 @asynccontextmanager
 async def listening(
-    app: web.Application, host: str | None, port: int, *, farewell: float = 60.0, **options: Any
+    app: web.Application, host: str | None, port: int, *, shutdown_seconds: float = 60.0, **options: Any
 ) -> AsyncIterator[int]:
-    """Serve an application on a port, which is yielded. At the end, requests have ``farewell`` seconds to finish.
+    """Serve an application on a port, which is yielded. At the end, requests have ``shutdown_seconds`` to finish.
 
     Raises:
         OSError: the address cannot be bound.
     """
-    runner = web.AppRunner(app, shutdown_timeout=farewell)
+    runner = web.AppRunner(app, shutdown_timeout=shutdown_seconds)
     await runner.setup()
     try:
         server = await open_port(handlers(runner, access_log=None, **options), host, port)

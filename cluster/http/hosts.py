@@ -1,7 +1,7 @@
 """Checks the `Host` header, on a node that has `http.hosts`.
 
 A web page can have its own name point to this machine (DNS rebinding). The browser then lets it read the node's
-answers, and sends the page's name as `Host`. An IP address cannot be used so, and is always admitted.
+answers, and sends the page's name as `Host`. An IP address cannot be rebound, so it is always accepted.
 """
 
 from __future__ import annotations

@@ -38,8 +38,8 @@ from swoosh.outcome import Code, not_admitted, unknown
 HEALTH = "/shim/health"
 BODY_SECONDS = 10.0
 IDLE_SECONDS = 30.0
-FAREWELL_SECONDS = 15.0
-"""How long requests may take to finish after a stop signal, so that no caller is left in doubt."""
+SHUTDOWN_SECONDS = 15.0
+"""How long requests may take to finish after a stop signal, so that callers learn their outcomes."""
 NAME = "swoosh-shim"
 _HOP_BY_HOP = frozenset(
     {
@@ -242,7 +242,7 @@ async def serve(
     proxy = Proxy(endpoints, policy, clock)
     stopped = stop_signal()
     try:
-        async with listening(proxy.app(), host or None, port, farewell=FAREWELL_SECONDS, auto_decompress=False):
+        async with listening(proxy.app(), host or None, port, shutdown_seconds=SHUTDOWN_SECONDS, auto_decompress=False):
             say(f"listening on {host}:{port}, before {', '.join(endpoints)}")
             await stopped
     finally:

@@ -33,7 +33,7 @@ NEVER_SECONDS = 1e9
 BODY_WAIT_SECONDS = 0.1
 """How long the fast path waits for a body that arrives after its head. Slower requests are passed on to aiohttp."""
 DRAIN_SECONDS = 0.02
-FAREWELL_SECONDS = 1.0
+SHUTDOWN_SECONDS = 1.0
 """How long responses may take to finish when the port closes. The node has stopped, so no request waits for it."""
 
 
@@ -43,7 +43,7 @@ class Listener:
     def __init__(self, app: web.Application, clock: Clock, limits: Limits) -> None:
         self._clock = clock
         self._limits = limits
-        self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=FAREWELL_SECONDS)
+        self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         self._server: asyncio.Server | None = None
         self._connections: set[GuardedConnection] = set()
         self._fast_path, self._admission = FastPath(app), RequestAdmission(clock)

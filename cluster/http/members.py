@@ -30,7 +30,7 @@ FRESH_SECONDS = 1.5
 ANSWER_SECONDS = 1.0
 LOG_SECONDS = 5.0
 
-NOTHING = b"\x80"
+EMPTY_MAP = b"\x80"
 """An empty map in msgpack."""
 
 T = TypeVar("T")
@@ -39,8 +39,8 @@ _log = structlog.get_logger(__name__)
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What a member says about itself. `certificate_until` is in seconds since 1970, and `told` what a plugin tells its
-    like on the other members."""
+    """What a member reports about itself. `certificate_until` is in seconds since 1970. `plugin_data` is what a plugin
+    sends to the same plugin on the other members."""
 
     role: str
     term: int
@@ -50,14 +50,14 @@ class Report(msgspec.Struct, frozen=True):
     certificate_until: int | None = None
     version: str = ""
     trouble: str | None = None
-    told: msgspec.Raw = msgspec.field(default=msgspec.Raw(NOTHING), name="calls")
+    plugin_data: msgspec.Raw = msgspec.field(default=msgspec.Raw(EMPTY_MAP), name="calls")
 
 
 REPORT = PeerCall[str, Report]("/peer/report", None, Decoder(Report))
 
 
-class Shared(Generic[T]):
-    """Something that many ask for. It is found anew at most once in `FRESH_SECONDS`, and for each leadership."""
+class Cached(Generic[T]):
+    """A value that many requests need. It is computed again after `FRESH_SECONDS`, or when the leader changes."""
 
     def __init__(self, node: Node, find: Callable[[], Coroutine[Any, Any, T]]) -> None:
         self._node, self._find = node, find
@@ -66,27 +66,27 @@ class Shared(Generic[T]):
         self._leader: str | None = None
 
     async def get(self) -> T:
-        """The newest one."""
+        """The cached value, computed first if it is too old."""
         now, leader = self._node.clock.monotonic(), self._node.raft.leader
         if self._found is None or now - self._found_at >= FRESH_SECONDS or leader != self._leader:
             self._found_at, self._leader, self._found = now, leader, asyncio.ensure_future(self._find())
         return await asyncio.shield(self._found)
 
 
-class Roll:
+class MemberReports:
     """The newest report of every member that answers.
 
     Args:
-        peers: None for a node that asks nobody.
+        peers: None if this node cannot ask other members, as in tests.
     """
 
     def __init__(self, node: Node, peers: Peers | None = None) -> None:
         self._node, self._peers = node, peers
-        self._reports = Shared(node, self._ask_all)
+        self._reports = Cached(node, self._ask_all)
         self.faults: dict[str, str] = {}
         """Why there is no report of a member."""
-        self.told: Callable[[], bytes] = lambda: NOTHING
-        """What this node's plugin tells."""
+        self.plugin_data: Callable[[], bytes] = lambda: EMPTY_MAP
+        """Returns the `plugin_data` of this node's report."""
 
     def own(self) -> Report:
         """This node's report."""
@@ -100,7 +100,7 @@ class Roll:
             certificate_until=None if node.certificate is None else node.certificate.expires_at,
             version=health.VERSION,
             trouble="; ".join(filter(None, (node.health.reason, *_troubles_outside(node)))) or None,
-            told=msgspec.Raw(self.told()),
+            plugin_data=msgspec.Raw(self.plugin_data()),
         )
 
     async def reports(self) -> dict[str, Report]:
@@ -115,17 +115,18 @@ class Roll:
         return [answer for found, _ in answers for answer in found]
 
     async def run(self) -> None:
-        """Log why members are away, until cancelled. Of two members only one dials, so the other would not know."""
-        told: dict[str, str] = {}
+        """Log why members are unreachable, until cancelled. Only one of two members opens their consensus link, so
+        the other would not see a reason without asking."""
+        logged: dict[str, str] = {}
         while True:
             await self._node.clock.sleep(LOG_SECONDS)
             if not all(peer.reachable for peer in self._node.raft.peers()):
                 await self.reports()
-            elif told:
+            elif logged:
                 self.faults = {}
-            for peer in sorted(peer for peer, reason in self.faults.items() if told.get(peer) != reason):
+            for peer in sorted(peer for peer, reason in self.faults.items() if logged.get(peer) != reason):
                 _log.warning("member away", peer=peer, reason=self.faults[peer])
-            told = dict(self.faults)
+            logged = dict(self.faults)
 
     async def _ask_all(self) -> dict[str, Report]:
         peers = [peer.id for peer in self._node.raft.peers()]
@@ -154,12 +155,12 @@ def _troubles_outside(node: Node) -> Iterator[str]:
         yield from (f"{name}: {trouble}" for name, trouble in health.troubles_of(node).items() if trouble)
 
 
-ROLL = web.AppKey("roll", Roll)
+MEMBER_REPORTS = web.AppKey("member_reports", MemberReports)
 
 
 async def report_here(request: web.Request, peer: str, question: str) -> Report:
     """This node's report, for another member."""
-    return request.app[ROLL].own()
+    return request.app[MEMBER_REPORTS].own()
 
 
 @routes.get("/members")
@@ -169,19 +170,19 @@ async def get_members(request: web.Request) -> web.Response:
     return responses.ok(await document(request.app))
 
 
-BULLETIN: web.AppKey[Shared[bytes]] = web.AppKey("bulletin")
+MEMBERS_EVENT: web.AppKey[Cached[bytes]] = web.AppKey("members_event")
 """The answer to `GET /members` as an event for all open pages."""
 
 
 async def event(app: web.Application) -> bytes:
-    """Make that event."""
+    """Encode the answer to `GET /members` as a server-sent event."""
     return b"event: members\ndata: %b\n\n" % msgspec.json.encode(await document(app))
 
 
 async def document(app: web.Application) -> dict[str, Any]:
     """The body of `GET /members`."""
-    node, roll = app[NODE], app[ROLL]
-    reports = await roll.reports()
+    node, member_reports = app[NODE], app[MEMBER_REPORTS]
+    reports = await member_reports.reports()
     quorum = health.quorum_of(node)
     status = health.status_of(node, quorum)
     return {
@@ -195,7 +196,7 @@ async def document(app: web.Application) -> dict[str, Any]:
         "insecure": node.insecure,
         "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS].traffic)},
         **node.checkpoints.document(),
-        "members": rows(node, reports, roll.faults),
+        "members": rows(node, reports, member_reports.faults),
     }
 
 
@@ -227,7 +228,7 @@ def rows(node: Node, reports: Mapping[str, Report], faults: Mapping[str, str]) -
     for member in sorted({*seen, *reports}):
         report = reports.get(member)
         known = msgspec.structs.asdict(report or Report("unknown", 0, 0, 0))
-        del known["told"]
+        del known["plugin_data"]
         found.append(
             {
                 "id": member,
@@ -248,7 +249,8 @@ def trouble(report: Report) -> str | None:
 
 
 def agreement(reports: Mapping[str, Report]) -> dict[str, bool]:
-    """Whether each member has the state that most members at the same index have. Those alone at theirs are missing."""
+    """Whether each member has the state that most members at the same index have. A member that is alone at its index
+    is left out."""
     verified = {member: report for member, report in reports.items() if report.cluster_hash}
     held: defaultdict[int, Counter[str | None]] = defaultdict(Counter)
     for report in verified.values():

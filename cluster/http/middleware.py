@@ -14,8 +14,8 @@ from aiohttp import web
 
 from cluster.http import access, health, hosts, key_readers, page, parameters, responses, transition, views
 from cluster.http.fatal_errors import stop_if_fatal
-from cluster.http.rate import charge, client_address, hold_back
-from cluster.http.request import METRICS, NODE, PASSED_ON, Handler, asked, head_of
+from cluster.http.rate import charge, client_address, delay_refusals
+from cluster.http.request import METRICS, NODE, PASSED_ON, Handler, context_of, head_of
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.security.bearer_tokens import token_in
@@ -52,10 +52,10 @@ async def check_and_handle(request: web.Request, handler: Handler) -> web.Stream
         if isinstance(ended.answer, web.Response):
             response = ended.answer
         else:
-            await hold_back(request, [ended.answer])
+            await delay_refusals(request, [ended.answer])
             response = transition.respond(request, ended.answer)
     except Malformed as error:
-        response = transition.respond(request, Refused(error.code, (error.reason,), asked(request).project))
+        response = transition.respond(request, Refused(error.code, (error.reason,), context_of(request).project))
     except responses.RoutingError as error:
         response = responses.routing(error, _path(request))
     except Exception as error:
@@ -86,7 +86,7 @@ def _check_host(request: web.Request) -> None:
     """Refuse a request for a host name that is not in `http.hosts`, unless it has a token or is signed."""
     host = request.headers.get("Host")
     if hosts.is_foreign(host, request.app[NODE].config.hosts) and not has_token(request):
-        asked(request).is_foreign = True
+        context_of(request).is_foreign = True
         if request.method != "POST" or request.path not in SIGNED:
             key_readers.explain(request)
             raise access.Denied(Code.NOT_AUTHORISED, hosts.why_refused(host or ""), do=hosts.ADVICE)
@@ -160,7 +160,7 @@ def add_own_headers(request: web.Request, response: web.StreamResponse) -> None:
 def _state_hash(request: web.Request) -> str:
     """The hash of the project that a request is about; empty if there is none, or the caller may not know it."""
     try:
-        project = head_of(request.app[NODE], asked(request).project or DEFAULT_PROJECT)
+        project = head_of(request.app[NODE], context_of(request).project or DEFAULT_PROJECT)
     except Corrupt as error:
         exits.fatal(ExitCode.DAMAGED, str(error), path=_path(request))
-    return "" if project is None or asked(request).is_foreign else project.state_hash
+    return "" if project is None or context_of(request).is_foreign else project.state_hash

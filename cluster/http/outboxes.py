@@ -9,7 +9,7 @@ from __future__ import annotations
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.admin import done, ordered
+from cluster.http.admin import order_done, read_order
 from cluster.http.health import leads
 from cluster.http.request import NODE, is_number
 from cluster.node.node import Node
@@ -38,17 +38,17 @@ async def get_outboxes(request: web.Request) -> web.Response:
 @routes.post("/admin/outbox-retry")
 async def post_retry(request: web.Request) -> web.Response:
     """Retry everything in an outbox now."""
-    order = await ordered(request, "outbox-retry")
+    order = await read_order(request, "outbox-retry")
     outbox = _outbox(request, order.to or "")
     request.app[NODE].outbound_rules.forget(outbox.name)
     outbox.retry()
-    return done(request.app[NODE])
+    return order_done(request.app[NODE])
 
 
 @routes.post("/admin/outbox-pass-over")
 async def post_pass_over(request: web.Request) -> web.Response:
     """Skip a record that the sink refuses, and continue with the next."""
-    order = await ordered(request, "outbox-pass-over")
+    order = await read_order(request, "outbox-pass-over")
     name, _, place = (order.to or "").partition("/")
     project, _, seq = place.rpartition("/")
     if not is_number(seq):
@@ -59,7 +59,7 @@ async def post_pass_over(request: web.Request) -> web.Response:
         return responses.refuse(refusal.code, refusal.reason, admitted=refusal.admitted, help=do)
     if refusal is not None:
         return responses.refuse(Code.NOT_FOUND, refusal)
-    return done(request.app[NODE])
+    return order_done(request.app[NODE])
 
 
 def _outbox(request: web.Request, name: str) -> Outbox:

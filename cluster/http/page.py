@@ -1,4 +1,4 @@
-"""The page for browsers, `GET /` and its files, and the docs for programs that read: `/llms.txt` lists them.
+"""The page for browsers, `GET /` and its files, and the manual as text for agents: `/llms.txt` lists its pages.
 
 The page shows what the other routes answer and changes nothing. The files in static/ are served as they are.
 """
@@ -34,7 +34,7 @@ PATHS = frozenset({"/", *FILES, *DOCS})
 
 @routes.get("/")
 async def get_index(request: web.Request) -> web.Response:
-    """The page for browsers. Programs, which do not ask for HTML, learn that there is nothing for them."""
+    """The page for browsers. A client that does not accept HTML gets a 404."""
     if MEDIA["html"] not in request.headers.get("Accept", ""):
         return responses.refuse(Code.NOT_FOUND, "nothing is served at /")
     return responses.file(INDEX, MEDIA["html"], HEADERS | {"Vary": "Accept"})

@@ -1,9 +1,9 @@
 """Unknown query parameters: a misspelled `project` would answer for `default`.
 
-SWOOSH's own routes refuse a parameter that no route has. Probes and WHOOSH's routes are called by other systems, which
-may add parameters of their own, so these are only named in the header `Warning`. The same goes for parameters that
-another route has, and for routes without any. Names that begin with an underscore just keep caches from answering. But
-nothing is done in earnest that was asked for as a dry run.
+SWOOSH's own routes refuse a parameter that no route has. Other unknown parameters are ignored and named in the header
+`Warning`: those that another route has, those of routes without parameters, and those of probes and WHOOSH's routes,
+whose callers may add their own. Names that begin with an underscore are ignored silently, since clients add them to
+bypass caches. A POST with `dry_run` to a route without dry runs is always refused, so it is not carried out by mistake.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import access
-from cluster.http.request import asked
+from cluster.http.request import context_of
 from swoosh.errors import Malformed
 
 OPENAPI = files("cluster.http").joinpath("openapi.json")
@@ -43,12 +43,12 @@ def check(request: web.Request, *, lenient: bool) -> None:
     everywhere = {name for names in _parameters().values() for name in names}
     if known and unknown not in everywhere and not lenient and not access.is_of_whoosh(request.path):
         raise Malformed(reason)
-    asked(request).warning = reason
+    context_of(request).warning = reason
 
 
 def add_warning(request: web.Request, response: web.StreamResponse) -> None:
     """Name an ignored parameter in the answer (RFC 7234 §5.5)."""
-    if warning := asked(request).warning:
+    if warning := context_of(request).warning:
         response.headers["Warning"] = f"299 - {json.dumps(warning)}"
 
 

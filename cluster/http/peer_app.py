@@ -1,4 +1,4 @@
-"""The port for members: who answers each question that they ask each other (cluster/network/peer_calls.py).
+"""The peer port: the handlers of the calls that members make to each other (cluster/network/peer_calls.py).
 
 Membership, form and size are checked here, for all of them. A handler gets the request, the member that asks, and its
 question.
@@ -51,7 +51,7 @@ async def submit(request: web.Request, peer: str, groups: list[Group]) -> list[l
 
 
 async def votes(request: web.Request, peer: str, ballot: Ballot) -> Polled:
-    """Take a vote that another member received, if there is one, and tell the votes that this node has as leader."""
+    """Add the vote that another member received, if any, and return the votes that this leader has collected."""
     node, (project, vote, left_ms) = request.app[NODE], ballot
     return await node.submitter.poll_as_leader(project, vote, node.clock.monotonic() + left_ms / 1000)
 
@@ -89,10 +89,10 @@ CALLS: tuple[tuple[PeerCall[Any, Any], Handler], ...] = (
 )
 
 
-def peer_app(node: Node, roll: members.Roll | None = None) -> web.Application:
+def peer_app(node: Node, member_reports: members.MemberReports | None = None) -> web.Application:
     """The application that answers other members, served on the peer port only."""
     app = web.Application()
-    app[NODE], app[LIMITS], app[members.ROLL] = node, Limits(), roll or members.Roll(node)
+    app[NODE], app[LIMITS], app[members.MEMBER_REPORTS] = node, Limits(), member_reports or members.MemberReports(node)
     app.on_response_prepare.append(_close_when_stopping)
     for call, handler in (*CALLS, *(each for plugin in node.plugins for each in plugin.peer_calls)):
         app.router.add_route("POST" if call.question else "GET", call.path, partial(_answer, call, handler))

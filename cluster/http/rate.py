@@ -32,7 +32,7 @@ Network = IPv4Network | IPv6Network
 KEYS_MAX = 16_384
 ROUNDING_SECONDS = 1e-9
 OVERLOAD_PAUSE_SECONDS = 1.0
-REFUSALS_A_SECOND = 50
+REFUSALS_PER_SECOND = 50
 
 
 class Buckets:
@@ -43,7 +43,7 @@ class Buckets:
     """
 
     def __init__(self, rate: int, clock: Clock, period: float = 1.0, share: str = "proposals a second") -> None:
-        """`period` in seconds; `share` says in words what a caller may send in it."""
+        """`period` in seconds; `share` is the unit of the rate in a refusal's text."""
         self.rate = rate
         self._share = share
         self._period = period
@@ -86,9 +86,9 @@ class Buckets:
             self._full_at[key] -= count * self._period / self.rate
 
 
-class Brake:
-    """Holds back refusals for overload and rate. A flood repeats each request as soon as it is refused, and reading
-    that costs as much time as others lose. So it must wait for the refusal, whether it heeds `Retry-After` or not."""
+class RefusalDelay:
+    """Delays refusals for overload and rate. A flooding client repeats each request as soon as it is refused, and
+    reading those repeats takes time from other callers. The delay slows it down even if it ignores `Retry-After`."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -96,9 +96,9 @@ class Brake:
         """When the newest refusal for rate is sent, or would have been."""
 
     def pause(self, answers: Sequence[Answer], due: float) -> float:
-        """Seconds until these answers to one request may be sent; never beyond ``due``, and 0 unless all say "later".
+        """Seconds to delay the answers to one request, at most until ``due``; 0 unless all refuse for load or rate.
 
-        Refusals for rate go at once, until there are more than `REFUSALS_A_SECOND`.
+        Refusals for rate go at once, until there are more than `REFUSALS_PER_SECOND`.
         """
         codes = {answer.code if isinstance(answer, Unavailable) else None for answer in answers}
         if not codes or not codes <= {Code.OVERLOADED, Code.RATE_LIMITED}:
@@ -106,20 +106,20 @@ class Brake:
         now = self._clock.monotonic()
         at = now + OVERLOAD_PAUSE_SECONDS
         if Code.OVERLOADED not in codes:
-            at = max(self._free_at, now - 1.0) + len(answers) / REFUSALS_A_SECOND
+            at = max(self._free_at, now - 1.0) + len(answers) / REFUSALS_PER_SECOND
             self._free_at = max(self._free_at, min(at, due))
         return max(0.0, min(at, due) - now)
 
 
 @dataclass(frozen=True, slots=True)
-class Meters:
-    """The buckets of one listener, and its brake."""
+class RateLimits:
+    """All rate limits of one listener."""
 
     address: Buckets
     signer: Buckets
     project: Buckets
     caller: Buckets
-    brake: Brake
+    refusal_delay: RefusalDelay
 
     def charge(self, signer: str, count: int, projects: Sequence[str]) -> Unavailable | None:
         """Charge a signer for `count` proposals, and each of `projects` for one. If any has too few tokens, charge none
@@ -135,7 +135,7 @@ class Meters:
         return None
 
 
-METERS = web.AppKey("meters", Meters)
+RATE_LIMITS = web.AppKey("rate_limits", RateLimits)
 
 
 def charge(request: web.Request, count: int) -> None:
@@ -144,7 +144,7 @@ def charge(request: web.Request, count: int) -> None:
     Raises:
         Ended: it sent too many.
     """
-    _pay(request.app[METERS].address, network(client_address(request)), count)
+    _pay(request.app[RATE_LIMITS].address, network(client_address(request)), count)
 
 
 def charge_caller(request: web.Request, name: str) -> None:
@@ -155,12 +155,12 @@ def charge_caller(request: web.Request, name: str) -> None:
         Ended: too many requests came from there.
     """
     address = network(client_address(request))
-    _pay(request.app[METERS].caller, f"caller {name} at {address}" if name else address, 1)
+    _pay(request.app[RATE_LIMITS].caller, f"caller {name} at {address}" if name else address, 1)
 
 
-async def hold_back(request: web.Request, answers: Sequence[Answer]) -> None:
-    """Wait until the answers to a request may be sent."""
-    if seconds := request.app[METERS].brake.pause(answers, deadline(request)):
+async def delay_refusals(request: web.Request, answers: Sequence[Answer]) -> None:
+    """Wait before answering if all answers refuse for overload or rate; see `RefusalDelay`."""
+    if seconds := request.app[RATE_LIMITS].refusal_delay.pause(answers, deadline(request)):
         await request.app[NODE].clock.sleep(seconds)
 
 

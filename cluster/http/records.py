@@ -14,7 +14,7 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.http import responses
-from cluster.http.members import ROLL
+from cluster.http.members import MEMBER_REPORTS
 from cluster.http.request import NODE, consistent, flag, number, project_of, provenance
 from cluster.network.peer_calls import PeerCall
 from swoosh import hashing, limits, principal
@@ -98,7 +98,7 @@ async def get_rejections(request: web.Request) -> web.Response:
     limit = max(1, number(request, "limit", PAGE, PAGE_MAX))
     found = await _rejections(request, limit)
     if flag(request, "everywhere"):
-        others = await request.app[ROLL].others(REJECTIONS, request.rel_url.raw_query_string)
+        others = await request.app[MEMBER_REPORTS].others(REJECTIONS, request.rel_url.raw_query_string)
         every = [*found, *chain.from_iterable(others)]
         found = sorted(every, key=lambda each: _refusal.decode(each).at, reverse=True)[:limit]
     if _wants_lines(request):

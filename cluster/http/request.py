@@ -70,8 +70,8 @@ PASSED_ON = web.RequestKey("passed_on", bool)
 
 
 @dataclass(slots=True)
-class Asked:
-    """What a request asks for. It is read once.
+class RequestContext:
+    """What the checks and the handler of one request have found out about it.
 
     Attributes:
         due: when the answer is due, on the node's monotonic clock. All steps of a request share it.
@@ -94,19 +94,19 @@ class Asked:
     warning: str = ""
 
 
-ASKED = web.RequestKey("asked", Asked)
+CONTEXT = web.RequestKey("context", RequestContext)
 
 
-def asked(request: web.Request) -> Asked:
-    """What a request asks for. `Prefer: wait=SECONDS` can shorten the time for the answer, which begins now."""
+def context_of(request: web.Request) -> RequestContext:
+    """The context of a request. The first call sets its deadline, which `Prefer: wait=SECONDS` can shorten."""
     try:
-        return request[ASKED]
+        return request[CONTEXT]
     except KeyError:
         app = request.app
     preferences, wait = _preferences(",".join(request.headers.getall("Prefer", ())))
     if request.method == "POST":
         wait = max(wait, WAIT_SECONDS_MIN)
-    found = request[ASKED] = Asked(app[NODE].clock.monotonic() + min(wait, app[LIMITS].answer), preferences)
+    found = request[CONTEXT] = RequestContext(app[NODE].clock.monotonic() + min(wait, app[LIMITS].answer), preferences)
     return found
 
 
@@ -121,7 +121,7 @@ def _preferences(header: str) -> tuple[Mapping[str, str], float]:
 
 def deadline(request: web.Request) -> float:
     """When the answer is due, on the node's monotonic clock."""
-    return asked(request).due
+    return context_of(request).due
 
 
 async def read_body(request: web.Request, largest: int, *media: str) -> bytes:
@@ -173,12 +173,12 @@ async def whole_body(request: web.Request, largest: int, clock: Clock, seconds: 
         if len(body) > largest:
             raise Malformed(f"the body has more than {largest} bytes", Code.TOO_LARGE)
 
-    await hand_over(request, keep, clock, seconds)
+    await stream_body(request, keep, clock, seconds)
     request[BODY] = bytes(body)
     return request[BODY]
 
 
-async def hand_over(request: web.Request, take: Callable[[bytes], None], clock: Clock, seconds: float) -> None:
+async def stream_body(request: web.Request, take: Callable[[bytes], None], clock: Clock, seconds: float) -> None:
     """Call `take` with each piece of the body, in `seconds`. Nothing is kept, so the body may have any length.
 
     Raises:
@@ -204,7 +204,7 @@ async def _read(request: web.Request, take: Callable[[bytes], None]) -> None:
 def about(request: web.Request, project_id: object) -> None:
     """Note which project a body names, if it names one."""
     try:
-        asked(request).project = proposal.project_id(str(project_id))
+        context_of(request).project = proposal.project_id(str(project_id))
     except Malformed:
         return
 
@@ -219,7 +219,7 @@ def project_of(request: web.Request) -> str:
         Malformed: not a project id.
     """
     name = proposal.project_id(request.query.get("project", proposal.DEFAULT_PROJECT))
-    asked(request).project = name
+    context_of(request).project = name
     return name
 
 
@@ -269,7 +269,7 @@ async def consistent(request: web.Request) -> None:
         Malformed: a value is not valid.
     """
     node = request.app[NODE]
-    consistency = asked(request).consistency = request.query.get("consistency", LINEARIZABLE)
+    consistency = context_of(request).consistency = request.query.get("consistency", LINEARIZABLE)
     if consistency not in (LINEARIZABLE, "local"):
         raise Malformed(f"consistency: expected linearizable or local, got {consistency[:40]!r}")
     least = number(request, "min_index", 0)
@@ -309,7 +309,7 @@ def head_of(node: Node, project_id: str) -> state.Project | None:
 
 def provenance(request: web.Request) -> dict[str, Any]:
     """The node that answers a read, the leader, and the entry that the answer reflects."""
-    return as_of(request.app[NODE], asked(request).consistency)
+    return as_of(request.app[NODE], context_of(request).consistency)
 
 
 def as_of(node: Node, consistency: str) -> dict[str, Any]:

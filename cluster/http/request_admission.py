@@ -1,8 +1,11 @@
-"""Lets requests in by turns, so that a flood waits for admission while others are served.
+"""Admits requests in time slices, so that a flood from one caller delays neither other callers nor consensus.
 
-A request takes some tenths of a millisecond of the node's time before it waits for anything. Hundreds that come at once
-would keep the node from all else for so long: from other callers, and from consensus. So requests are read for a few
-milliseconds at a time. The rest waits for the next turn, and then enters by rank (proposals/ranks.py).
+A request takes some tenths of a millisecond of processor time before it first waits. Hundreds that arrive together
+would block the event loop for a long time. So requests are started for a few milliseconds in each iteration of the
+loop. The rest is queued, and started in an order that is fair between callers (cluster/proposals/ranks.py).
+
+This decides only when a request starts. Whether a proposal may enter the log is decided by
+cluster/proposals/admission.py.
 """
 
 from __future__ import annotations
@@ -16,12 +19,13 @@ from cluster.proposals.ranks import Ranks
 from cluster.runtime.clock import Clock
 from swoosh import limits
 
-TURN_SECONDS = 0.003
+SLICE_SECONDS = 0.003
 _SIGNER = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' % limits.SIGNER_CHARS_MAX)
 
 
 def claimed_caller(request: bytes, address: str) -> str:
-    """Whose an unread request says it is. Only how long it waits may rest on that."""
+    """The signer that an unparsed request names, or else its address. The name is not verified, so it may only decide
+    how long the request waits."""
     signer = _SIGNER.search(request)
     return address if signer is None else signer[1].decode()
 
@@ -34,33 +38,33 @@ class RequestAdmission:
         self._waiting: list[tuple[int, int, str, Callable[[], None]]] = []
         """A heap, by rank and then by arrival."""
         self._ranks, self._numbers = Ranks(), count()
-        self._turn_ends: float | None = None
-        """None while no turn is on."""
+        self._slice_ends: float | None = None
+        """When the current time slice ends; None if there is none."""
 
-    def enter(self, address: str, request: bytes, read: Callable[[], None]) -> None:
-        """Have a request read, now or in a later turn."""
-        if self._turn_ends is None:
-            self._begin_turn()
-        elif self._waiting or self._clock.monotonic() >= self._turn_ends:
+    def enter(self, address: str, request: bytes, start: Callable[[], None]) -> None:
+        """Call ``start`` now, or in a later time slice if this one is used up."""
+        if self._slice_ends is None:
+            self._begin_slice()
+        elif self._waiting or self._clock.monotonic() >= self._slice_ends:
             caller = claimed_caller(request, address)
-            heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, read))
+            heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, start))
             return
-        read()
+        start()
 
-    def _begin_turn(self) -> float:
-        self._clock.call_later(0, self._next)  # once all that has come meanwhile was handled
-        self._turn_ends = self._clock.monotonic() + TURN_SECONDS
-        return self._turn_ends
+    def _begin_slice(self) -> float:
+        self._clock.call_later(0, self._next)  # in the next iteration of the loop
+        self._slice_ends = self._clock.monotonic() + SLICE_SECONDS
+        return self._slice_ends
 
     def _next(self) -> None:
         if not self._waiting:
-            self._turn_ends = None
+            self._slice_ends = None
             return
-        ends = self._begin_turn()
+        ends = self._begin_slice()
         while self._waiting:
-            rank, _, caller, read = heapq.heappop(self._waiting)
+            rank, _, caller, start = heapq.heappop(self._waiting)
             self._ranks.serve(rank)
             self._ranks.leave(caller)
-            read()
+            start()
             if self._clock.monotonic() >= ends:
                 break

@@ -191,7 +191,7 @@ def accepted_later(answer: Accepted) -> web.Response:
     return _json(HTTPStatus.ACCEPTED, _accepted(answer), headers(answer) | further)
 
 
-def adapted(answer: Answer, says: Mapping[str, Any], *, created: bool) -> web.Response:
+def for_whoosh(answer: Answer, says: Mapping[str, Any], *, created: bool) -> web.Response:
     """The response on a route of WHOOSH, whose callers expect 201, 404 and 409. `says` holds the fields that they read.
 
     If something cannot be created because it exists, the status is 409.
@@ -223,8 +223,8 @@ def ignored(reason: str) -> web.Response:
     return ok({"success": True, "ignored": True, "reason": reason})
 
 
-def kept(reason: str) -> web.Response:
-    """An event was taken, but is not decided yet."""
+def queued(reason: str) -> web.Response:
+    """An event was accepted and waits to be processed."""
     return _json(HTTPStatus.ACCEPTED, {"success": True, "ignored": False, "reason": reason})
 
 
@@ -254,15 +254,15 @@ CODE = web.ResponseKey("code", str)
 """Where a response holds the code of its refusal, for the metrics."""
 
 
-HELD = web.ResponseKey("held", bool)
-"""Set if a 404 is about a part of something that SWOOSH holds. WHOOSH must not answer in its place: it would decide
-about what SWOOSH decides."""
+IS_OURS = web.ResponseKey("is_ours", bool)
+"""Set if a 404 is about a part of something that SWOOSH holds, such as a role of its council. Such a request must not
+be passed on to WHOOSH, or both systems would decide about the same thing."""
 
 
-def lacks(reason: str, **extra: Any) -> web.Response:
+def missing_part(reason: str, **extra: Any) -> web.Response:
     """A 404 about a part of something that SWOOSH holds."""
     response = refuse(Code.NOT_FOUND, reason, **extra)
-    response[HELD] = True
+    response[IS_OURS] = True
     return response
 
 
@@ -334,8 +334,8 @@ def probe(holds: bool, reason: str) -> web.Response:
     )
 
 
-def taken() -> web.Response:
-    """Something was taken, and there is nothing to say about it."""
+def no_content() -> web.Response:
+    """The request was accepted, and the response has no body."""
     return web.Response(status=HTTPStatus.NO_CONTENT)
 
 
@@ -386,7 +386,7 @@ def can_repeat(response: web.StreamResponse, size: int) -> TypeGuard[web.Respons
     return response.status == HTTPStatus.OK and isinstance(body, bytes) and len(body) <= size
 
 
-def again(response: web.Response) -> web.Response:
+def copy(response: web.Response) -> web.Response:
     """The same response for another reader."""
     return web.Response(status=response.status, body=response.body, headers=response.headers)
 

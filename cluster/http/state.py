@@ -19,8 +19,8 @@ from cluster.http.request import (
     LINEARIZABLE,
     NODE,
     as_of,
-    asked,
     consistent,
+    context_of,
     existing,
     number,
     project_of,
@@ -71,12 +71,12 @@ async def get_state(request: web.Request) -> web.Response:
     said = headers(project)
     if (tags := request.headers.get("If-None-Match")) and _matches(tags, project.state_hash):
         return responses.not_modified(said["ETag"])
-    head = _head(node, project, index, asked(request).consistency)
+    head = _head(node, project, index, context_of(request).consistency)
     return responses.record(_body(request.app, head, project, names), said)
 
 
 def headers(project: state.Project) -> dict[str, str]:
-    """What the headers say about a project's state."""
+    """The response headers that name a project's state."""
     return {"ETag": f'W/"{project.state_hash}"', responses.STATE_HASH: project.state_hash}
 
 

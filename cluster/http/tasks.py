@@ -1,4 +1,4 @@
-"""`GET /tasks`: the tasks of one project, those first that need somebody.
+"""`GET /tasks`: the tasks of one project, beginning with those that need attention.
 
 A project has a board, or a plan that its council has locked. Either may have thousands of tasks. The node keeps an
 index of a board's tasks. Those of a plan are counted in slices, and other requests are served in between.

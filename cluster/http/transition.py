@@ -15,14 +15,14 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import checks, responses
-from cluster.http.rate import charge, client_address, hold_back
+from cluster.http.rate import charge, client_address, delay_refusals
 from cluster.http.request import (
     METRICS,
     NODE,
     TRACES,
     about,
-    asked,
     consistent,
+    context_of,
     deadline,
     flag,
     head_of,
@@ -40,7 +40,7 @@ from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 
 routes = web.RouteTableDef()
 
-PARSED_A_SLICE = 16 * 1024
+PARSED_PER_SLICE = 16 * 1024
 """How many bytes of proposals are parsed before other requests get a turn: about a millisecond of work."""
 
 
@@ -53,7 +53,7 @@ async def post_transition(request: web.Request) -> web.Response:
     if refusal is not None:
         raise Ended(refusal)
     document = parse_proposal(request, body)
-    dry_run, preferred = asked(request).dry_run, asked(request).preferences
+    dry_run, preferred = context_of(request).dry_run, context_of(request).preferences
     [answer] = await propose(request, [document], in_turn="turn" in preferred and not dry_run)
     if isinstance(answer, Accepted) and "respond-async" in preferred and not dry_run:
         return responses.accepted_later(answer)
@@ -66,7 +66,7 @@ async def read_proposal(request: web.Request) -> bytes:
     Raises:
         Malformed: as `read_body` does, or `dry_run` is no boolean.
     """
-    asked(request).dry_run = flag(request, "dry_run")
+    context_of(request).dry_run = flag(request, "dry_run")
     return await read_body(request, limits.BODY_BYTES_MAX, responses.JSON)
 
 
@@ -78,7 +78,7 @@ def parse_proposal(request: web.Request, body: bytes) -> Any:
     """
     document = canonical.parse(body)
     if isinstance(document, dict):
-        _heed_headers(request, document)
+        _apply_headers(request, document)
         about(request, document.get("project", proposals.DEFAULT_PROJECT))
     return document
 
@@ -97,7 +97,7 @@ async def submit(
     Items that were already refused keep their place, and their answers get the project's current state.
     """
     answers = await _decide(request, admitted, in_turn=in_turn)
-    await hold_back(request, answers)
+    await delay_refusals(request, answers)
     return answers
 
 
@@ -105,7 +105,7 @@ async def _decide(
     request: web.Request, admitted: Sequence[Item | Refused | Unavailable], *, in_turn: bool = False
 ) -> list[Answer]:
     """As ``submit``, without the delay of refusals."""
-    node, traces, dry_run = request.app[NODE], request.app[TRACES], asked(request).dry_run
+    node, traces, dry_run = request.app[NODE], request.app[TRACES], context_of(request).dry_run
     received = node.clock.monotonic()
     items = [item for item in admitted if not isinstance(item, Refused | Unavailable)]
     if traces is not None and not dry_run:
@@ -126,7 +126,7 @@ async def _decide(
 
 
 def count(app: web.Application, answer: Answer, received: float) -> None:
-    """Count the answer to a proposal that was received then, on the node's monotonic clock."""
+    """Count the answer to a proposal; ``received`` is the monotonic time of its arrival."""
     app[METRICS].on_answer(answer, app[NODE].clock.monotonic() - received)
     traces = app[TRACES]
     if traces is not None:
@@ -141,7 +141,7 @@ def respond(request: web.Request, answer: Answer) -> web.Response:
 def _completed(request: web.Request, answer: Answer) -> Answer:
     """As ``with_head``. A request for a foreign host may come from anybody, so it does not get the project's state."""
     node = request.app[NODE]
-    if asked(request).is_foreign and isinstance(answer, Refused):
+    if context_of(request).is_foreign and isinstance(answer, Refused):
         return node.secret_check.unquoted(answer)
     return with_head(node, answer)
 
@@ -166,7 +166,7 @@ def with_head(node: Node, refused: Answer) -> Answer:
     )
 
 
-def _heed_headers(request: web.Request, document: dict[str, Any]) -> None:
+def _apply_headers(request: web.Request, document: dict[str, Any]) -> None:
     """Take the signature from its header, and check that other headers agree with the body."""
     signature = request.headers.get("X-HMMM-Signature")
     if signature is not None and document.setdefault("signature", signature) != signature:
@@ -196,14 +196,14 @@ _signed = msgspec.json.Decoder(_SignedBatch)
 async def post_transitions(request: web.Request) -> web.Response:
     """Submit up to 512 proposals, for any projects: a JSON array, NDJSON, or one object with a single signature."""
     body = await read_body(request, limits.BATCH_BODY_BYTES_MAX, responses.JSON, responses.NDJSON)
-    asked(request).dry_run = flag(request, "dry_run")
+    context_of(request).dry_run = flag(request, "dry_run")
     lines = request.content_type == responses.NDJSON
     caller = claimed_caller(body, client_address(request))
     async with request.app[NODE].batch_limit.slot(caller, len(body), deadline(request)) as refusal:
         if refusal is not None:
             raise Ended(refusal)
         answers = await _decide(request, await _checked_batch(request, body, lines=lines))
-    await hold_back(request, answers)  # after the block, so that a delayed refusal keeps no other batch waiting
+    await delay_refusals(request, answers)  # after the block, so that a delayed refusal keeps no other batch waiting
     return responses.outcomes(answers, lines=lines)
 
 
@@ -257,7 +257,7 @@ async def _parsed(request: web.Request, members: list[bytes], of: str = "") -> l
     for position, member in enumerate(members):
         documents.append(_parse(member, f"{of}[{position}]"))
         unpaused += len(member)
-        if unpaused >= PARSED_A_SLICE:
+        if unpaused >= PARSED_PER_SLICE:
             unpaused = 0
             await request.app[NODE].clock.sleep(0)
     return documents

@@ -48,7 +48,7 @@ async def get_view(request: web.Request) -> web.Response:
     try:
         view = await in_slices(make_view(source), node.clock.sleep)
     except UnknownTask as error:
-        return responses.lacks(str(error))
+        return responses.missing_part(str(error))
     return responses.record(msgspec.json.encode(view))
 
 

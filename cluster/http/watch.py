@@ -15,7 +15,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.members import BULLETIN, Shared
+from cluster.http.members import MEMBERS_EVENT, Cached
 from cluster.http.request import NODE, consistent, is_number, number, project_of
 from cluster.node.node import Node
 from cluster.runtime.clock import Clock, done_by
@@ -29,7 +29,7 @@ routes = web.RouteTableDef()
 EVERY_PROJECT = "*"
 EVENTS_HELD = 1_024
 RECENT = 50
-GLANCE_SECONDS = 2.0
+SAMPLE_SECONDS = 2.0
 REPLAY_SLICE = 64
 HEARTBEAT_SECONDS = 5.0
 """Proxies close a silent stream after 10 s or more. A node that is cut off ends its streams with the next heartbeat."""
@@ -53,8 +53,8 @@ class Event(msgspec.Struct, frozen=True):
 class Watcher:
     """The events that one reader has not received yet. If there are too many, the reader is disconnected."""
 
-    news = b""
-    """What an onlooker learns besides transitions."""
+    leader_event = b""
+    """The event about a new leader that is still to be sent; only a `SamplingWatcher` gets one."""
 
     def __init__(self, project: str) -> None:
         self._project = project
@@ -70,8 +70,8 @@ class Watcher:
         if self._events:
             self.wake()
 
-    def lead(self, event: bytes) -> None:
-        """Do nothing: those who follow a project need not know who leads."""
+    def on_leader(self, event: bytes) -> None:
+        """Ignore a change of leader: readers of every transition do not get that event."""
 
     def end(self) -> None:
         """End the stream."""
@@ -92,8 +92,8 @@ class Watcher:
 
 
 class Recent:
-    """The newest events of a project, or of all. Onlookers of all projects share them, so that an entry costs the node
-    the same however many pages are open.
+    """The newest events of a project, or of all. Sampling watchers of all projects share one instance, so an entry
+    costs the node the same however many pages are open.
     """
 
     def __init__(self, project: str, past: Iterable[Event] = ()) -> None:
@@ -114,8 +114,8 @@ class Recent:
         return list(self._events)[max(0, len(self._events) - most) :]
 
 
-class Onlooker(Watcher):
-    """Gets only the newest events, every `GLANCE_SECONDS`: enough for a person, and cheap however much happens.
+class SamplingWatcher(Watcher):
+    """Gets only the newest events, every `SAMPLE_SECONDS`: enough for a person, and cheap however much happens.
 
     It learns at once that another member leads, so that a page need not ask for that all the time.
     """
@@ -128,16 +128,16 @@ class Onlooker(Watcher):
         self._has_begun = False
 
     def see(self, events: Iterable[Event]) -> None:
-        if self._project != EVERY_PROJECT:  # those of all are shared
+        if self._project != EVERY_PROJECT:  # `Watchers` fills the shared one
             self._recent.see(events)
 
-    def lead(self, event: bytes) -> None:
-        self.news = event
+    def on_leader(self, event: bytes) -> None:
+        self.leader_event = event
         self.wake()
 
     async def next(self, clock: Clock, seconds: float) -> list[Event]:
         if self._has_begun and not self.over:
-            await done_by(clock, clock.monotonic() + GLANCE_SECONDS, self._woken)
+            await done_by(clock, clock.monotonic() + SAMPLE_SECONDS, self._woken)
             self._woken = asyncio.get_running_loop().create_future()
         self._has_begun = True
         fresh, self._count = self._recent.count - self._count, self._recent.count
@@ -165,8 +165,8 @@ class Watchers:
         return f"{self._most} streams are open" if len(self._open) >= self._most else None
 
     def open(self, project: str, newest: int = 0) -> Watcher:
-        """A watcher of all events, or an onlooker that begins with the `newest` of the past ones."""
-        watcher = Watcher(project) if not newest else Onlooker(self._recent(project), newest)
+        """A watcher of all events, or with `newest` a sampling watcher that begins with so many past events."""
+        watcher = Watcher(project) if not newest else SamplingWatcher(self._recent(project), newest)
         self._open.add(watcher)
         return watcher
 
@@ -184,11 +184,11 @@ class Watchers:
             for watcher in self._open:
                 watcher.see(events)
 
-    def lead(self, leader: str | None) -> None:
+    def on_leader(self, leader: str | None) -> None:
         """Called when another member leads, or none."""
         event = b"event: leader\ndata: %b\n\n" % msgspec.json.encode({"leader": leader})
         for watcher in self._open:
-            watcher.lead(event)
+            watcher.on_leader(event)
 
     async def stop(self, app: web.Application) -> None:
         """End every stream and open no more. Readers resume on another node."""
@@ -222,7 +222,7 @@ async def get_watch(request: web.Request) -> web.StreamResponse:
         await stream.prepare(request)
         sent = await _resume(stream, node, project, after, restored=_is_from_an_earlier_cluster(request))
         shows_members = newest and project == EVERY_PROJECT and after is None
-        await _send(stream, node, watcher, sent, request.app[BULLETIN] if shows_members else None)
+        await _send(stream, node, watcher, sent, request.app[MEMBERS_EVENT] if shows_members else None)
     return stream
 
 
@@ -255,9 +255,9 @@ async def _resume(stream: web.StreamResponse, node: Node, project: str, after: i
 
 
 async def _send(
-    stream: web.StreamResponse, node: Node, watcher: Watcher, sent: int, bulletin: Shared[bytes] | None
+    stream: web.StreamResponse, node: Node, watcher: Watcher, sent: int, bulletin: Cached[bytes] | None
 ) -> None:
-    """Send the events behind those sent already, and to a page, again and again, the members."""
+    """Send the events after those sent already. A page also gets the state of the members regularly."""
     while True:
         events = await watcher.next(node.clock, HEARTBEAT_SECONDS)
         if watcher.over:
@@ -266,10 +266,10 @@ async def _send(
             await stream.write(b": this node is cut off from the others; resume at another\n\n")
             return
         fresh = [event.encode() for event in events if event.seq > sent]
-        news, watcher.news = watcher.news, b""
-        if bulletin is not None and not news:
-            news = await bulletin.get()
-        await stream.write(b"".join((*fresh, news)) if events or news else b": still here\n\n")
+        leader_event, watcher.leader_event = watcher.leader_event, b""
+        if bulletin is not None and not leader_event:
+            leader_event = await bulletin.get()
+        await stream.write(b"".join((*fresh, leader_event)) if events or leader_event else b": still here\n\n")
 
 
 def is_cut_off(node: Node) -> bool:

@@ -177,7 +177,7 @@ async def test_closing_the_port_does_not_wait_for_slow_callers(open_house: Open)
     slow = await house.dial()
     await slow.say(POST + b'{"a"')
     await house.arrived()
-    async with asyncio.timeout(listener.FAREWELL_SECONDS + 4):
+    async with asyncio.timeout(listener.SHUTDOWN_SECONDS + 4):
         await house.listener.stop()
     assert await slow.end() == b""
 
@@ -245,7 +245,7 @@ async def test_what_comes_while_a_request_waits_for_admission_is_not_taken_faste
 ) -> None:
     house = await open_house()
     caller, admission = await house.dial(), house.listener._admission
-    admission._turn_ends = house.clock.monotonic()
+    admission._slice_ends = house.clock.monotonic()
     async with asyncio.timeout(DEADLINE):
         await caller.say(HEAD * 1_000)
         while not admission._waiting:

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from cluster.http import members
-from cluster.http.members import Report, Roll
+from cluster.http.members import MemberReports, Report
 from cluster.network.outbound import Unreachable
 from cluster.runtime.clock import ManualClock
 from tests.helpers.desk import Desk
@@ -49,7 +49,7 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
     at, state = desk.machine.position.index, desk.machine.cluster_hash
     peers = Answering(n2=Report("follower", 1, at + 3, at, state, 1_900_000_000, "1"), n3=Report("follower", 1, 0, 0))
     desk.certificate = SimpleNamespace(expires_at=7)
-    rows = members.rows(desk, await Roll(desk, peers).reports(), {})  # type: ignore[arg-type]
+    rows = members.rows(desk, await MemberReports(desk, peers).reports(), {})  # type: ignore[arg-type]
     assert [(row["lag"], row["agrees"], row["certificate_until"]) for row in rows] == [
         (3, True, 7),
         (3, True, 1_900_000_000),
@@ -59,17 +59,17 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
 
 async def test_members_that_do_not_answer_are_missing(desk: Desk) -> None:
     here = Report("follower", 1, 0, 0)
-    assert await Roll(desk, Answering(n3=here)).others(members.REPORT) == [here]  # type: ignore[arg-type]
-    assert await Roll(desk).others(members.REPORT) == []  # type: ignore[arg-type]
+    assert await MemberReports(desk, Answering(n3=here)).others(members.REPORT) == [here]  # type: ignore[arg-type]
+    assert await MemberReports(desk).others(members.REPORT) == []  # type: ignore[arg-type]
 
 
 async def test_peers_are_asked_once_however_many_callers_there_are() -> None:
     desk, peers = Desk(clock=ManualClock()), Answering(n2=Report("follower", 1, 0, 0))
-    roll = Roll(desk, peers)  # type: ignore[arg-type]
-    first = await roll.reports()
-    assert await roll.reports() is first and peers.asked == 2 and set(first) == {"n1", "n2"}
+    member_reports = MemberReports(desk, peers)  # type: ignore[arg-type]
+    first = await member_reports.reports()
+    assert await member_reports.reports() is first and peers.asked == 2 and set(first) == {"n1", "n2"}
     desk.clock.advance(members.FRESH_SECONDS)  # type: ignore[attr-defined]
-    assert await roll.reports() is not first
+    assert await member_reports.reports() is not first
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from aiohttp.test_utils import make_mocked_request
 from multidict import CIMultiDict
 
 from cluster.http import rate
-from cluster.http.rate import Brake, Buckets, client_address, network
+from cluster.http.rate import Buckets, RefusalDelay, client_address, network
 from cluster.http.request import NODE
 from cluster.runtime.clock import ManualClock
 from swoosh import canonical
@@ -69,20 +69,28 @@ LIMITED = Unavailable(Code.RATE_LIMITED, admitted=False, reason="too many")
 
 
 def test_a_few_refusals_go_at_once_and_a_flood_waits_for_its(clock: ManualClock) -> None:
-    brake, due = Brake(clock), clock.monotonic() + 10
-    pauses = [brake.pause([LIMITED], due) for _ in range(1_000)]
+    refusal_delay, due = RefusalDelay(clock), clock.monotonic() + 10
+    pauses = [refusal_delay.pause([LIMITED], due) for _ in range(1_000)]
     assert pauses[:50] == pytest.approx([0.0] * 50, abs=1e-6)
     assert (pauses[99], pauses[299], pauses[-1]) == pytest.approx((1.0, 5.0, 10.0))
     clock.advance(11)
-    assert brake.pause([LIMITED] * 25, clock.monotonic() + 10) == 0.0, "a flood that is over leaves no debt"
-    assert brake.pause([LIMITED] * 50, clock.monotonic() + 10) == pytest.approx(0.5)
+    assert refusal_delay.pause([LIMITED] * 25, clock.monotonic() + 10) == 0.0, "a flood that is over leaves no debt"
+    assert refusal_delay.pause([LIMITED] * 50, clock.monotonic() + 10) == pytest.approx(0.5)
 
 
 def test_only_requests_that_are_turned_away_as_a_whole_are_held_back(clock: ManualClock) -> None:
-    brake, due, overloaded = Brake(clock), clock.monotonic() + 10, not_admitted(Code.OVERLOADED, "2,000 wait")
-    assert brake.pause([overloaded, LIMITED], due) == pytest.approx(1.0)
-    assert brake.pause([overloaded], clock.monotonic() + 0.25) == pytest.approx(0.25)
-    assert brake.pause([overloaded, not_admitted(Code.NO_LEADER, "none")], due) == brake.pause([], due) == 0.0
+    refusal_delay, due, overloaded = (
+        RefusalDelay(clock),
+        clock.monotonic() + 10,
+        not_admitted(Code.OVERLOADED, "2,000 wait"),
+    )
+    assert refusal_delay.pause([overloaded, LIMITED], due) == pytest.approx(1.0)
+    assert refusal_delay.pause([overloaded], clock.monotonic() + 0.25) == pytest.approx(0.25)
+    assert (
+        refusal_delay.pause([overloaded, not_admitted(Code.NO_LEADER, "none")], due)
+        == refusal_delay.pause([], due)
+        == 0.0
+    )
 
 
 # --- the caller's address ---------------------------------------------------------------------------------------------
@@ -233,14 +241,14 @@ async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signe
 async def test_a_flood_waits_for_its_refusals(
     clock: ManualClock, serve: Serve, monkeypatch: pytest.MonkeyPatch, limit: str, path: str
 ) -> None:
-    pauses, pause = [], Brake.pause
+    pauses, pause = [], RefusalDelay.pause
 
     def noted(*given: Any) -> float:
         pauses.append(pause(*given))
         return pauses[-1]
 
-    monkeypatch.setattr(Brake, "pause", noted)
-    monkeypatch.setattr(rate, "REFUSALS_A_SECOND", 1)
+    monkeypatch.setattr(RefusalDelay, "pause", noted)
+    monkeypatch.setattr(rate, "REFUSALS_PER_SECOND", 1)
     limits: dict[str, Any] = {limit: 1}
     desk = Desk(clock=clock, **limits)
     ask = await serve(desk)

@@ -9,11 +9,11 @@ import pytest
 
 from cluster.config.node import NO_READER
 from cluster.http import records
-from cluster.http.members import Roll
+from cluster.http.members import MemberReports
 from cluster.http.read_throttle import READS_PER_ITERATION
 from cluster.http.state import SLICE_BYTES
 from cluster.integrity.earlier_state import NotKept, Step
-from cluster.node.look_back import LATEST, Seen
+from cluster.node.look_back import LATEST, PastState
 from cluster.runtime.clock import SystemClock
 from cluster.storage import store
 from cluster.storage.history import Mark
@@ -92,9 +92,9 @@ class Remembers:
     def oldest(self) -> int:
         return 1
 
-    async def see(self, project: str, upto: Mark, deadline: float) -> Seen | NotKept:
+    async def see(self, project: str, upto: Mark, deadline: float) -> PastState | NotKept:
         self.asked.append(upto)
-        return NotKept("it is older than what is kept") if upto.index < 1 else Seen(2, self.project, [])
+        return NotKept("it is older than what is kept") if upto.index < 1 else PastState(2, self.project, [])
 
 
 async def test_an_earlier_state_has_the_fields_of_the_present_one(desk: Desk, ask: Caller) -> None:
@@ -139,11 +139,11 @@ async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) ->
     class Changed(Remembers):
         async def see(  # type: ignore[override]
             self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int
-        ) -> Seen:
+        ) -> PastState:
             self.asked += [since, upto]
             signer, change = KEYS["operator"].principal, Change("Pause.Phase", "RUNNING", "PAUSED")
             step = Step(2, 1, "CONTROL_PAUSED", signer, "", "2026-01-01T00:00:00.000+00:00#0", (change,))
-            return Seen(2, None, [step][:steps_max])
+            return PastState(2, None, [step][:steps_max])
 
     desk.look_back = Changed(None)
     await ask.post("/transition", desk.created("atlas"))
@@ -280,11 +280,11 @@ async def test_decisions_are_found_by_project_and_by_id(desk: Desk, ask: Caller)
 
 
 async def test_rejections_of_all_members_are_merged(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def others(roll: Roll, call: object, question: str) -> list[list[bytes]]:
+    async def others(member_reports: MemberReports, call: object, question: str) -> list[list[bytes]]:
         assert (call, question) == (records.REJECTIONS, "limit=3&everywhere=true")
         return [[b'{"at":9,"project":"b"}', b'{"at":7,"project":"d"}'], []]
 
-    monkeypatch.setattr(Roll, "others", others)
+    monkeypatch.setattr(MemberReports, "others", others)
     monkeypatch.setattr(desk.store, "rejections", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']])
     found = (await ask.get("/rejections?limit=3&everywhere=true")).body["rejections"]
     assert [each["project"] for each in found] == ["b", "c", "d"]

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from cluster.http.request_admission import TURN_SECONDS, RequestAdmission, claimed_caller
+from cluster.http.request_admission import SLICE_SECONDS, RequestAdmission, claimed_caller
 from cluster.runtime.clock import Handle, ManualClock
 
 
@@ -30,7 +30,7 @@ def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None
     def come(name: str, signer: str) -> None:
         def reading() -> None:
             read.append(name)
-            clock.now += TURN_SECONDS / 2
+            clock.now += SLICE_SECONDS / 2
 
         admission.enter("192.0.2.1", b'{"signer": "%s"}' % signer.encode(), reading)
 

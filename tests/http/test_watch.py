@@ -101,21 +101,21 @@ async def test_a_stream_of_an_unknown_project_says_so_and_waits_for_it(desk: Des
         assert (await stream.next())["data"]["project"] == "new"
 
 
-async def test_an_onlooker_gets_the_newest_events_past_ones_too(desk: Desk, ask: Caller) -> None:
+async def test_a_sampling_watcher_gets_the_newest_events_past_ones_too(desk: Desk, ask: Caller) -> None:
     settings(desk, 501, 502, 503)
     async with watching(ask, "?project=*&newest=2") as stream:
         assert [(await stream.next())["data"]["seq"] for _ in range(2)] == [2, 3]
 
 
-async def test_an_onlooker_is_served_at_intervals_and_never_falls_behind() -> None:
+async def test_a_sampling_watcher_is_served_at_intervals_and_never_falls_behind() -> None:
     clock, events = ManualClock(), [watch.Event("p", 1, seq, b"") for seq in range(watch.EVENTS_HELD * 2)]
-    onlooker = watch.Onlooker(watch.Recent("p", events[:3]), 2)
+    onlooker = watch.SamplingWatcher(watch.Recent("p", events[:3]), 2)
     assert await onlooker.next(clock, 0.0) == events[1:3]
     following = asyncio.ensure_future(onlooker.next(clock, 0.0))
     await asyncio.sleep(0)
     onlooker.see(events)
     assert not following.done() and not onlooker.over
-    clock.advance(watch.GLANCE_SECONDS)
+    clock.advance(watch.SAMPLE_SECONDS)
     assert await following == events[-2:]
     following = asyncio.ensure_future(onlooker.next(clock, 0.0))
     await asyncio.sleep(0)
@@ -123,7 +123,7 @@ async def test_an_onlooker_is_served_at_intervals_and_never_falls_behind() -> No
     assert await following == [], "a stopping node does not wait for it"
 
 
-async def test_an_onlooker_learns_at_once_who_leads(serve: Serve) -> None:
+async def test_a_sampling_watcher_learns_at_once_who_leads(serve: Serve) -> None:
     """So that a page shows the next leader without asking all the time. The clock stands still meanwhile."""
     desk = Desk(clock=ManualClock())
     ask = await serve(desk)
@@ -137,7 +137,7 @@ async def test_an_onlooker_learns_at_once_who_leads(serve: Serve) -> None:
         assert (await records.next())["event"] == "transition", "who follows records gets nothing else"
 
 
-async def test_an_onlooker_learns_of_the_members_without_asking(desk: Desk, ask: Caller) -> None:
+async def test_a_sampling_watcher_learns_of_the_members_without_asking(desk: Desk, ask: Caller) -> None:
     async with watching(ask, "?project=*&newest=1") as stream:
         told = await stream.next()
         shown = (await ask.get("/members")).body

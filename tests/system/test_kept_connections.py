@@ -49,7 +49,7 @@ async def test_a_half_full_load_balancer_reuses_its_connections(
 
     app = web.Application()
     app.router.add_get("/{path:.*}", answer)
-    async with listening(app, "127.0.0.1", 0, farewell=0.1) as port:
+    async with listening(app, "127.0.0.1", 0, shutdown_seconds=0.1) as port:
         balancer = start(make(tmp_path, f"http://127.0.0.1:{port}"))
         async with connected([urlsplit(balancer.url).netloc], callers) as connections:
             for _ in range(WAVES):

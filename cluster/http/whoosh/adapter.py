@@ -19,7 +19,7 @@ from aiohttp import web
 
 from cluster.http import checks, responses, transition
 from cluster.http.access import Denied, authorise
-from cluster.http.request import NODE, asked, deadline, read_body
+from cluster.http.request import NODE, context_of, deadline, read_body
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.provider import Attempts
@@ -138,7 +138,7 @@ async def propose(
     ``is_current``: the caller has just done a linearizable read, so the first attempt needs none.
     """
     node = request.app[NODE]
-    asked(request).project = project_id
+    context_of(request).project = project_id
     attempts = Attempts()
     for attempt in range(TRIES):
         missing = None if is_current and not attempt else await node.reader.read("linearizable", deadline(request))
@@ -151,7 +151,7 @@ async def propose(
         if isinstance(answer, Refused) and answer.code is Code.NOT_LICENSED and await _has_booted(request, project_id):
             continue
         if not attempts.need_another(answer) and not (intent.prepares and isinstance(answer, Accepted)):
-            return responses.adapted(answer, intent.says, created=intent.created)
+            return responses.for_whoosh(answer, intent.says, created=intent.created)
     crowded = not_admitted(Code.OVERLOADED, f"{project_id} changes faster than this request can follow")
     return responses.respond(crowded)
 

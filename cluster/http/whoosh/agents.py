@@ -59,18 +59,18 @@ async def _record_alive(request: web.Request, call: Call, content_of: ContentOf)
     seconds = request.app[NODE].config.whoosh.agent_seconds
     says = {"success": True, "agent_id": call.agent, "expires_in_s": seconds, "duplicate": answer is None}
     if not isinstance(answer, FactAccepted | None):
-        return responses.adapted(answer, {}, created=False)
+        return responses.for_whoosh(answer, {}, created=False)
     return responses.created(says) if held is None else responses.ok(says)
 
 
-async def heard(request: web.Request, call: Call) -> web.Response | None:
+async def note_request(request: web.Request, call: Call) -> web.Response | None:
     """Record that an agent is alive, because it has sent this request. Returns the answer if that is not possible now.
 
     It need not have registered: WHOOSH found agents by itself. Without a fact, the leader would take back at once what
     it claims.
     """
     _, answer = await _report(request, call, lambda held: {"name": call.agent} if held is None else held.body)
-    return responses.adapted(answer, {}, created=False) if isinstance(answer, Unavailable) else None
+    return responses.for_whoosh(answer, {}, created=False) if isinstance(answer, Unavailable) else None
 
 
 async def _report(
@@ -164,7 +164,7 @@ def _assigned(node: Node, agent: str, project_id: str, role: str) -> dict[str, A
         "project_id": project_id,
         "council_id": project_id,
         "role_name": role,
-        "role_profile": node.config.whoosh.profiles.get(role, Profile(role)).told,
+        "role_profile": node.config.whoosh.profiles.get(role, Profile(role)).as_claimed,
         "ucxl_address": council_address(project_id, agent, role),
     }
 

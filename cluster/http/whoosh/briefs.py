@@ -58,7 +58,7 @@ def project_of(event: Event) -> str:
 
 
 def _known_as(node: Node, event: Event) -> str | None:
-    """The project that this issue began when no name had a hash."""
+    """The project that an earlier release made for this issue, under an id without a hash."""
     project = node.machine.project(lenient.project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None

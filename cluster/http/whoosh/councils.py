@@ -121,7 +121,7 @@ def created(
 
 
 def _asked(project_id: str, wanted: Opportunity) -> dict[str, Any]:
-    """What the caller asked for. It is the same whether the project exists by now or not."""
+    """The request's content for its idempotency key. It does not depend on whether the project exists by now."""
     roles = list(wanted.roles)
     return {"brief": wanted.brief or project_id, "repository": wanted.repository, "planned_roles": roles}
 
@@ -146,7 +146,7 @@ async def post_claim(request: web.Request) -> web.Response:
     if not role:
         raise Malformed("role_name: name the role to claim")
     node, project_id = request.app[NODE], lenient.project_id(request.match_info["id"])
-    if (failed := await agents.heard(request, call)) is not None:
+    if (failed := await agents.note_request(request, call)) is not None:
         return failed
     await _roles_are_loaded(request, project_id, role)
     return await adapter.propose(request, call, project_id, lambda project: _claim(node, project, call, role))
@@ -178,7 +178,7 @@ def _claim(node: Node, project: Project, call: Call, role: str) -> Intent | web.
     council = regions.council
     known = role in (*roles_of(council), *(member.role for member in council.members))
     if not known and not _is_planned(project, role):
-        return responses.lacks(f"council {project.id} has no role {role}; it has {_listed(council)}")
+        return responses.missing_part(f"council {project.id} has no role {role}; it has {_listed(council)}")
     says = _claimed(node, project.id, role, call.agent)
     holder = _holder(council, role)
     if holder == call.principal:
@@ -209,7 +209,7 @@ def _claimed(node: Node, project_id: str, role: str, agent: str) -> dict[str, An
         "agent_id": agent,
         "status": "accepted",
         "ucxl_address": council_address(project_id, agent, role),
-        "role_profile": profile.told,
+        "role_profile": profile.as_claimed,
         "council_brief": None,
         "assigned_at": time_text(node.signer.now_ms),
     }

@@ -10,7 +10,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.access import authorise
-from cluster.http.request import NODE, Handler, asked, consistent, number
+from cluster.http.request import NODE, Handler, consistent, context_of, number
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX
@@ -44,7 +44,7 @@ async def of_project(request: web.Request, view: View, what: str) -> web.Respons
     project = find(node, named)
     if project is None:
         return responses.refuse(Code.NOT_FOUND, f"there is no {what} {named[:80]}")
-    asked(request).project = project.id
+    context_of(request).project = project.id
     assert isinstance(project.regions, ProjectRegions)
     return responses.ok({**view(node, project.id, project.regions), "state_hash": project.state_hash})
 

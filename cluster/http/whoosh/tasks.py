@@ -5,14 +5,14 @@ A project's tasks are those on its board, which any agent may take, and those of
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from operator import itemgetter
 from typing import Any, NamedTuple
 
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.request import NODE, asked
+from cluster.http.request import NODE, context_of
 from cluster.http.whoosh import adapter, agents, reading
 from cluster.http.whoosh.adapter import Call, Generation, Intent
 from cluster.node.node import Node
@@ -76,7 +76,7 @@ async def get_task(request: web.Request) -> web.Response:
     found = find(request.app[NODE], request.match_info["id"])
     if found is None:
         return unknown(request.match_info["id"])
-    asked(request).project = found.project
+    context_of(request).project = found.project
     task = _task(found.regions, found.name)
     assert task is not None, "it was just found"
     return responses.ok(view(found.project, found.regions, found.name, task))
@@ -120,16 +120,16 @@ def _tasks(regions: ProjectRegions) -> list[tuple[str, AnyTask]]:
     return sorted([*regions.execution.tasks.items(), *regions.tasks.entries.items()], key=itemgetter(0))
 
 
-def _claimable(node: Node, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, AnyTask]]:
+def _claimable(node: Node, project_id: str, regions: ProjectRegions) -> list[tuple[str, AnyTask]]:
     """The open tasks that do not wait for others, of a project that is not on hold or over."""
     project, transitions = node.machine.project(project_id), node.chart.project.transitions
-    unfinished: list[tuple[str, AnyTask]] = [*regions.execution.tasks.items(), *regions.tasks.unfinished()]
-    for name, task in sorted(unfinished, key=itemgetter(0)):
-        if task.state != "OPEN" or (isinstance(task, BoardTask) and task.waits_for(regions.tasks.entries)):
-            continue
-        claim = "TASK_CLAIMED" if isinstance(task, BoardTask) else "EXECUTION_TASK_CLAIMED"
-        if project is not None and not any(holds(transitions[claim], project)):
-            yield name, task
+    found: list[tuple[str, AnyTask]] = []
+    if project is not None and not any(holds(transitions["EXECUTION_TASK_CLAIMED"], project)):
+        found += [(name, task) for name, task in regions.execution.tasks.items() if task.state == "OPEN"]
+    if project is not None and not any(holds(transitions["TASK_CLAIMED"], project)):
+        are_open = ((name, task) for name, task in regions.tasks.unfinished() if task.state == "OPEN")
+        found += [(name, task) for name, task in are_open if not task.waits_for(regions.tasks.entries)]
+    return sorted(found, key=itemgetter(0))
 
 
 def _task(regions: ProjectRegions, name: str) -> AnyTask | None:
@@ -166,7 +166,7 @@ async def post_review(request: web.Request) -> web.Response:
 
 async def _of_task(request: web.Request, intent: IntentForTask) -> web.Response:
     call = await adapter.read_for_agent(request)
-    if (failed := await agents.heard(request, call)) is not None:
+    if (failed := await agents.note_request(request, call)) is not None:
         return failed
     named = request.match_info["id"]
     found = find(request.app[NODE], named)

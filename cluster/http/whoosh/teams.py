@@ -64,7 +64,7 @@ async def post_submission(request: web.Request) -> web.Response:
     call = await adapter.read_for_agent(request)
     made = artifacts(call.document)
     project_id = lenient.project_id(request.match_info["id"])
-    if (failed := await agents.heard(request, call)) is not None:
+    if (failed := await agents.note_request(request, call)) is not None:
         return failed
     return await adapter.propose(
         request, call, project_id, lambda project: _submitted(call, project, made), is_current=True
