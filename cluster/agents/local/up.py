@@ -190,7 +190,7 @@ class _Run:
         else:
             await self._keep_to_agents()
         options, agents = self.request.rules, self.request.agents
-        stored, warnings = await self._settle_delivery(warnings, is_alone=nodes is not None)
+        stored, warnings = await self._settle_delivery(warnings)
         home = self.page.home = self.home
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
         tried = TriedRules(structs.replace(tried.rules, delivery=stored.delivery))
@@ -228,19 +228,15 @@ class _Run:
             warnings=(*warnings, *tried.warnings),
         )
 
-    async def _settle_delivery(self, warnings: Sequence[str], *, is_alone: bool) -> tuple[TaskRules, Sequence[str]]:
+    async def _settle_delivery(self, warnings: Sequence[str]) -> tuple[TaskRules, Sequence[str]]:
         """Record --forge or --no-forge, and obey the rule. Returns the rules, and ``warnings`` with those on the forge.
 
         Raises:
-            ValueError, RepositoryError: with ``--until-done``, which would otherwise wait for ever.
+            RepositoryError: the remote is down, and ``--until-done`` must not wait for it.
         """
         say, must_end = self.log.say, bool(self.request.agents and self.request.agents.until_done)
         rules = await settle_rule(self.board, self.forge, say)
         if self.rights.may_merge and (warning := without_forge(self.forge, rules.delivery or None)):
-            if must_end and is_alone and self.forge.why_not:
-                raise ValueError(
-                    f"--until-done needs the forge, for this project's pull requests: {self.forge.why_not}"
-                )
             say(warning)
             warnings = (*warnings, warning)
         if rules.delivery and (why := await why_away(self.home, self.clock)):

@@ -1,0 +1,202 @@
+"""Which remote, which token for which host, and that the token reaches git but no agent."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from cluster.agents.credentials import HELD, TOKEN_VARIABLES, GitLogin, Held
+from cluster.agents.forges.discovery import GitRemote, connect, find_remote
+from cluster.agents.forges.tokens import NamedBy, NoToken, Tokens
+from cluster.agents.git.command import GitError
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local.files import forge_file
+from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, use_in_command
+from cluster.runtime import system
+from cluster.runtime.clock import SystemClock
+from swoosh.state import Delivery, ForgeKind
+from tests.helpers.scripted_claude import script
+from tests.helpers.workspaces import attempt_to, inside, user
+
+__all__ = ["user"]
+GITHUB, GITLAB, GITEA = ForgeKind
+USER, PROJECT = NamedBy
+TOKEN = "a-token-0123456789abcdef"
+CLOCK = SystemClock()
+
+
+@pytest.fixture(autouse=True)
+def programs(monkeypatch, tmp_path):
+    """A process that holds nothing yet, and a folder on its PATH whose `gh` and `glab` have no login."""
+    for name in Held.__slots__:
+        monkeypatch.setattr(HELD, name, getattr(Held(), name))
+    monkeypatch.setattr(system, "forbid_dumps", lambda: None)
+    for name in (*TOKEN_VARIABLES, "GH_HOST", "GITLAB_HOST", "GL_HOST", "GITLAB_URI", "GITEA_HOST", "FORGEJO_HOST"):
+        monkeypatch.delenv(name, raising=False)
+    for name in ("gh", "glab"):
+        script(tmp_path / "bin" / name, "exit 1")
+    monkeypatch.setenv("PATH", f"{tmp_path / 'bin'}:{os.environ['PATH']}")
+    return tmp_path / "bin"
+
+
+async def origin_of_token(kind, host, named_by=USER, file=None):
+    try:
+        return (await Tokens(file, CLOCK).find(kind, host, named_by)).origin
+    except NoToken:
+        return None
+
+
+@pytest.mark.parametrize(
+    ("variable", "host_variable", "kind", "host", "named_by", "is_used"),
+    [
+        ("GH_TOKEN", None, GITHUB, "github.com", PROJECT, True),
+        ("GITHUB_TOKEN", None, GITHUB, "team.ghe.com", USER, True),
+        ("GITHUB_TOKEN", None, GITHUB, "other.ghe.com", PROJECT, False),
+        ("GH_TOKEN", None, GITHUB, "git.example", USER, False),
+        ("GH_TOKEN", None, GITEA, "git.example", USER, False),
+        ("GH_ENTERPRISE_TOKEN", None, GITHUB, "github.com", USER, False),
+        ("GH_ENTERPRISE_TOKEN", None, GITHUB, "git.example", USER, True),
+        ("GH_ENTERPRISE_TOKEN", None, GITHUB, "git.example", PROJECT, False),
+        ("GH_ENTERPRISE_TOKEN", "GH_HOST=git.example", GITHUB, "git.example", PROJECT, True),
+        ("GH_ENTERPRISE_TOKEN", "GH_HOST=git.example", GITHUB, "other.example", USER, False),
+        ("GITLAB_TOKEN", None, GITLAB, "gitlab.com", PROJECT, True),
+        ("GITLAB_TOKEN", None, GITLAB, "git.example", USER, False),
+        ("GITLAB_TOKEN", "GITLAB_HOST=https://Git.example/", GITLAB, "git.example", USER, True),
+        ("GITLAB_TOKEN", "GITLAB_HOST=git.example", GITLAB, "gitlab.com", USER, False),
+        ("FORGEJO_TOKEN", None, GITEA, "git.example", USER, True),
+        ("GITEA_TOKEN", None, GITEA, "git.example", PROJECT, False),
+        ("GITEA_TOKEN", "GITEA_HOST=git.example:3000", GITEA, "git.example:3000", PROJECT, True),
+    ],
+)
+async def test_a_variable_is_only_for_its_hosts(monkeypatch, variable, host_variable, kind, host, named_by, is_used):
+    monkeypatch.setenv(variable, TOKEN)
+    if host_variable:
+        monkeypatch.setenv(*host_variable.split("="))
+    assert await origin_of_token(kind, host, named_by) == (variable if is_used else None)
+
+
+async def test_a_login_is_only_for_its_host(monkeypatch, programs):
+    """As the real programs do, these print a variable or a global token for any host."""
+    script(programs / "gh", f'test "$4" = git.example && echo {TOKEN} || printenv GH_ENTERPRISE_TOKEN')
+    script(programs / "glab", f'test "$5" = git.example && echo {TOKEN} || echo the-global-token')
+    monkeypatch.setenv("GH_ENTERPRISE_TOKEN", "for-a-third-host")
+    for kind, program in ((GITHUB, "gh"), (GITLAB, "glab")):
+        assert await origin_of_token(kind, "git.example", PROJECT) == f"the login of {program}"
+        assert await origin_of_token(kind, "other.example", PROJECT) is None
+
+
+async def test_a_token_file_is_read_again_and_goes_to_no_host_that_only_a_project_names(tmp_path):
+    file = tmp_path / "token"
+    tokens = Tokens(file, CLOCK)
+    for text, why in (("\n", "is empty"), ("user: ada\ntoken: 1\n", "more than a token")):
+        file.write_text(text)
+        with pytest.raises(NoToken, match=why):
+            await tokens.find(GITEA, "git.example", USER)
+    file.write_text(f"{TOKEN}\n")
+    assert (await tokens.find(GITEA, "git.example", USER)).value == TOKEN
+    with pytest.raises(NoToken, match="--forge-api"):
+        await tokens.find(GITEA, "git.example", PROJECT)
+
+
+async def test_a_project_cannot_have_a_token_sent_over_plain_http(user, monkeypatch):
+    monkeypatch.setenv("GITEA_TOKEN", TOKEN)
+    monkeypatch.setenv("GITEA_HOST", "git.example")
+    user.sh("git remote add origin http://git.example/team/atlas.git")
+    with pytest.raises(NoToken, match="plain http"):
+        await connect(GitRemote(user.top / ".git", "origin"), GITEA, None, Tokens(None, CLOCK), PROJECT, CLOCK)
+
+
+async def test_the_remote_is_the_shared_one_or_that_of_the_base_or_origin(user):
+    async def found(shared=""):
+        return (await find_remote(user.top / ".git", shared, "main")).name
+
+    with pytest.raises(GitError, match="has no remote"):
+        await found()
+    user.sh("git remote add work a")
+    assert await found() == "work"
+    user.sh("git remote add mirror b")
+    with pytest.raises(GitError, match="mirror, work"):
+        await found()
+    user.sh("git remote add origin c")
+    assert await found() == "origin"
+    user.sh("git config branch.main.remote work")
+    assert (await found(), await found("mirror")) == ("work", "mirror")
+
+
+@pytest.mark.parametrize(
+    ("url", "api", "helper", "uses_token"),
+    [
+        ("https://git.example/team/atlas.git", None, "", True),
+        ("https://git.example/team/atlas.git", None, "!echo username=ada; echo password=own; true", False),
+        ("https://ada:own@git.example/team/atlas.git", None, "", False),
+        ("git@git.example:team/atlas.git", None, "", False),
+        ("https://mirror.example/team/atlas.git", "https://git.example/api/v1", "", False),
+    ],
+)
+async def test_git_gets_the_token_only_if_it_has_no_credentials(user, monkeypatch, url, api, helper, uses_token):
+    monkeypatch.setenv("GITEA_TOKEN", TOKEN)
+    user.sh(f"git remote add origin {url}; git config credential.helper '{helper}'")
+    connection = await connect(GitRemote(user.top / ".git", "origin"), GITEA, api, Tokens(None, CLOCK), USER, CLOCK)
+    assert connection.git_uses_token is uses_token
+
+
+def test_git_gives_the_token_to_its_host_alone_and_stores_it_nowhere(user):
+    user.sh("git config --global credential.helper store")
+    HELD.logins[user.top / ".git"] = GitLogin("https://git.example/team/atlas.git", "oauth2", TOKEN)
+    assert HELD.for_git(user.top, "commit") == HELD.for_git(user.folder, "push") == ((), {})
+    options, variables = HELD.for_git(user.top, "push")
+
+    def credential(action, text):
+        environment = os.environ | variables | {"GIT_TERMINAL_PROMPT": "0", "GIT_ASKPASS": ""}
+        words = ("git", *options, "credential", action)
+        return subprocess.run(words, input=text, env=environment, capture_output=True, text=True, check=False).stdout
+
+    assert TOKEN not in " ".join(options)
+    assert f"password={TOKEN}" in (filled := credential("fill", "url=https://git.example/team/atlas.git\n"))
+    assert credential("fill", "url=https://other.example/\n") == credential("fill", "url=http://git.example/\n") == ""
+    credential("approve", filled)
+    assert not (user.home_folder / ".git-credentials").exists()
+
+
+async def test_a_clone_remembers_its_token_file_for_this_forge_only(user):
+    user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
+    home = await user.home()
+    await ForgeUse(home, ForgeOptions(token_file=user.home_folder / "token"), CLOCK).follow(Delivery("gitea"))
+    assert TOKEN not in forge_file(home).read_text()
+    await (later := ForgeUse(home, ForgeOptions(), CLOCK)).resume()
+    assert later.url == "https://git.example/team/atlas"
+    user.sh("git remote set-url origin https://other.example/team/atlas.git")
+    await (moved := ForgeUse(home, ForgeOptions(), CLOCK)).resume()
+    assert "there is no token for other.example" in str(moved.why_not)
+
+
+async def test_without_the_forge_option_a_command_keeps_its_environment(user, monkeypatch):
+    monkeypatch.setenv("GH_TOKEN", TOKEN)
+    user.sh("git remote add origin https://github.com/team/atlas.git")
+    await use_in_command(await user.home(), CLOCK)
+    await ForgeUse(await user.home(), ForgeOptions(), CLOCK).follow(Delivery("github", reopens=True))
+    assert inside(await user.open(), "printenv GH_TOKEN") == TOKEN
+
+
+@pytest.mark.skipif(shutil.which("bwrap") is None, reason="bubblewrap is not installed")
+@pytest.mark.parametrize("mode", SandboxMode)
+async def test_an_agent_that_looks_for_the_token_does_not_find_it(user, monkeypatch, mode):
+    for name in ("GITEA_TOKEN", "MY_OWN_NAME"):
+        monkeypatch.setenv(name, TOKEN)
+    user.sh(
+        f"git remote add origin https://ada:{TOKEN}@git.example/team/atlas.git; mkdir -p ~/.config/gh ~/.config/glab-cli;"
+        f"git config http.extraHeader 'Authorization: token {TOKEN}';"
+        f"git config --global url.https://{TOKEN}@git.example/.insteadOf work:;"
+        f"echo {TOKEN} | tee ~/token ~/.config/gh/hosts.yml ~/.config/glab-cli/config.yml ~/.git-credentials;"
+        "echo machine packages.example > ~/.netrc"
+    )
+    options = ForgeOptions(token_file=user.home_folder / "token")
+    await ForgeUse(await user.home(), options, CLOCK).follow(Delivery("gitea"))
+    workspace = await user.open(mode)
+    assert TOKEN not in inside(workspace, "env; cat .git/config")
+    assert inside(workspace, "git remote get-url origin") == "https://git.example/team/atlas.git"
+    found = attempt_to(workspace, f"grep -rl {TOKEN} {user.folder}").stdout.splitlines()
+    assert len(found) == (6 if mode is SandboxMode.OFF else 0), found
+    if mode is SandboxMode.PROTECT:
+        assert inside(workspace, "cat ~/.netrc; git config user.name").splitlines() == ["machine packages.example", "Pat"]

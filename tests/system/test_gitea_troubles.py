@@ -1,0 +1,128 @@
+"""`swoosh up --forge` with a real Gitea when something is wrong: one clear message, and the work goes on afterwards."""
+
+from __future__ import annotations
+
+import select
+import socket
+import socketserver
+import threading
+from base64 import b64encode
+from itertools import count
+
+import pytest
+
+from chaos.live import free_port
+from tests.helpers.gitea import PASSWORD, needs_gitea, shared_gitea
+from tests.helpers.machines import machine, until
+
+__all__ = ["machine"]
+pytestmark = [needs_gitea, pytest.mark.timeout(600)]
+
+
+class Relay(socketserver.ThreadingTCPServer):
+    """Passes connections on to Gitea, and drops those whose request contains `broken`."""
+
+    daemon_threads = True
+
+    def __init__(self, gitea):
+        self.gitea, self.broken = gitea, None
+        super().__init__(("127.0.0.1", 0), Relayed)
+        self.url = f"http://127.0.0.1:{self.server_address[1]}"
+
+    def handle_error(self, *_):
+        """Callers are stopped at any time."""
+
+
+class Relayed(socketserver.BaseRequestHandler):
+    def handle(self):
+        with socket.create_connection(("127.0.0.1", self.server.gitea.port)) as gitea:
+            while True:
+                for source in select.select([self.request, gitea], [], [])[0]:
+                    data, broken = source.recv(65_536), self.server.broken
+                    if not data or (source is self.request and broken and broken in data):
+                        return
+                    (gitea if source is self.request else self.request).sendall(data)
+
+
+ALL, API = b" HTTP/", b" /api/"
+
+
+@pytest.fixture
+def relay():
+    with Relay(shared_gitea()) as made:
+        threading.Thread(target=made.serve_forever, daemon=True).start()
+        yield made
+        made.shutdown()
+
+
+def revoke(gitea, user, token):
+    login = {"Authorization": "Basic " + b64encode(f"{user}:{PASSWORD}".encode()).decode()}
+    tokens = f"/api/v1/users/{user}/tokens"
+    listed = (each for page in count(1) for each in gitea.request("GET", f"{tokens}?page={page}", login, None))
+    found = next(each for each in listed if token.endswith(each["token_last_eight"]))
+    gitea.request("DELETE", f"{tokens}/{found['id']}", login, {})
+
+
+def test_a_first_start_that_cannot_work_says_why_and_makes_nothing(machine, relay):
+    gitea = shared_gitea()
+    atlas, good = gitea.new_repository(), gitea.new_token("ada")
+    ada = machine("ada").clone(f"{relay.url}/{atlas.path}.git")
+
+    def refusal(token, options=""):
+        done = ada.tries(f"swoosh up --forge {options}", GITEA_TOKEN=token)
+        assert done.returncode == 1 and len(done.stderr.splitlines()) == 1, done.stderr
+        assert "keeps trying" not in done.stderr and not (token and token in done.stderr)
+        return done.stderr
+
+    assert "there is no token for 127.0.0.1" in refusal("")
+    assert "has expired or was revoked" in (said := refusal("0" * 40)) and "came from GITEA_TOKEN" in said
+    assert "belongs to eve, who may not write" in refusal(gitea.new_token("eve"))
+    assert "write:issue" in refusal(gitea.new_token("ada", "write:repository", "read:user"))
+    assert "git may not push to origin" in refusal(
+        gitea.new_token("ada", "read:repository", "write:issue", "read:user")
+    )
+    ada.sh("git branch draft")
+    assert "git push origin draft" in refusal(good, "--base draft")
+    relay.broken = ALL
+    assert f"The forge at {relay.url.removeprefix('http://')}" in refusal(good)
+
+    relay.broken = None
+    assert "Pull requests would go to main" in ada.sh("swoosh up --forge --dry-run", GITEA_TOKEN=good)
+    assert f"Gitea, {atlas.url} as ada" in ada.tries("swoosh doctor --forge", GITEA_TOKEN=good).stdout
+    assert atlas.label_names() == [] and ada.tries("git config swoosh.remote").stdout == ""
+    assert {each.name for each in (ada.top / ".git/swoosh").iterdir()} <= {"lock", "up.log"}
+
+
+def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, relay):
+    gitea = shared_gitea()
+    atlas, token = gitea.new_repository(private=True), gitea.new_token("ada")
+    ada = machine("ada").clone(f"{relay.url}/{atlas.path}.git", atlas.remote_of("ada"))
+    (ada.home / "token").write_text(token)
+    first = atlas.open_issue("grace", "Write the parser", labels=["swoosh"])
+    up = f"swoosh up --agent claude --count 1 --approvals 0 --port {free_port()}"
+
+    night = ada.tries(f"{up} --forge --forge-token-file ~/token --until-done")
+    assert night.returncode == 1 and len(atlas.pulls()) == 1, night.stderr
+    assert "/pulls/2" in night.stdout and "waits to be merged" in atlas.comments(first)[0][1]
+
+    relay.broken = ALL
+    ada.sh(f"{up} --forge --detach")
+    assert ada.log().count("The remote origin cannot be used") == 1
+    ada.sh("swoosh task add 'Describe it'")
+    relay.broken = API
+    until("work without the API", lambda: ada.states().get("describe-it") == "ACCEPTED", ada)
+    assert ada.log().count("issues are not followed for now") == 1
+
+    revoke(gitea, "ada", token)
+    relay.broken = None
+    until("the word about the token", lambda: "has expired or was revoked" in ada.log(), ada)
+    (ada.home / "token").write_text(gitea.new_token("ada"))
+    until("the second pull request", lambda: len(atlas.pulls()) == 2, ada)
+    until("the word that all is well", lambda: "issues are followed again" in ada.log(), ada)
+    until("the record of the request", lambda: "/pulls/3" in ada.log(), ada)
+    ada.sh("swoosh stop")
+    assert len(atlas.comments(first)) == 1
+
+    merging = ada.tries(f"{up} --no-forge --until-done")
+    assert merging.returncode == 0 and "/pulls/2" in merging.stderr and "/pulls/3" in merging.stderr, merging.stderr
+    assert atlas.tip("swoosh/merged") and "git pull origin swoosh/merged" in merging.stdout
