@@ -1,4 +1,4 @@
-"""The plugins: packages that a node can do without, and that no other package knows.
+"""The plugins: optional packages, which no other package imports.
 
 A plugin's package has its commands in ``commands/``, named in its `COMMANDS` under the `TITLE` of their group. In
 ``plugin.py`` it has a class `Plugin` (cluster/node/plugin.py) and `example_metrics`, and in ``simulated.py`` the system
@@ -19,5 +19,5 @@ def packages() -> list[ModuleType]:
 
 
 def modules() -> list[ModuleType]:
-    """What each of them does on a node."""
+    """The module ``plugin`` of each package."""
     return [import_module(f"{name}.plugin") for name in NAMES]

@@ -29,7 +29,7 @@ from cluster.config import Config, Misconfigured
 from cluster.http.app import public_app
 from cluster.http.connections import handlers
 from cluster.http.listener import Listener
-from cluster.http.members import Roll
+from cluster.http.members import MemberReports
 from cluster.http.peer_app import peer_app
 from cluster.http.request import Limits
 from cluster.integrity import store_files
@@ -246,19 +246,19 @@ async def run(
         _log_without_secrets(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
         _check_members(settings, node.store)
         if path is not None:
-            node.follow(reload.watch(path, lambda: node.config, node.take_up, clock))
+            node.follow(reload.watch(path, lambda: node.config, node.reconfigure, clock))
         node.follow(_signing_key(settings, node, clock))
-        roll = Roll(node, peers)
-        _ = node.spawn(roll.run())
-        node.plugins = [each.Plugin(node, roll, sockets, peers) for each in plugins.modules()]
+        member_reports = MemberReports(node, peers)
+        _ = node.spawn(member_reports.run())
+        node.plugins = [each.Plugin(node, member_reports, sockets, peers) for each in plugins.modules()]
         metrics = Metrics(node.machine.build)
         syncer.on_synced = metrics.on_synced
-        make_app = partial(public_app, node, metrics, roll=roll, traces=traces)
+        make_app = partial(public_app, node, metrics, member_reports=member_reports, traces=traces)
         listener = await stack.enter_async_context(_public_port(settings, clock, make_app))
         await node.start()
         stack.push_async_callback(node.stop)
         stopped = stop_signal()
-        await stack.enter_async_context(_peer_port(settings, accepting, genesis, node, transport, roll))
+        await stack.enter_async_context(_peer_port(settings, accepting, genesis, node, transport, member_reports))
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
         await stopped
@@ -383,10 +383,10 @@ async def _peer_port(
     genesis: Genesis,
     node: Node,
     transport: PeerTransport,
-    roll: Roll,
+    member_reports: MemberReports,
 ) -> AsyncIterator[None]:
     """The port for members, for the consensus stream and forwarded requests."""
-    runner = web.AppRunner(peer_app(node, roll), handle_signals=False)
+    runner = web.AppRunner(peer_app(node, member_reports), handle_signals=False)
     await runner.setup()
     port = PeerPort(
         context=context,

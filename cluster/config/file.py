@@ -1,5 +1,5 @@
 """What may stand in `swoosh.toml`. Each key is written here once: its type, bounds, default, a sentence for the manual,
-and with `Live` that a running node takes it up.
+and `Live` if a running node reloads it.
 
 The reader, the key's environment variable and the manual follow from that declaration, and code reads the value from
 ``config.file``. The tables of outside systems are declared in the same way, each in its file in cluster/providers/.

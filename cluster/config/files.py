@@ -1,4 +1,4 @@
-"""Opens the files that keys name. What is wrong with one is told with its key."""
+"""Opens the files that keys name. An error message begins with the key."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ class Key(NamedTuple):
         default: as TOML spells it; empty if the key is required.
         bounds: such as ``>= 1``; empty if there are none.
         variable: the environment variable that overrides it; empty if there is none.
-        is_live: whether a running node takes it up.
+        is_live: whether a running node reloads it.
     """
 
     name: str

@@ -55,7 +55,7 @@ def read(path: Path, environment: Mapping[str, str] | None, held: File | None = 
     file = msgspec.convert(document, File)
     if faults := list(file.faults()):
         raise Misconfigured("\n".join(faults))
-    return Found(file if held is None else _taken_up(held, file), notices, variables.get(_CREDENTIALS, ""))
+    return Found(file if held is None else _with_live_keys(held, file), notices, variables.get(_CREDENTIALS, ""))
 
 
 def read_toml(path: Path) -> dict[str, Any]:
@@ -124,7 +124,7 @@ def _faults(table: Mapping[str, Any], section: type[msgspec.Struct], prefix: str
                 yield f"{key}: {error}"
 
 
-def _taken_up(held: S, found: S) -> S:
+def _with_live_keys(held: S, found: S) -> S:
     """``held`` with the live keys and tables of ``found``."""
     changes = {}
     for field in msgspec.structs.fields(held):
@@ -133,5 +133,5 @@ def _taken_up(held: S, found: S) -> S:
         if live(metas):
             changes[field.name] = new
         elif is_section(kind):
-            changes[field.name] = _taken_up(old, new)
+            changes[field.name] = _with_live_keys(old, new)
     return msgspec.structs.replace(held, **changes)

@@ -1,4 +1,4 @@
-"""How WHOOSH's callers are served: a count of their calls, on one node or on all."""
+"""Counts the calls of WHOOSH's routes, their failures and their latency, on one node or on all."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Calls(msgspec.Struct, frozen=True):
         return sum(self.took)
 
     def and_one(self, milliseconds: float, *, failed: bool) -> Calls:
-        """These calls and another one."""
+        """The counts with one more call added."""
         place = bisect_left(BOUNDS_MS, milliseconds)
         took = tuple(count + (at == place) for at, count in enumerate(self.took))
         return replace(self, failed=self.failed + failed, took=took)
@@ -57,7 +57,7 @@ class Calls(msgspec.Struct, frozen=True):
 
     @property
     def p99_ms(self) -> int:
-        """The time within which 99 of 100 calls were answered, as the next bound."""
+        """The 99th percentile of latency, rounded up to the next of `BOUNDS_MS`."""
         rest = self.answered
         for count, bound in zip(self.took, (*BOUNDS_MS, 10 * BOUNDS_MS[-1]), strict=True):
             rest -= count

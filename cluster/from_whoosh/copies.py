@@ -1,4 +1,4 @@
-"""What a request that was sent to WHOOSH stands for here, for the comparison (comparison.py).
+"""Translates a copy of a request to WHOOSH into a transition, for the comparison (comparison.py).
 
 The bodies are read by the functions that read them when SWOOSH is called itself, so both ways understand them alike.
 """

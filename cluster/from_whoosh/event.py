@@ -118,7 +118,7 @@ def judge(chart: Chart, name: str, regions: ProjectRegions, event: Event) -> Jud
         evidence=(),
     )
     try:
-        outcome = reduce(chart, _Alone(project), Place(1, 1, event.at_ms * 1000), proposal)
+        outcome = reduce(chart, _SingleProjectView(project), Place(1, 1, event.at_ms * 1000), proposal)
     except InvariantBroken as error:
         return Judged(regions, str(error))
     if isinstance(outcome, Refused):
@@ -127,7 +127,7 @@ def judge(chart: Chart, name: str, regions: ProjectRegions, event: Event) -> Jud
     return Judged(state.as_project(outcome.project.regions), "")
 
 
-class _Alone:
+class _SingleProjectView:
     """The view of the reducer: one project, and a cluster in which nothing stands in the way."""
 
     registry = _REGISTRY

@@ -1,7 +1,7 @@
 """When a part may be switched to SWOOSH: after a time without a difference, with enough compared, and both sides alive.
 
-A difference or a gap in the comparison begins that time anew. So does a new plan, since a limit must be set before it
-is judged by. The leader keeps a switch that comes too early out of the log.
+A difference or a gap in the comparison begins that time anew. So does a new plan, so that its limits are set before the
+results are known. The leader keeps a switch that comes too early out of the log.
 """
 
 from __future__ import annotations

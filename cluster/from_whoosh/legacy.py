@@ -87,7 +87,7 @@ def project_name(document: Mapping[str, Any]) -> str:
 
 
 def written_id(document: Mapping[str, Any], *names: str) -> str:
-    """The first of these ids, with every character as WHOOSH writes it: only so does WHOOSH find it again."""
+    """The first of these ids, with every character as WHOOSH writes it: WHOOSH finds it under no other spelling."""
     held = (document.get(name) for name in names)
     return next((str(each) for each in held if isinstance(each, str | int) and each != ""), "")
 

@@ -46,7 +46,7 @@ class Unmapped(msgspec.Struct, frozen=True):
     cause: str
 
 
-class Heard(msgspec.Struct, frozen=True):
+class Received(msgspec.Struct, frozen=True):
     """What a node received since the last round. ``lost`` copies did not fit into its queue. ``record`` is given if the
     leader's is shorter: it was started anew before it got a copy."""
 
@@ -56,7 +56,7 @@ class Heard(msgspec.Struct, frozen=True):
     record: Record | None = None
 
 
-HEARD = PeerCall[Heard, Record]("/peer/shadow", Decoder(Heard), Decoder(Record), 2 * QUEUE_BYTES_MAX)
+RECEIVED = PeerCall[Received, Record]("/peer/shadow", Decoder(Received), Decoder(Record), 2 * QUEUE_BYTES_MAX)
 
 
 class Mirror:
@@ -71,7 +71,7 @@ class Mirror:
         self._node, self._peers, self._read = node, peers, read
         self._queue: deque[Mirrored] = deque()
         self._bytes = self._lost = 0
-        self._unsent = Heard()
+        self._unsent = Received()
         self._comparison: Comparison | None = None
         self.record = Record()
 
@@ -125,7 +125,7 @@ class Mirror:
         if node.raft.leader and self._peers is not None:
             await self._send(node.raft.leader, heard)
 
-    def take(self, heard: Heard) -> None:
+    def take(self, heard: Received) -> None:
         """Add to the comparison what this node or another one received."""
         if self._comparison is None:
             self._comparison = Comparison(self._node.chart, self.record, self._node.clock)
@@ -140,7 +140,7 @@ class Mirror:
             comparison.record = comparison.record.incomplete(self._node.signer.now_ms, why)
         self.record = comparison.record
 
-    async def translated(self) -> Heard:
+    async def translated(self) -> Received:
         """What the queue holds, and what could not be sent before."""
         events, unmapped, record = list(self._unsent.events), list(self._unsent.unmapped), self._unsent.record
         lost, self._lost = self._unsent.lost + self._lost, 0
@@ -153,15 +153,15 @@ class Mirror:
                 events += [] if event is None else [event]
             except Malformed as error:
                 unmapped.append(Unmapped(copy.at_ms, f"{copy.method} {copy.path[:200]}", error.reason[:200]))
-        self._unsent = Heard()
-        return Heard(tuple(events), tuple(unmapped[-QUEUE_MAX:]), lost, record)
+        self._unsent = Received()
+        return Received(tuple(events), tuple(unmapped[-QUEUE_MAX:]), lost, record)
 
-    async def _send(self, leader: str, heard: Heard) -> None:
+    async def _send(self, leader: str, heard: Received) -> None:
         assert self._peers is not None
         try:
-            leaders = await within(self._node.clock, ANSWER_SECONDS, HEARD.ask(self._peers, leader, heard))
+            leaders = await within(self._node.clock, ANSWER_SECONDS, RECEIVED.ask(self._peers, leader, heard))
             is_shorter = leaders.total < self.record.total
-            self._unsent = Heard(record=self.record if is_shorter else None)
+            self._unsent = Received(record=self.record if is_shorter else None)
             self.record = self.record if is_shorter else leaders
         except (Unreachable, TimeoutError) as error:
             _log.debug("the leader did not take mirrored requests", reason=str(error))
@@ -190,7 +190,7 @@ class Mirror:
             self.lose()
         else:
             self.offer(request.method, path, body)
-        return responses.taken()
+        return responses.no_content()
 
     async def get_shadow(self, _: web.Request) -> web.Response:
         """The summary, by part. All zero if nothing was compared yet."""
@@ -200,7 +200,7 @@ class Mirror:
         """All that was found: the summary, counts by field, examples, and what could not be compared."""
         return responses.ok(msgspec.to_builtins(self.record))
 
-    async def take_heard(self, _: web.Request, peer: str, heard: Heard) -> Record:
+    async def take_received(self, _: web.Request, peer: str, heard: Received) -> Record:
         """Take what another member received, and answer with the record. Only the leader does."""
         if self._node.raft.leader != self._node.config.node_id:
             raise Malformed("only the leader takes mirrored requests", Code.NOT_AUTHORISED)

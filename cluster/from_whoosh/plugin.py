@@ -1,6 +1,6 @@
-"""``Plugin``: the move from WHOOSH on one node (cluster/node/plugin.py), and `GET /rollout`, which tells how it stands.
+"""``Plugin``: the move from WHOOSH on one node (cluster/node/plugin.py), and `GET /rollout`, which shows its progress.
 
-What it counts begins with the process; whatever must outlive that is in the log.
+Its counters start at zero with each process. Whatever must survive a restart is in the log.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from cluster.from_whoosh import gate, legacy, mirror, parts
 from cluster.from_whoosh.calls import Calls
-from cluster.from_whoosh.mirror import HEARD, Mirror
+from cluster.from_whoosh.mirror import RECEIVED, Mirror
 from cluster.from_whoosh.parts import PARTS
 from cluster.from_whoosh.record import Summary, nothing_compared
 from cluster.from_whoosh.stop_signs import StopSigns
 from cluster.from_whoosh.to_whoosh import ToWhoosh
 from cluster.http import responses
-from cluster.http.members import Roll
+from cluster.http.members import MemberReports
 from cluster.http.middleware import UNCHECKED
 from cluster.http.request import METRICS
 from cluster.network.outbound import Http
@@ -31,20 +31,20 @@ from swoosh.regions.registry import ROUTES
 
 
 class Plugin:
-    """Copies and compares WHOOSH's requests, and stands before WHOOSH.
+    """Acts as a proxy in front of WHOOSH, and copies and compares its requests.
 
-    Without `whoosh.legacy_url` there is none, and only the routes that tell of the move do something.
+    Without `whoosh.legacy_url` there is no WHOOSH, and only the status routes do something.
     """
 
-    def __init__(self, node: Node, roll: Roll, sockets: Http, peers: Peers | None = None) -> None:
-        self._node, self._roll = node, roll
+    def __init__(self, node: Node, member_reports: MemberReports, sockets: Http, peers: Peers | None = None) -> None:
+        self._node, self._member_reports = node, member_reports
         self.url = node.config.whoosh.legacy_url
         read = legacy.reads_of(node, sockets)
         self.mirror = Mirror(node, read, peers)
         self.to_whoosh = ToWhoosh(node, sockets, self.mirror.offer, read)
-        self.run, self.peer_calls = self.mirror.run, ((HEARD, self.mirror.take_heard),)
+        self.run, self.peer_calls = self.mirror.run, ((RECEIVED, self.mirror.take_received),)
         self.providers = (StopSigns(lambda: self.mirror.summary, self._by_start),) if self.url else ()
-        roll.told = lambda: msgspec.msgpack.encode(self.to_whoosh.calls)
+        member_reports.plugin_data = lambda: msgspec.msgpack.encode(self.to_whoosh.calls)
 
     def objection(self, item: Item) -> Objection | None:
         """As `cluster.node.plugin.Plugin.objection`: it switches a part too early."""
@@ -57,20 +57,21 @@ class Plugin:
         app[UNCHECKED] += (mirror.PREFIX,)
         app.router.add_routes([*self.mirror.routes(), web.get("/rollout", self.get_rollout)])
         if self.url:
-            self.to_whoosh.stand_before(app)
+            self.to_whoosh.add_middleware(app)
 
     async def _by_start(self) -> dict[str, Calls]:
         """WHOOSH's callers on all members that answer and have a WHOOSH."""
         return {calls.start: calls for calls in (await self._calls()).values() if calls.start}
 
     async def _calls(self) -> dict[str, Calls]:
-        reports = await self._roll.reports()
-        return {member: msgspec.msgpack.decode(each.told, type=Calls) for member, each in reports.items()}
+        reports = await self._member_reports.reports()
+        return {member: msgspec.msgpack.decode(each.plugin_data, type=Calls) for member, each in reports.items()}
 
     async def get_rollout(self, _: web.Request) -> web.Response:
-        """What this node goes by, and how many changes and calls all nodes together counted since they started.
+        """The rollout state as this node knows it, and how many changes and calls all nodes together counted since they
+        started.
 
-        ``age_s`` says how old the former may be, for a node that is cut off. In ``calls``, `nodes` names the nodes with
+        ``age_s`` says how old that state may be, for a node that is cut off. In ``calls``, `nodes` names the nodes with
         a WHOOSH, and `missing` those that did not answer.
         """
         node, machine, now_ms = self._node, self._node.machine, self._node.signer.now_ms

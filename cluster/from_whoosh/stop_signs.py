@@ -1,7 +1,7 @@
 """``StopSigns``: halts the rollout when something that the plan names goes wrong. Runs on the leader.
 
-The halt is an entry of the log, so it outlives leaders and restarts. It switches nothing back: whoever answers goes on,
-no other part can be switched, and only an admin ends it, with a new plan.
+The halt is an entry of the log, so it outlives leaders and restarts. It switches nothing back: each part stays with the
+side that answers it, no other part can be switched, and only an admin ends it, with a new plan.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Halt(NamedTuple):
 
 
 class Period:
-    """Counts the calls of one period after the other, for each node on its own.
+    """Counts the calls in consecutive periods, separately for each node.
 
     A sum of all nodes falls when one restarts or does not answer, and rises by old calls when that node is back. So the
     calls of a node count from the first time that it is seen in a period.

@@ -1,10 +1,10 @@
 """Passes calls of WHOOSH's routes on to the WHOOSH that this cluster is to replace (`whoosh.legacy_url`).
 
 `parts.py` says who answers. A call that WHOOSH answers passes through as it is: headers, streams, errors, and as much
-time as it takes. What SWOOSH answers, WHOOSH is told before the caller hears of it. So both hold the same, and a part
-can go back at any moment. A WHOOSH that cannot be told changes no answer; `GET /rollout` counts such calls. What SWOOSH
-does not know, such as a project that began before the switch, WHOOSH still answers. About a council that SWOOSH holds,
-only SWOOSH decides: otherwise two agents could get one role.
+time as it takes. A change that SWOOSH answers is also sent to WHOOSH before the caller gets the answer. So both hold
+the same, and a part can go back at any moment. A WHOOSH that cannot be told changes no answer; `GET /rollout` counts
+such calls. What SWOOSH does not know, such as a project that began before the switch, WHOOSH still answers. About a
+council that SWOOSH holds, only SWOOSH decides: otherwise two agents could get one role.
 
 Without `whoosh.legacy_url` nothing here does anything.
 """
@@ -54,7 +54,7 @@ _log = structlog.get_logger(__name__)
 
 
 class ToWhoosh:
-    """The way to WHOOSH from one node.
+    """One node's proxy to WHOOSH.
 
     Args:
         http: sends the requests.
@@ -71,13 +71,13 @@ class ToWhoosh:
         self.calls = Calls(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
         self._names = LegacyNames(lambda name: node.machine.project(name) is not None, read, node.clock)
 
-    def stand_before(self, app: web.Application) -> None:
-        """Decide who answers before anything else looks at a request, but for the limits of its connection."""
+    def add_middleware(self, app: web.Application) -> None:
+        """Route each request before any other middleware sees it, except the one for the connection's limits."""
         app.middlewares.insert(1, self._route)
 
     @web.middleware
     async def _route(self, request: web.Request, handler: Handler) -> web.StreamResponse:
-        """Let the side answer that the flags name, and count how it did."""
+        """Have WHOOSH or SWOOSH answer, as the flags say, and count the result."""
         node = self._node
         if not is_of_whoosh(request.path) or request.path in OURS or request.headers.get(ANSWERED_BY) == "swoosh":
             return await handler(request)
@@ -131,7 +131,7 @@ class ToWhoosh:
         Raises:
             Blocked, NotSent, Lost: there is none.
         """
-        url, headers = self._way(request, path)
+        url, headers = self._destination(request, path)
         patience = self._node.outbound_rules.seconds_left()
         answer = await self._http.open(request.method, url, headers, body, patience)
         if compared and answer.status < HTTPStatus.INTERNAL_SERVER_ERROR:
@@ -189,7 +189,7 @@ class ToWhoosh:
         if not here.can_prepare(request):
             raise Malformed("Upgrade: this is no complete request for a WebSocket")
         path, _ = await self._names.translated(request.rel_url.raw_path_qs, b"")
-        url, headers = self._way(request, path)
+        url, headers = self._destination(request, path)
         there = await self._http.watch(url, [pair for pair in headers if not pair[0].lower().startswith("sec-")])
         try:
             await here.prepare(request)
@@ -202,13 +202,13 @@ class ToWhoosh:
         return here
 
     async def _license_ends(self) -> None:
-        """Wait until nothing may leave any more."""
+        """Wait until the license no longer allows outbound traffic."""
         with suppress(Blocked):
             while True:
                 self._node.outbound_rules.let_through("legacy", self._url)
                 await self._node.clock.sleep(CLOSING_SECONDS / 2)
 
-    def _way(self, request: web.Request, path: str) -> tuple[str, Pairs]:
+    def _destination(self, request: web.Request, path: str) -> tuple[str, Pairs]:
         """Where a request goes, and with which headers. Raises Blocked."""
         self._node.outbound_rules.let_through("legacy", self._url)
         return self._url + path, forwarded(request.headers.items(), request.remote or "")
@@ -216,7 +216,7 @@ class ToWhoosh:
 
 def _is_unknown_here(response: web.StreamResponse) -> bool:
     """Whether a call is about something that SWOOSH does not hold, but maybe WHOOSH."""
-    return response.status == HTTPStatus.NOT_FOUND and responses.HELD not in response
+    return response.status == HTTPStatus.NOT_FOUND and responses.IS_OURS not in response
 
 
 async def _pump(

@@ -13,7 +13,7 @@ from cluster.http import responses
 from cluster.http.request import NODE, consistent, deadline, number, project_of, provenance
 from cluster.http.responses import Ended
 from cluster.integrity.earlier_state import NotKept
-from cluster.node.look_back import LATEST, Seen
+from cluster.node.look_back import LATEST, PastState
 from cluster.storage.history import Mark
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, Unavailable
@@ -76,7 +76,7 @@ def _time_us(name: str, text: str) -> int:
     return max(0, since // timedelta(microseconds=1))
 
 
-async def see(request: web.Request, project: str, upto: Mark, **further: Any) -> Seen:
+async def see(request: web.Request, project: str, upto: Mark, **further: Any) -> PastState:
     """The project at an earlier place. Raises Ended if it cannot be shown."""
     node = request.app[NODE]
     if node.look_back is None:

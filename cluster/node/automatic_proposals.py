@@ -4,8 +4,8 @@ Guards read facts, but a new fact changes no state by itself: someone must propo
 each project with the facts. It tries on committed state whether a duty of the node role would be accepted, and if so
 proposes it with the node's key.
 
-Facts undo only what facts did: whatever a person signed stays until a person signs otherwise. The guards hold that, so
-every key is bound by it.
+Facts undo only what facts did: whatever a person signed stays until a person signs otherwise. The guards enforce that,
+so it holds for every signer.
 
 The idempotency key is ``steward:<transition>:<epoch of the region>``: two nodes that see the same state propose the
 same operation, and it is applied once. At most one batch is in flight, and only proposals that change something are
@@ -38,12 +38,12 @@ SWEEP_PROJECTS = 200
 PROJECTS_BETWEEN_PAUSES = 16
 BATCH_MAX = 64
 GRACE_MS = 60_000
-"""How long agents have to be heard again after a time when nobody could be. The slowest renew a claim every 20 s."""
+"""How long agents get to renew their claims after an outage. The slowest renew a claim every 20 s."""
 GAP_MS = 1_500
-"""If this much time passes between two sweeps, the node was frozen or its machine slept, and nobody could be heard."""
+"""If this much time passes between two sweeps, the node was frozen or its machine slept, so no agent could reach it."""
 
 
-class Seen(NamedTuple):
+class ProjectSummary(NamedTuple):
     """The few values that show quickly whether a duty can be due. ``health`` comes from the newest fact, if there is
     one."""
 
@@ -57,7 +57,7 @@ class Duty(NamedTuple):
     decide."""
 
     transition: str
-    may_be_due: Callable[[Seen], bool]
+    may_be_due: Callable[[ProjectSummary], bool]
     inputs: Callable[[ProjectRegions, Machine], dict[str, Any]]
 
 
@@ -65,7 +65,7 @@ def _no_inputs(_: ProjectRegions, __: Machine) -> dict[str, Any]:
     return {}
 
 
-def _health_is_news(seen: Seen) -> bool:
+def _health_is_news(seen: ProjectSummary) -> bool:
     """Whether the environment is green, and that changes the phase or the content for which it was found healthy. What
     an operator took out of service stays so."""
     held, pinned = seen.regions.environment, seen.regions.ingestion.content_hash
@@ -73,11 +73,11 @@ def _health_is_news(seen: Seen) -> bool:
     return bool(pinned) and seen.health == "green" and in_phase and not held.withdrawn_by
 
 
-def _council_sits(seen: Seen) -> bool:
+def _council_sits(seen: ProjectSummary) -> bool:
     return seen.regions.lifecycle.phase == "EXECUTION" and bool(seen.regions.council.members)
 
 
-def _council_is_asked_for(seen: Seen) -> bool:
+def _council_is_asked_for(seen: ProjectSummary) -> bool:
     wanted, phases = seen.regions.meta.formation, (seen.regions.lifecycle.phase, seen.regions.council.phase)
     return wanted is not None and phases == ("PROJECT_LIFECYCLE", "PLAN_ROLES")
 
@@ -199,7 +199,7 @@ class AutomaticProposals:
             return
         self._note_hold(project)
         health = self._machine.registry.fact("health", project_id)
-        seen = Seen(project.regions, licensed, None if health is None else health.body["status"])
+        seen = ProjectSummary(project.regions, licensed, None if health is None else health.body["status"])
         for duty in DUTIES:
             if duty.may_be_due(seen) and (self._boots_default or not self._is_default_boot(project_id, duty)):
                 inputs = duty.inputs(seen.regions, self._machine)
@@ -237,8 +237,8 @@ class AutomaticProposals:
             yield item
 
     def _expired_tasks(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, str | None]]:
-        """Tasks of the plan whose claim may have expired, and those of agents without keys that were not heard any
-        more, with the agent who then gives it back."""
+        """Tasks of the plan whose claim may have expired, or whose keyless agent has stopped reporting. Each comes with
+        the agent in whose name it is returned."""
         if regions.execution.phase != "WORK":
             return
         now_ms = self._leadership.now_ms
@@ -249,7 +249,7 @@ class AutomaticProposals:
                 yield name, None
 
     def _ended_claims(self, project_id: str, regions: ProjectRegions) -> Iterator[tuple[str, BoardTask]]:
-        """Claims that were not extended, and those of agents without keys that were not heard any more."""
+        """Claims that were not extended, and claims of keyless agents that have stopped reporting."""
         now_ms = self._leadership.now_ms
         for name, task in regions.tasks.entries.where(_is_claimed):
             has_ended = task.expires_ms <= now_ms and self._could_be_heard(project_id, task.since_ms)
@@ -263,8 +263,7 @@ class AutomaticProposals:
         return {"outcome": AttemptOutcome.INTERRUPTED.value, "cause": AttemptCause.LEASE.value}
 
     def _elections_of_lost_nodes(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
-        """A new election in place of one whose electors are nodes, of which too few are left. After a restore, none
-        is."""
+        """A new election where the electors are nodes and too few of them still exist, as after a restore."""
         council, registry = regions.council, self._machine.registry
         if council.phase != "ELECT" or council.formation is None:
             return
@@ -311,7 +310,7 @@ class AutomaticProposals:
             self._gap_grace_ends_ms = max(self._gap_grace_ends_ms, now_ms + min(gap_ms, GRACE_MS))
 
     def _could_be_heard(self, project_id: str, last_ms: int) -> bool:
-        """Whether an agent that was last heard then would have been heard again if it still worked. Nobody is heard
+        """Whether an agent that last reported at this time has had the chance to report again. No agent can report
         while there is no leader, while the leader is frozen or asleep, or while the project is on hold."""
         self._note_gap()  # the node may have been frozen in the middle of this sweep
         if last_ms < self._gap_ended_ms and self._awake_ms < self._gap_grace_ends_ms:

@@ -37,7 +37,7 @@ POLL_SECONDS = 2.0
 
 _log = structlog.get_logger(__name__)
 
-Hand = Callable[[str, Vote | None, float], Awaitable[Polled]]
+SendVote = Callable[[str, Vote | None, float], Awaitable[Polled]]
 """`Submitter.poll`."""
 
 
@@ -62,8 +62,8 @@ def is_present(registry: Registry, principal: str, now_ms: int) -> bool:
 class AutomaticVotes:
     """Watches the councils that are being formed, and votes on them."""
 
-    def __init__(self, signer: NodeSigner, hand: Hand) -> None:
-        self._signer, self._hand, self._machine, self._clock = signer, hand, signer.machine, signer.clock
+    def __init__(self, signer: NodeSigner, send_vote: SendVote) -> None:
+        self._signer, self._send_vote, self._machine, self._clock = signer, send_vote, signer.machine, signer.clock
         self._watched = Watchlist()
         self._bell = Bell()
         self._said: dict[str, tuple[Poll, float]] = {}
@@ -100,7 +100,7 @@ class AutomaticVotes:
         if not self._is_due(project_id, asked):
             return
         self._said[project_id] = (asked, self._clock.monotonic())
-        polled = await self._hand(project_id, self._signer.vote(asked), self._clock.monotonic() + POLL_SECONDS)
+        polled = await self._send_vote(project_id, self._signer.vote(asked), self._clock.monotonic() + POLL_SECONDS)
         if isinstance(polled, Refused):
             _log.info("vote not counted", project=project_id, election=asked.election, reasons=polled.reasons)
 

@@ -1,4 +1,4 @@
-"""What a node keeps beside the boards of its projects, so that reading a board costs as much as its changes.
+"""Caches of the task boards, so that reading a board again costs only as much as its changes.
 
 All of it is derived from committed state, and none of it is hashed or stored. It is made when it is first needed.
 """

@@ -21,8 +21,8 @@ from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import PeerCall, Peers
-from cluster.proposals.pace import Pace
 from cluster.proposals.ranks import Ranks, caller
+from cluster.proposals.wait_estimate import WaitEstimate
 from cluster.providers.hmmm_votes import Polled
 from cluster.runtime.clock import Clock, done_by, within
 from swoosh import limits
@@ -206,13 +206,13 @@ class Lane:
         """Only these calls advance the round. Otherwise one fast caller would make a flood of many keys look light."""
         self._turns = Track(TURNS_IN_FLIGHT, 1)
         self._woken = False
-        self._pace = Pace(clock, SECONDS_EACH)
+        self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
         self._unanswered = 0
         """Without those that wait for their turn: how long they wait depends on their project, not on the load."""
 
     def overload(self, caller: str) -> Unavailable | None:
         """Why no more calls of this caller are taken now, or None."""
-        return self._pace.refusal(self._ahead(caller))
+        return self._wait_estimate.refusal(self._ahead(caller))
 
     def _ahead(self, caller: str) -> int:
         return min(self._unanswered, self._ranks.ahead(caller))
@@ -222,7 +222,7 @@ class Lane:
         if not call.in_turn:
             self._unanswered -= 1
             self._ranks.leave(call.caller)
-            self._pace.on_left(call.since, call.ahead)
+            self._wait_estimate.on_left(call.since, call.ahead)
 
     def put(self, call: Call) -> None:
         """Queue a call. It is sent with others that arrive in the same turn of the event loop, or when a message in

@@ -1,4 +1,4 @@
-"""Shows earlier states of projects: asks a process of its own (cluster/integrity/earlier_state.py), one at a time.
+"""Shows earlier states of projects: asks a separate process (cluster/integrity/earlier_state.py), one at a time.
 
 The node only sends it the newest entries, in small slices, and checks the result against the records it keeps for good.
 So callers and consensus notice little of it, however far it goes back.
@@ -35,7 +35,7 @@ LATEST = limits.INTEGER_MAX
 _log = structlog.get_logger(__name__)
 
 
-class Seen(msgspec.Struct, frozen=True):
+class PastState(msgspec.Struct, frozen=True):
     """A project after the entry at ``index``, None if it did not exist, and the steps that were asked for."""
 
     index: int
@@ -49,7 +49,7 @@ class LookBack:
     def __init__(self, history: History, genesis: Genesis, store: Store, raft: Raft, clock: Clock) -> None:
         self.history, self._earlier = history, tuple(_continued(genesis))
         self._cluster_id, self._store, self._raft, self._clock = cluster_id(genesis), store, raft, clock
-        self._turn = asyncio.Semaphore(1)  # guards no data: it leaves the other processors to the node
+        self._turn = asyncio.Semaphore(1)  # protects no data: it limits these reads to one processor
 
     def oldest(self) -> int | None:
         """The index of the oldest state that can be shown; None if there is none yet."""
@@ -57,7 +57,7 @@ class LookBack:
 
     async def see(
         self, project: str, upto: Mark, deadline: float, *, since: Mark | None = None, steps_max: int = 0
-    ) -> Seen | NotKept | Unavailable:
+    ) -> PastState | NotKept | Unavailable:
         """Answer a question (see ``Question``) by ``deadline``, in monotonic seconds."""
         where = str(self.history.directory.absolute())
         question = Question(where, self._cluster_id, project, upto, since, steps_max, self._earlier)
@@ -69,7 +69,7 @@ class LookBack:
             work.cancel()
         return not_admitted(Code.OVERLOADED, "the earlier state could not be computed in time")
 
-    async def _in_turn(self, question: Question) -> Seen | NotKept:
+    async def _in_turn(self, question: Question) -> PastState | NotKept:
         async with self._turn:
             answer = await self._ask(question)
         if isinstance(answer, NotKept):
@@ -78,7 +78,7 @@ class LookBack:
         if project is not None and project.seq and not self._is_recorded(project):
             _log.error("an earlier state contradicts the records", project=project.id, seq=project.seq, at=answer.at)
             return NotKept("what is kept does not lead to the recorded state; ask another node")
-        return Seen(answer.at.index, project, answer.steps)
+        return PastState(answer.at.index, project, answer.steps)
 
     async def _ask(self, question: Question) -> Answer:
         """Put a question to a new process. The working directory makes sure that it runs the same code as this one."""

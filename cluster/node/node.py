@@ -30,7 +30,7 @@ from cluster.node.look_back import LookBack
 from cluster.node.parts import PACE, Pace, Parts
 from cluster.node.plugin import Plugin
 from cluster.node.reader import Reader
-from cluster.node.refusal_notes import RefusalNotes
+from cluster.node.refusal_log import RefusalLog
 from cluster.node.signing_key import key_trouble
 from cluster.node.submitter import Submitter
 from cluster.node.unfit_leader import UnfitLeader
@@ -144,7 +144,7 @@ class Node:
             least=config.file.disk.free_min_mib * MIB,
             patience=config.timing.election_min,
         )
-        self.refusals = RefusalNotes(store.reject, clock, lambda: self.raft.stalled_s is None)
+        self.refusals = RefusalLog(store.reject, clock, lambda: self.raft.stalled_s is None)
         self.health = self._health(gate)
         self.reader = Reader(self.raft, self.checkpoints, self.disk)
         self.submitter, self.batch_limit = self._submitter(), BatchLimit(clock)
@@ -269,12 +269,12 @@ class Node:
             _ = self.spawn(self.certificate.watch.run())
 
     def follow(self, files: FileWatch) -> None:
-        """Take up these files when they change, and report what is wrong with them."""
+        """Reload these files when they change, and report errors in them as health warnings."""
         self.health.warnings.append(lambda: files.trouble)
         _ = self.spawn(files.run())
 
-    def take_up(self, config: Config) -> bool:
-        """Use a configuration whose live keys were read anew. Returns whether anything differs."""
+    def reconfigure(self, config: Config) -> bool:
+        """Switch to a reloaded configuration. Returns whether anything differs."""
         if config == self.config:
             return False
         self.config = config

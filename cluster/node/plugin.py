@@ -1,4 +1,4 @@
-"""What a plugin is to a node: something that the node asks, and knows nothing else of (cluster/cli/plugins.py)."""
+"""The interface through which a node uses a plugin. cluster/cli/plugins.py lists the plugins."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Plugin(Protocol):
 
     @property
     def providers(self) -> Sequence[Provider]:
-        """What it does while this node leads."""
+        """The providers to run while this node leads."""
         ...
 
     def objection(self, item: Item) -> Objection | None:
@@ -25,13 +25,13 @@ class Plugin(Protocol):
 
     @property
     def peer_calls(self) -> Sequence[tuple[PeerCall[Any, Any], Callable[..., Awaitable[object]]]]:
-        """What it answers other members, as the table in cluster/http/peer_app.py."""
+        """Its calls between members, each with its handler, like `CALLS` in cluster/http/peer_app.py."""
         ...
 
     async def run(self) -> None:
-        """Its work on every node, until cancelled."""
+        """Do its background work on this node, until cancelled."""
         ...
 
     def add_to(self, app: Any) -> None:
-        """Add to the web application for callers, and to its metrics."""
+        """Add its routes, middleware and metrics to the public web application."""
         ...

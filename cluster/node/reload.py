@@ -1,4 +1,4 @@
-"""Takes up a changed configuration while a node runs: the keys that config/file.py marks as `Live`."""
+"""Reloads the configuration while a node runs: the keys that config/file.py marks as `Live`."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from cluster.runtime.file_watch import FileWatch
 _log = structlog.get_logger(__name__)
 
 
-def watch(path: Path, held: Callable[[], Config], take_up: Callable[[Config], bool], clock: Clock) -> FileWatch:
+def watch(path: Path, held: Callable[[], Config], reconfigure: Callable[[Config], bool], clock: Clock) -> FileWatch:
     """Watch a configuration file, and the files that it names.
 
     Args:
         held: what the node runs with.
-        take_up: uses what was read anew (`Node.take_up`). Returns whether anything differs.
+        reconfigure: uses what was read anew (`Node.reconfigure`). Returns whether anything differs.
     """
 
     def reload() -> None:
-        if take_up(config.load(path, held=held())):
+        if reconfigure(config.load(path, held=held())):
             _log.info("changed configuration taken")
 
     return FileWatch(lambda: (path, *held().used), reload, clock, what="changed configuration")

@@ -15,7 +15,7 @@ from cluster.integrity.checkpoints import Checkpoints
 from cluster.node.forwarder import Forwarder
 from cluster.node.health import Health
 from cluster.node.reader import Reader
-from cluster.node.refusal_notes import RefusalNotes
+from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
 from cluster.proposals.disk_check import Disk
 from cluster.proposals.queue import Proposals
@@ -49,7 +49,7 @@ class Submitter:
         forwarder: Forwarder,
         admission: Admission,
         votes: Votes,
-        refusals: RefusalNotes,
+        refusals: RefusalLog,
         reader: Reader,
         health: Health,
         checkpoints: Checkpoints,

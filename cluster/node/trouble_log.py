@@ -1,4 +1,4 @@
-"""Logs when a node is not well, and when it is again, so that the log tells what `/health` tells."""
+"""Logs when a node becomes unhealthy and when it recovers, so that the log shows what `/health` showed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import structlog
 from cluster.runtime.clock import Clock
 
 TROUBLE_SECONDS = 3.0
-"""What passes sooner is not logged."""
+"""A problem that ends sooner is not logged."""
 
 _log = structlog.get_logger(__name__)
 

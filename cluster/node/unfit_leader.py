@@ -1,6 +1,6 @@
 """``UnfitLeader``: makes a leader that cannot serve the cluster hand over.
 
-Its disk may be full or slow, or it may lack the way to a license. It does not know which member is better off, so it
+Its disk may be full or slow, or it may be unable to get a license. It does not know which member is better off, so it
 always picks the next one; each gets its turn. If no member finds a license, the turns become longer.
 """
 
@@ -54,20 +54,21 @@ class UnfitLeader:
         is_unlicensed = now >= self._led_since + self._patience and self._gets_no_license()
         if not (is_low or is_slow or is_unlicensed):
             return None
-        heir = min(able(), key=lambda member: (member <= self._asked, member), default=None)
-        if heir is None:
+        successor = min(able(), key=lambda member: (member <= self._asked, member), default=None)
+        if successor is None:
             return None
-        self._handed_at, self._led_since, self._asked = now, now, heir
+        self._handed_at, self._led_since, self._asked = now, now, successor
         if is_low:
-            _log.warning("disk low, handing over", to=heir)
+            _log.warning("disk low, handing over", to=successor)
         elif is_slow:
-            _log.warning("disk slow, handing over", to=heir)
+            _log.warning("disk slow, handing over", to=successor)
         else:
             self._patience = min(2 * self._patience, UNLICENSED_SECONDS_MAX)
-            _log.warning("no license here, handing over", to=heir)
-        return heir
+            _log.warning("no license here, handing over", to=successor)
+        return successor
 
     def _gets_no_license(self) -> bool:
-        """Whether no license is active, and this leader's own file or way to the license authority is at fault."""
+        """Whether no license is active, and this leader's own license file or connection to the authority is at
+        fault."""
         troubled = any(each.name in LICENSE_PROVIDERS and each.trouble is not None for each in self._providers())
         return troubled and not self._license.is_active()

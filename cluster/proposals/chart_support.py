@@ -34,7 +34,7 @@ def lacking(machine: Machine) -> str | None:
 
 
 def announced(chart: Chart) -> str:
-    """How a hello names the charts of a build: the first digits of each hash, newest first, as many as fit.
+    """The charts of a build, as announced to peers: the first digits of each hash, newest first, as many as fit.
 
     The text goes into `Hello.reducer_version`. The first release fills that with "1", and refuses a hello with more
     members than it knows.

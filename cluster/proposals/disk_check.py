@@ -16,7 +16,7 @@ from swoosh.outcome import Code, Unavailable, not_admitted
 MIB = 1 << 20
 
 NOTICED_SECONDS = 0.05
-"""A sync that takes less is ordinary, and no trouble."""
+"""A faster sync is normal and is not reported."""
 
 _log = structlog.get_logger(__name__)
 

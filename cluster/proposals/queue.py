@@ -32,9 +32,9 @@ from itertools import count
 from typing import Any
 
 from cluster.proposals.chart_support import Objection, objected
-from cluster.proposals.pace import Pace
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.ranks import Ranks, caller
+from cluster.proposals.wait_estimate import WaitEstimate
 from cluster.raft.driver import Fate, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, Handle
 from swoosh import entry as log_entry
@@ -149,7 +149,7 @@ class Proposals:
         """When an item was last taken from the queue, or found it empty."""
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
-        self._pace = Pace(clock, SECONDS_EACH)
+        self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[Fate, object], None]] = (0, 0, lambda fate, applied: None)
         """Index and term of the newest entry that was made here, and how to answer it."""
@@ -206,7 +206,7 @@ class Proposals:
         read."""
         while self._queue and self._queue[0][-1].is_answered:
             self._take()
-        return self._pace.refusal(self._ahead(caller), self._moved_at) if self._queue else None
+        return self._wait_estimate.refusal(self._ahead(caller), self._moved_at) if self._queue else None
 
     def _ahead(self, caller: str) -> int:
         """About how many would be served before another item of this caller."""
@@ -368,7 +368,7 @@ class Proposals:
         self._ranks.serve(rank)
         self._left(ticket)
         self._moved_at = self._clock.monotonic()
-        self._pace.on_left(ticket.since, ticket.ahead)
+        self._wait_estimate.on_left(ticket.since, ticket.ahead)
         return ticket
 
     async def _confirm(self, verdicts: list[Verdict], place: Place) -> None:

@@ -7,7 +7,8 @@ the same engine for ever, to replay the log. The secret is not just removed from
 be what was signed, and nobody would change the secret.
 
 This module never passes on the secret itself: findings hold places and hashes, and a refusal that might quote the
-request says only what kind of thing was found. Rights are checked before, or a stranger could hold anybody's project.
+request says only what kind of thing was found. Rights are checked before, or a stranger could quarantine anybody's
+project.
 """
 
 from __future__ import annotations
@@ -124,8 +125,9 @@ class SecretCheck:
                 yield project, report.breach(findings, self.scanner.policy, "a request", principal=who)
 
     def _is_held_alone(self, part: Any) -> bool:
-        """Whether a secret in a proposal leaves its project free. Anybody's list or issue may hold a secret by mistake:
-        its task is refused, and the work on all others goes on. Nobody needs a right to misspell a transition."""
+        """Whether a secret in this proposal refuses only the proposal, without quarantining its project. Anybody's list
+        or issue may hold a secret by mistake: its task is refused, and the work on all others goes on. An unknown
+        transition needs no role, so it must not quarantine either."""
         if "transition" not in part:
             return False
         row = self._signer.machine.chart.project.resolve(str(part["transition"]))
@@ -155,7 +157,7 @@ class SecretCheck:
                     return None
 
     def _names(self, document: Any) -> _Names:
-        """The names a request gives itself, as far as they may be repeated."""
+        """The project, transition and key of a request, as far as they are safe to quote."""
         names = (str(document.get(name, "")) for name in _Names._fields)
         return _Names(*("" if self.scanner.begun(text) else text for text in names))
 

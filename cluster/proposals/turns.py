@@ -1,4 +1,4 @@
-"""Turns at the HEAD of a project, for callers that want the same step on whatever state comes next.
+"""`Prefer: turn`: callers that compete for one project wait in line, and retry one at a time.
 
 A proposal is signed for one HEAD, so of all that were sent for it, one is accepted. If the others tried again at once,
 all but one would again be in vain, and callers near the leader would win most often. So the leader lets those that were

@@ -2,8 +2,8 @@
 
 Committed state alone decides what is asked. Needed are a project whose council is being formed and that is not held up,
 an open role, and an agent whose fact has not expired. Each such agent is sent the opportunity, and again after every
-``rebroadcast``, until no role is open or the time to form the council is over. A newly registered agent or a new
-election is asked about at once. An agent that does not answer waits for its next turn. Agents respond by claiming a
+``rebroadcast_seconds``, until no role is open or the time to form the council is over. A newly registered agent or a
+new election is asked about at once. An agent that does not answer waits for its next turn. Agents respond by claiming a
 role, over HTTP, at any node; their direct answers are not read.
 
 Agents report their own addresses. So an address is parsed and rebuilt before it is used, and `OutboundRules` permit
@@ -28,7 +28,7 @@ import structlog
 from cluster.network.outbound import Blocked, Busy, Call, Outside, Unreachable, address_of
 from cluster.providers.provider import Leadership, is_aging
 from cluster.providers.role_profiles import Profile
-from cluster.providers.task_pool import Errands
+from cluster.providers.task_pool import TaskPool
 from cluster.providers.watchlist import Watchlist
 from cluster.providers.whoosh_settings import PREFIX, Whoosh, council_address
 from cluster.runtime.exits import Redact
@@ -102,20 +102,20 @@ class Agents:
 
     async def run(self, leadership: Leadership) -> None:
         """Ask agents and renew their facts, until cancelled."""
-        errands = Errands(leadership.clock, self._entropy)
+        pool = TaskPool(leadership.clock, self._entropy)
         self._begin()
         self._watched.wake(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
         try:
             while True:
-                errands.collect()
+                pool.collect()
                 if leadership.caught_up:  # before that, a finished council may look as if it were being formed
-                    await self._look(leadership, errands)
+                    await self._look(leadership, pool)
                 self.trouble = self._words()
                 await leadership.clock.sleep(LOOK_SECONDS)
         finally:
             leadership.on_applied.remove(self._on_applied)
-            errands.cancel()
+            pool.cancel()
 
     def _on_applied(self, applied: Applied) -> None:
         """Look again at the projects that changed: a council may be forming there."""
@@ -123,7 +123,7 @@ class Agents:
 
     # --- due tasks ----------------------------------------------------------------------------------------------------
 
-    async def _look(self, leadership: Leadership, errands: Errands) -> None:
+    async def _look(self, leadership: Leadership, pool: TaskPool) -> None:
         present = self._present(leadership)
         wanted: dict[str, Errand] = dict(self._renewals(leadership, present))
         for number, project_id in enumerate(self._watched.turn(), 1):
@@ -132,9 +132,9 @@ class Agents:
                 wanted.update(self._questions(opening, present))
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
-        errands.retain(wanted)
-        for name, errand in wanted.items():
-            errands.begin(name, errand)
+        pool.retain(wanted)
+        for name, job in wanted.items():
+            pool.begin(name, job)
 
     def _present(self, leadership: Leadership) -> list[Known]:
         """The facts of registered agents that have reported an address, by principal."""
@@ -219,7 +219,7 @@ class Agents:
         call = Call(self.name, method, base + path, body, _JSON, project, TIMEOUT_SECONDS)
         try:
             reply = await self._outside.request(call)
-        except Busy:  # so it is there
+        except Busy:  # it answered, so it is running
             return True
         except Blocked as error:
             return self._missed(agent, "blocked", str(error))
@@ -241,7 +241,7 @@ class Agents:
         return False
 
     def _words(self) -> str | None:
-        """The first fault by principal, and the number of others."""
+        """One line for `/health`: the first fault by principal, and the number of others."""
         if not self._faults:
             return None
         agent, more = min(self._faults), len(self._faults) - 1

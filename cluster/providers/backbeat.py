@@ -32,7 +32,7 @@ import structlog
 from cluster.network.outbound import Blocked, Outside, Unreachable, address_of
 from cluster.providers import beats
 from cluster.providers.beats import AGENT_NAME, CLUSTER_NAME, PHASES, BarReport, BeatFrame, Legacy, StatusClaim
-from cluster.providers.broker import Access, Broker, Line
+from cluster.providers.broker import Access, Broker, BrokerConnection
 from cluster.providers.provider import Leadership, Provider
 from cluster.providers.system import Host, System
 from cluster.runtime.clock import done_by
@@ -169,22 +169,22 @@ class Backbeat:
             Unreachable: there is no connection.
         """
         self._permit(leadership, url, CONNECTING_SECONDS)
-        ear = _Ear(self._settings.cluster, self.counts)
+        inbox = _Inbox(self._settings.cluster, self.counts)
         told = self._settings
         subjects = (told.subject(told.beat_subject), told.subject(told.report_subject))
-        line = await self._broker.connect(url, subjects, ear.hear)
-        relay = asyncio.ensure_future(self._relay(leadership, url, line, ear))
+        connection = await self._broker.connect(url, subjects, inbox.hear)
+        relay = asyncio.ensure_future(self._relay(leadership, url, connection, inbox))
         try:
             while not relay.done():
                 self._permit(leadership, url, CLEAR_SECONDS)
-                if line.lost is not None:
-                    raise Unreachable(line.lost)
+                if connection.lost is not None:
+                    raise Unreachable(connection.lost)
                 self._complain(self._silence(leadership, url))
                 await done_by(leadership.clock, leadership.clock.monotonic() + LOOK_SECONDS, relay)
             await relay
         finally:
             relay.cancel()
-            await line.close()
+            await connection.close()
 
     def _permit(self, leadership: Leadership, url: str, ahead_s: float) -> None:
         """Return if traffic is permitted now and for the next ``ahead_s`` seconds.
@@ -214,12 +214,12 @@ class Backbeat:
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
-    async def _relay(self, leadership: Leadership, url: str, line: Line, ear: _Ear) -> None:
+    async def _relay(self, leadership: Leadership, url: str, connection: BrokerConnection, inbox: _Inbox) -> None:
         """Record the frames and reports that arrive, and answer each beat with a status claim."""
         claimed = None
         while True:
             await leadership.clock.sleep(PACE_SECONDS)
-            frame, report = await ear.newest()
+            frame, report = await inbox.newest()
             if report is not None:
                 await self._record(leadership, "bar_report", report.body(), _life_ms(leadership, None))
             if frame is None or not await self._record(leadership, "beat", frame.body(), _life_ms(leadership, frame)):
@@ -228,7 +228,9 @@ class Backbeat:
                 claimed = frame.beat_index
                 tally = await _tally(leadership)
                 self._permit(leadership, url, CLEAR_SECONDS)
-                await self._publish(leadership, line, claim(tally, frame, self._settings.agent, leadership.principal))
+                await self._publish(
+                    leadership, connection, claim(tally, frame, self._settings.agent, leadership.principal)
+                )
 
     async def _record(
         self, leadership: Leadership, kind: str, body: facts.Beat | facts.BarReport, lives_ms: int
@@ -246,15 +248,15 @@ class Backbeat:
             _log.warning("a fact was not taken", kind=kind, answer=str(answer)[:300])
         return isinstance(answer, FactAccepted)
 
-    async def _publish(self, leadership: Leadership, line: Line, said: StatusClaim) -> None:
+    async def _publish(self, leadership: Leadership, connection: BrokerConnection, said: StatusClaim) -> None:
         """Publish a claim. The signature covers the bytes of the message."""
         told, data = self._settings, msgspec.json.encode(said)
         signed = {told.key_header: leadership.principal, told.signature_header: leadership.sign(data)}
-        await line.publish(told.subject(told.status_subject), data, signed)
+        await connection.publish(told.subject(told.status_subject), data, signed)
         self.counts["claimed"] += 1
 
 
-class _Ear:
+class _Inbox:
     """Holds what one connection received and `_relay` has not taken yet: the newest frame and the newest report."""
 
     def __init__(self, cluster: str, counts: Counter[str]) -> None:
@@ -265,7 +267,7 @@ class _Ear:
         self._noticed: set[str] = set()
 
     def hear(self, data: bytes) -> None:
-        """Take in a message. Never raises: unusable messages are counted, and the first of each kind is logged."""
+        """Receive a message. Never raises: unusable messages are counted, and the first of each kind is logged."""
         try:
             message = beats.decode(data)
         except Legacy as error:

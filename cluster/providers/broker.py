@@ -1,7 +1,7 @@
 """The interface between a provider and a message broker.
 
-A line is one connection. It is opened on request and never reopens by itself: the provider decides when to connect,
-whether anything may leave, and what to do when the line is lost. The real broker is in `cluster.providers.nats`.
+A connection is opened on request and never reopens by itself: the provider decides when to connect,
+whether anything may leave, and what to do when it is lost. The real broker is in `cluster.providers.nats`.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
-Hear = Callable[[bytes], None]
+OnMessage = Callable[[bytes], None]
 """Called with each message that arrives. It must neither block nor raise."""
 
 
@@ -24,7 +24,7 @@ class Access(NamedTuple):
     handshake_first: bool = False
 
 
-class Line(Protocol):
+class BrokerConnection(Protocol):
     """A connection to a broker, until it is closed or lost."""
 
     @property
@@ -48,7 +48,7 @@ class Line(Protocol):
 class Broker(Protocol):
     """A broker to connect to."""
 
-    async def connect(self, url: str, subjects: Sequence[str], hear: Hear) -> Line:
+    async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
         """Open a connection that receives all messages on these subjects.
 
         Raises:

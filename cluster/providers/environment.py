@@ -24,7 +24,7 @@ from cluster.network.outbound import Call, Outside, Reply
 from cluster.providers import lenient
 from cluster.providers.provider import OVERTAKEN, Leadership, Provider, fact_refused
 from cluster.providers.system import Host, System, is_http_url
-from cluster.providers.task_pool import Errands, Trouble
+from cluster.providers.task_pool import TaskPool, Trouble
 from cluster.runtime import exits
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import AtLeastOne, SealedFile
@@ -111,21 +111,21 @@ class Environments:
 
     async def run(self, leadership: Leadership) -> None:
         """Carry out steps and check environments, until cancelled."""
-        errands = Errands(leadership.clock, self._entropy)
+        pool = TaskPool(leadership.clock, self._entropy)
         self._unseen, self._doubts = [], {}
         try:
             while True:
-                errands.collect()
+                pool.collect()
                 if leadership.caught_up:  # before that, a step that is already done may look due
-                    self._look(leadership, errands)
-                self.trouble = errands.trouble
+                    self._look(leadership, pool)
+                self.trouble = pool.trouble
                 await leadership.clock.sleep(LOOK_SECONDS)
         finally:
-            errands.cancel()
+            pool.cancel()
 
-    def _look(self, leadership: Leadership, errands: Errands) -> None:
+    def _look(self, leadership: Leadership, pool: TaskPool) -> None:
         """Start the tasks that are due, for a few projects at a time."""
-        errands.begin("capacity", partial(self._capacity, leadership))
+        pool.begin("capacity", partial(self._capacity, leadership))
         ids = self._unseen or leadership.machine.project_ids()
         self._unseen = ids[PROJECTS_AT_A_LOOK:]
         for project_id in ids[:PROJECTS_AT_A_LOOK]:
@@ -134,11 +134,11 @@ class Environments:
                 f"effect of {project_id}": self._effect if regions and asset_in_flight(regions.environment) else None,
                 f"health of {project_id}": self._health if regions and _stands(regions) else None,
             }
-            for name, errand in due.items():
-                if errand is None:
-                    errands.forget(name)
+            for name, job in due.items():
+                if job is None:
+                    pool.forget(name)
                 else:
-                    errands.begin(name, partial(errand, leadership, project_id))
+                    pool.begin(name, partial(job, leadership, project_id))
 
     # --- effects ------------------------------------------------------------------------------------------------------
 

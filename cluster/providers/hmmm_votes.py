@@ -104,7 +104,7 @@ Polled = Tally | Refused | Unavailable
 
 
 @dataclass(slots=True)
-class Box:
+class BallotBox:
     """A project's votes by motion and voter.
 
     ``tried_on``: the state on which a certificate with exactly these votes was proposed. ``trouble``: why that proposal
@@ -123,7 +123,7 @@ class Votes:
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._boxes: dict[str, Box] = {}
+        self._boxes: dict[str, BallotBox] = {}
         self._bell = Bell()
         self.trouble: str | None = None
 
@@ -137,7 +137,7 @@ class Votes:
         became = "" if vote is None else self._take(council, vote)
         if not isinstance(became, str):
             return became
-        held = self._boxes.get(project_id, Box()).votes
+        held = self._boxes.get(project_id, BallotBox()).votes
         votes = tuple(held[key] for key in sorted(held))
         return Tally(project_id, council.election, council.threshold, council.electorate, votes, became)
 
@@ -156,7 +156,7 @@ class Votes:
         refusal = asked if isinstance(asked, Refused) else asked.objection(vote)
         if refusal is not None:
             return refusal
-        box, key = self._boxes.get(vote.project, Box()), (vote.vote, voter)
+        box, key = self._boxes.get(vote.project, BallotBox()), (vote.vote, voter)
         if key in box.votes:
             return "known"
         if sum(len(each.votes) for each in self._boxes.values()) >= VOTES_MAX:

@@ -56,14 +56,14 @@ STATUSES = ("active", "grace", "suspended", "expired", "denied")
 _log = structlog.get_logger(__name__)
 
 
-class NoWord(Exception):
+class NoAnswer(Exception):
     """The authority gave no valid answer, for the reason given. This does not mean that the license is refused."""
 
 
 # --- the tables of the configuration ----------------------------------------------------------------------------------
 
 
-class Asked(Section, frozen=True):
+class RequestFields(Section, frozen=True):
     """Names of the members in the JSON request for a token."""
 
     cluster_id: str = "cluster_id"  # Name of the member that holds the cluster's id.
@@ -104,7 +104,7 @@ class Terms(System, frozen=True):
     """Text in that header before the client secret."""
     reply_token: str = "token"
     """Member of the JSON answer that holds the token; empty if the answer itself is the token."""
-    request: Asked = Asked()
+    request: RequestFields = RequestFields()
     claims: Claims = Claims()
     statuses: dict[str, str] = field(default_factory=dict)
     """What the authority's own words for a status mean, such as `REVOKED = "denied"`."""
@@ -162,7 +162,7 @@ class Kaching:
             await self._until_due(leadership)
             try:
                 await self._refresh(leadership)
-            except (Blocked, Unreachable, NoWord) as error:
+            except (Blocked, Unreachable, NoAnswer) as error:
                 self._complain(f"no word that counts: {error}; {_what_holds(self._held(leadership))}")
                 asked_for = error.seconds if isinstance(error, Busy) else 0.0
                 pause = max(asked_for, self._jittered(retry.failed()))
@@ -186,7 +186,7 @@ class Kaching:
         """Ask once, and record the answer if it is new.
 
         Raises:
-            Blocked, Unreachable, NoWord: there was no valid answer, or it could not be recorded.
+            Blocked, Unreachable, NoAnswer: there was no valid answer, or it could not be recorded.
         """
         cluster_id, nonce = leadership.registry.cluster_id, self._entropy.token(NONCE_BYTES).hex()
         asked = question(self._terms, cluster_id=cluster_id, node_id=self._node_id, nonce=nonce)
@@ -202,7 +202,7 @@ class Kaching:
         held = self._held(leadership)
         if said.status == "active":
             if said.valid_until <= leadership.now_ms:
-                raise NoWord(f"its token ran out at {time_text(said.valid_until)}; is a clock wrong?")
+                raise NoAnswer(f"its token ran out at {time_text(said.valid_until)}; is a clock wrong?")
         elif held is None or (held.body["status"], held.body.get("grace_until", 0)) != (said.status, said.grace_until):
             said = _ended(said, held, leadership.now_ms)
         else:
@@ -213,7 +213,7 @@ class Kaching:
             [leadership.fact("license", leadership.registry.cluster_id, body, lives_ms=lives_ms)]
         )
         if not isinstance(recorded, FactAccepted):
-            raise NoWord(f"its answer could not be recorded: {recorded}"[:300])
+            raise NoAnswer(f"its answer could not be recorded: {recorded}"[:300])
 
     def _held(self, leadership: Leadership) -> Known | None:
         """The recorded fact about this license. A fact about another license, from an earlier source, does not
@@ -265,26 +265,26 @@ def answer(terms: Terms, reply: Reply, *, cluster_id: str, nonce: str, now_ms: i
     """What the authority says about the license. A signed refusal counts, whatever the HTTP status.
 
     Raises:
-        NoWord: its answer holds no valid token.
+        NoAnswer: its answer holds no valid token.
     """
     token = _token(terms, reply)
     if len(token) > TOKEN_CHARS_MAX:
-        raise NoWord(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
+        raise NoAnswer(f"its token has {len(token)} characters; up to {TOKEN_CHARS_MAX} are read")
     said = _verified(terms, token)
     claims = {field: said.get(name) for field, name in _named(terms.claims)}
     expected = {"license_id": terms.license_id, "cluster_id": cluster_id, "nonce": nonce}
     for member, value in expected.items():
         if claims.get(member, value) != value:
-            raise NoWord(f"its token is about another {member}: {str(claims[member])[:80]!r}")
+            raise NoAnswer(f"its token is about another {member}: {str(claims[member])[:80]!r}")
     if "issued_at" in claims and abs(_moment(claims["issued_at"], "issued_at") - now_ms) > CLOCKS_APART_MS:
-        raise NoWord(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
+        raise NoAnswer(f"its token was issued at {claims['issued_at']}, far from now; is a clock wrong?")
     return _license(terms, claims, token)
 
 
 def _license(terms: Terms, claims: Mapping[str, Any], token: str) -> facts.License:
     status = terms.statuses.get(str(claims["status"]), claims["status"])
     if status not in STATUSES:
-        raise NoWord(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
+        raise NoAnswer(f"its token has an unknown status: {str(status)[:80]!r}; see kaching.statuses")
     grace = claims.get("grace_until")
     body = {
         "license_id": terms.license_id,
@@ -299,7 +299,7 @@ def _license(terms: Terms, claims: Mapping[str, Any], token: str) -> facts.Licen
         canonical.check(body, "token")
         return msgspec.convert(body, facts.License)
     except (msgspec.ValidationError, Malformed) as error:
-        raise NoWord(f"its token cannot be read: {error}"[:300]) from None
+        raise NoAnswer(f"its token cannot be read: {error}"[:300]) from None
 
 
 # --- the token --------------------------------------------------------------------------------------------------------
@@ -311,7 +311,7 @@ def _token(terms: Terms, reply: Reply) -> str:
             return reply.body.decode("ascii").strip()
         return msgspec.convert(msgspec.json.decode(reply.body, type=dict[str, Any]).get(terms.reply_token), str)
     except UNREADABLE:
-        raise NoWord(f"status {reply.status} without a token, which is not a signed refusal") from None
+        raise NoAnswer(f"status {reply.status} without a token, which is not a signed refusal") from None
 
 
 def _verified(terms: Terms, token: str) -> dict[str, Any]:
@@ -319,9 +319,9 @@ def _verified(terms: Terms, token: str) -> dict[str, Any]:
     signed, _, signature = token.rpartition(".")
     header, _, payload = signed.partition(".")
     if not token.isascii() or not signing.verify(bytes.fromhex(terms.public_key), signed.encode(), signature):
-        raise NoWord("its token is not signed by the authority's key; see kaching.public_key")
+        raise NoAnswer("its token is not signed by the authority's key; see kaching.public_key")
     if _part(header).get("alg") not in ("EdDSA", "Ed25519"):
-        raise NoWord("its token names another algorithm than EdDSA")
+        raise NoAnswer("its token names another algorithm than EdDSA")
     return _part(payload)
 
 
@@ -329,7 +329,7 @@ def _part(text: str) -> dict[str, Any]:
     try:
         return msgspec.json.decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)), type=dict[str, Any])
     except (ValueError, *UNREADABLE):
-        raise NoWord("its token is not in JWS compact form") from None
+        raise NoAnswer("its token is not in JWS compact form") from None
 
 
 def _moment(value: Any, name: str) -> int:
@@ -341,9 +341,9 @@ def _moment(value: Any, name: str) -> int:
             return max(0, min(round(value * 1000), limits.HLC_MS_MAX))
     except (ValueError, OverflowError):
         pass
-    raise NoWord(f"the {name} of its token is not a time: {str(value)[:80]!r}")
+    raise NoAnswer(f"the {name} of its token is not a time: {str(value)[:80]!r}")
 
 
-def _named(names: Asked | Claims) -> list[tuple[str, str]]:
+def _named(names: RequestFields | Claims) -> list[tuple[str, str]]:
     """(our name, the authority's name) for each member that the authority has."""
     return [(field, name) for field, name in msgspec.structs.asdict(names).items() if name]

@@ -22,7 +22,7 @@ from msgspec import field
 
 from cluster.network.outbound import Blocked, Outside, Unreachable
 from cluster.providers import lenient
-from cluster.providers.mcp_probe import Seen, ToolServer, Unusable, probe
+from cluster.providers.mcp_probe import ServerInfo, ToolServer, Unusable, probe
 from cluster.providers.provider import Leadership, Provider, fact_refused
 from cluster.providers.system import Host, System, is_http_url
 from cluster.runtime.section import AtLeastOne, SealedFile, Section
@@ -80,12 +80,12 @@ class ToolProbe:
         self.name = f"mcp:{server.name}"
         self.trouble: str | None = None
         self._server, self._outside, self._delay = server, outside, delay
-        self._seen: Seen | None = None
+        self._server_info: ServerInfo | None = None
         self._seen_since = 0.0
 
     async def run(self, leadership: Leadership) -> None:
         """Check the server regularly, until cancelled."""
-        self._seen = None
+        self._server_info = None
         await leadership.clock.sleep(self._delay)
         while True:
             tool = await self._look(leadership)
@@ -99,13 +99,13 @@ class ToolProbe:
         try:
             seen = await probe(self._server, self._outside, leadership.clock)
         except Blocked as error:
-            self._seen, self.trouble = None, str(error)
+            self._server_info, self.trouble = None, str(error)
             return None
         except (Unreachable, Unusable) as error:
-            self._seen = None
+            self._server_info = None
             return _red(str(error))
-        if seen != self._seen:
-            self._seen, self._seen_since = seen, leadership.clock.monotonic()
+        if seen != self._server_info:
+            self._server_info, self._seen_since = seen, leadership.clock.monotonic()
         green = Tool(True, seen.version, seen.tools_hash, seen.name, seen.protocol_version)
         dwell_ms: int = leadership.registry.setting("tool_dwell_ms")
         has_dwelt = (leadership.clock.monotonic() - self._seen_since) * 1000 >= dwell_ms

@@ -6,8 +6,8 @@ revision, it uses the older handshake: `initialize`, a session if the server giv
 overload or a missing token say nothing about the generation.
 
 Nothing is kept between checks, so a replaced server is seen as it is now. A server's answers are limited in size and
-may be malformed. The result is a `Seen`, or a reason in our own words, since the server's words might repeat the token
-that was sent.
+may be malformed. The result is a `ServerInfo`, or a reason in our own words, since the server's words might repeat the
+token that was sent.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class ToolServer(NamedTuple):
     timeout: float = 5.0
 
 
-class Seen(NamedTuple):
+class ServerInfo(NamedTuple):
     """A server's description of itself."""
 
     name: str
@@ -69,7 +69,7 @@ class Unusable(Exception):
     """The server answered, but not as a tool server does. The text says what was wrong."""
 
 
-async def probe(server: ToolServer, outside: Outside, clock: Clock) -> Seen:
+async def probe(server: ToolServer, outside: Outside, clock: Clock) -> ServerInfo:
     """Check the server once.
 
     Raises:
@@ -123,7 +123,7 @@ class _Answer(NamedTuple):
         return f"HTTP {self.status} without a JSON-RPC answer"
 
 
-class _Talk:
+class _Conversation:
     """Requests to one server under one deadline. Each generation of the protocol adds its own headers and params."""
 
     def __init__(self, server: ToolServer, outside: Outside, clock: Clock, deadline: float) -> None:
@@ -133,13 +133,13 @@ class _Talk:
         if server.token:
             self.headers["Authorization"] = f"Bearer {server.token}"
 
-    def dress(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
+    def envelope(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
         """Headers and params for this generation of the protocol."""
         return self.headers, params
 
     async def ask(self, method: str, params: dict[str, Any]) -> _Answer:
         self._asked += 1
-        headers, dressed = self.dress(method, params)
+        headers, dressed = self.envelope(method, params)
         message = {"jsonrpc": "2.0", "id": self._asked, "method": method, "params": dressed}
         reply = await self.post(message, headers, complete=partial(_answers, self._asked))
         for text in _messages(reply):
@@ -180,19 +180,19 @@ class _Talk:
             if not isinstance(page, list) or not all(map(_is_tool, page)):
                 raise Unusable("tools/list: its answer is not a list of tools with names")
             tools += page
-            if not isinstance(following, str):  # an empty text is a cursor, too
+            if not isinstance(following, str):  # an empty string is a valid cursor
                 return _hashed(tools)
             cursor = {"cursor": following}
         raise Unusable(f"tools/list: it has more than {PAGES_MAX} pages")
 
 
-class _Modern(_Talk):
+class _Modern(_Conversation):
     """2026-07-28: each request describes itself, in headers and in its own metadata."""
 
-    def dress(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
+    def envelope(self, method: str, params: dict[str, Any]) -> tuple[dict[str, str], dict[str, Any]]:
         return {**self.headers, "MCP-Protocol-Version": MODERN, "Mcp-Method": method}, {**params, "_meta": _META}
 
-    async def discover(self) -> Seen | None:
+    async def discover(self) -> ServerInfo | None:
         """The server's description; None if the answer shows that it speaks an older revision."""
         answer = await self.ask("server/discover", {})
         if answer.result is None:
@@ -202,13 +202,13 @@ class _Modern(_Talk):
         versions, meta = answer.result.get("supportedVersions"), answer.result.get("_meta")
         if not isinstance(versions, list) or MODERN not in versions:
             return None
-        return _seen(meta.get(_SERVER_INFO) if isinstance(meta, dict) else None, MODERN)
+        return _server_info(meta.get(_SERVER_INFO) if isinstance(meta, dict) else None, MODERN)
 
 
-class _Legacy(_Talk):
+class _Legacy(_Conversation):
     """2025-11-25 and earlier: a handshake, and a session if the server gives one."""
 
-    async def initialize(self) -> Seen:
+    async def initialize(self) -> ServerInfo:
         """Do the handshake."""
         hello = {"protocolVersion": LEGACY[0], "capabilities": {}, "clientInfo": _CLIENT}
         answer = await self.ask("initialize", hello)
@@ -220,7 +220,7 @@ class _Legacy(_Talk):
         if version not in LEGACY:
             raise Unusable("initialize: it answers with a revision of the protocol that has no handshake")
         self.headers["MCP-Protocol-Version"] = version
-        seen = _seen(answer.result.get("serverInfo"), version)
+        seen = _server_info(answer.result.get("serverInfo"), version)
         reply = await self.post({"jsonrpc": "2.0", "method": "notifications/initialized"}, self.headers)
         if reply.status >= 300:
             raise Unusable(f"notifications/initialized: HTTP {reply.status}")
@@ -304,7 +304,7 @@ def _hashed(tools: list[dict[str, Any]]) -> str:
         raise Unusable("tools/list: its answer holds text that is not Unicode, or is nested too deeply") from None
 
 
-def _seen(info: Any, protocol_version: str) -> Seen:
+def _server_info(info: Any, protocol_version: str) -> ServerInfo:
     """The server's description of itself, as far as it gives one."""
     named = info if isinstance(info, dict) else {}
     name, version = named.get("name", ""), named.get("version", "")
@@ -315,4 +315,4 @@ def _seen(info: Any, protocol_version: str) -> Seen:
             canonical.check(text)
         except Malformed:
             raise Unusable("its name or version is not text in Unicode normal form C") from None
-    return Seen(name, version, protocol_version, "")
+    return ServerInfo(name, version, protocol_version, "")

@@ -29,7 +29,7 @@ from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
 from cluster.network.outbound import Unreachable, address_of
-from cluster.providers.broker import Access, Hear, Line
+from cluster.providers.broker import Access, BrokerConnection, OnMessage
 from cluster.runtime.clock import SystemClock, done_by
 from cluster.security.tls import load_key
 
@@ -51,7 +51,7 @@ class Nats:
     def __init__(self, access: Access) -> None:
         self._access = access
 
-    async def connect(self, url: str, subjects: Sequence[str], hear: Hear) -> Line:
+    async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
         """As `Broker.connect`. ``tls://`` requires TLS; with ``nats://`` the broker decides."""
         try:
             return await self._connect(url, subjects, hear, as_token=False)
@@ -60,9 +60,9 @@ class Nats:
                 raise
         return await self._connect(url, subjects, hear, as_token=True)
 
-    async def _connect(self, url: str, subjects: Sequence[str], hear: Hear, *, as_token: bool) -> Line:
+    async def _connect(self, url: str, subjects: Sequence[str], hear: OnMessage, *, as_token: bool) -> BrokerConnection:
         try:
-            line = _NatsLine(url, self._access, as_token=as_token)
+            line = _NatsConnection(url, self._access, as_token=as_token)
         except (OSError, ValueError) as error:
             raise Unreachable(f"backbeat at {address_of(url)}: {error}"[:300]) from None
         opening = asyncio.ensure_future(line.open(subjects, hear))
@@ -80,7 +80,7 @@ class Nats:
         return line
 
 
-class _NatsLine:
+class _NatsConnection:
     def __init__(self, url: str, access: Access, *, as_token: bool) -> None:
         self._url = url
         self._context = _context(access) if urlsplit(url).scheme == "tls" else None
@@ -106,7 +106,7 @@ class _NatsLine:
         cause = self._fault or error
         return f"backbeat at {address_of(self._url)}: {type(cause).__name__} {cause}"[:300]
 
-    async def open(self, subjects: Sequence[str], hear: Hear) -> None:
+    async def open(self, subjects: Sequence[str], hear: OnMessage) -> None:
         async def deliver(message: Msg) -> None:
             hear(message.data)
 

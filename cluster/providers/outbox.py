@@ -91,7 +91,7 @@ class Records(ABC):
 
     @abstractmethod
     def rows(self, project: str, after: int, limit: int) -> Iterable[tuple[int, bytes]]:
-        """Up to ``limit`` records of a project after a sequence number, each with its own."""
+        """Up to ``limit`` records of a project after a sequence number, each with its sequence number."""
 
     @abstractmethod
     def new(self, applied: Applied) -> Iterable[str]:
@@ -118,7 +118,7 @@ class Records(ABC):
         return Outgoing(project, seq, document[self.id], stamp_us, document, delivery)
 
 
-class Why(StrEnum):
+class HoldReason(StrEnum):
     """Why a project's records are held up."""
 
     REFUSED = "refused"
@@ -131,12 +131,12 @@ class Held(NamedTuple):
     """A record that could not be delivered, and why."""
 
     seq: int
-    why: Why
+    why: HoldReason
     reason: str
 
 
 @dataclass(slots=True)
-class Taken:
+class DeliveryResult:
     """The result of a delivery: the delivered records, the first record of each project that failed for its own
     reasons, and what is wrong with the sink itself. Records in none of these were not tried."""
 
@@ -150,7 +150,7 @@ class Sink(Protocol):
 
     where: str
 
-    async def take(self, records: Sequence[Outgoing]) -> Taken:
+    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
         """Deliver records, those of one project in the given order."""
         ...
 
@@ -200,7 +200,9 @@ class Outbox:
     @property
     def trouble(self) -> str | None:
         """As `Provider.trouble`."""
-        refused = [name for name, lag in self._lags.items() if lag.held is not None and lag.held.why is Why.REFUSED]
+        refused = [
+            name for name, lag in self._lags.items() if lag.held is not None and lag.held.why is HoldReason.REFUSED
+        ]
         if self._trouble is None and refused:
             return f"{self._sink.where} refuses a record of {len(refused)} projects, first {refused[0]}"
         return self._trouble
@@ -275,7 +277,7 @@ class Outbox:
                 found += run
         return found
 
-    def _learn(self, taken: Taken, gate: LicenseGate, now: float) -> None:
+    def _learn(self, taken: DeliveryResult, gate: LicenseGate, now: float) -> None:
         trouble = taken.trouble
         self._unnoted.update((record.project, record.seq) for record in taken.delivered)
         self._unnoted_records += len(taken.delivered)
@@ -283,7 +285,7 @@ class Outbox:
         for project in {record.project: None for record in taken.delivered}:
             self._advance(project)
         for project, held in taken.held.items():
-            if held.why is Why.BLOCKED and gate.closed(on_behalf_of(project)) is None:
+            if held.why is HoldReason.BLOCKED and gate.closed(on_behalf_of(project)) is None:
                 trouble = held.reason  # a cause outside this project, such as the circuit breaker
             else:
                 self._hold(project, held, now)
@@ -310,12 +312,12 @@ class Outbox:
         lag = self._lags.get(project)
         if lag is None or held.seq <= self._after(project):
             return  # it was passed over meanwhile
-        if held.why is Why.REFUSED:
+        if held.why is HoldReason.REFUSED:
             self.failed += 1
             if lag.held is None or lag.held[:2] != held[:2]:
                 _log.warning("outbox holds a project", outbox=self.name, project=project, **held._asdict())
         lag.held = held
-        lag.pause.begin(now, REFUSED_PAUSE_MAX if held.why is Why.REFUSED else SINK_PAUSE_MAX)
+        lag.pause.begin(now, REFUSED_PAUSE_MAX if held.why is HoldReason.REFUSED else SINK_PAUSE_MAX)
 
     # --- noting -------------------------------------------------------------------------------------------------------
 
@@ -346,17 +348,19 @@ class Outbox:
         """Numbers for metrics, while the node leads: waiting records, the age in seconds of the oldest that may
         leave, and the projects held up, by reason."""
         held = [lag.held.why for lag in self._lags.values() if lag.held is not None]
-        waits = [lag.since_us for lag in self._lags.values() if lag.held is None or lag.held.why is not Why.BLOCKED]
+        waits = [
+            lag.since_us for lag in self._lags.values() if lag.held is None or lag.held.why is not HoldReason.BLOCKED
+        ]
         return {
             "backlog": sum(lag.waiting for lag in self._lags.values()),
             "oldest_s": max(0, now_us - min(waits)) / 1e6 if waits else 0.0,
             "delivered": self.delivered,
             "failed": self.failed,
-            **{why.value: held.count(why) for why in Why},
+            **{why.value: held.count(why) for why in HoldReason},
         }
 
     def document(self, now_us: int) -> dict[str, Any]:
-        """For people: these numbers, the reason for each project held up, and the records passed over; only the
+        """For operators: these numbers, the reason for each project held up, and the records passed over; only the
         first of each."""
         held = [{"project": name, **lag.held._asdict()} for name, lag in self._lags.items() if lag.held is not None]
         return {
@@ -378,7 +382,7 @@ class Outbox:
         """Skip a record that the sink refuses. Returns None once that is committed, else why it was not done, or
         that the outcome is unknown."""
         lag = self._lags.get(project)
-        if self._leadership is None or lag is None or lag.held is None or lag.held.why is not Why.REFUSED:
+        if self._leadership is None or lag is None or lag.held is None or lag.held.why is not HoldReason.REFUSED:
             return f"{self._sink.where} does not refuse any record of {project}"
         if lag.held.seq != seq:
             return f"of {project} it refuses record {lag.held.seq}, not {seq}"

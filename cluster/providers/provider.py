@@ -247,7 +247,7 @@ class Leadership(NodeSigner):
 
 
 def fact_refused(kind: str, answer: Answer | None) -> str | None:
-    """That the cluster refuses a fact, and why; None if it does not."""
+    """A message for `/health` if the cluster refused a fact; None if it did not."""
     return f"the cluster refuses the {kind} fact: {'; '.join(answer.reasons)}" if isinstance(answer, Refused) else None
 
 

@@ -37,7 +37,7 @@ class Profile(NamedTuple):
     core: bool = False
 
     @property
-    def told(self) -> dict[str, Any]:
+    def as_claimed(self) -> dict[str, Any]:
         """The `role_profile` in the answer to a claim."""
         return {
             "role_name": self.role_name,

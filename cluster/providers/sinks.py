@@ -16,7 +16,7 @@ from urllib.parse import quote
 from msgspec import field
 
 from cluster.network.outbound import Blocked, Call, Outside, Reply, Unreachable
-from cluster.providers.outbox import Held, Outbox, Outgoing, Records, Taken, Why, on_behalf_of
+from cluster.providers.outbox import DeliveryResult, Held, HoldReason, Outbox, Outgoing, Records, on_behalf_of
 from cluster.providers.system import Host, System, is_http_url
 from cluster.providers.templates import Template
 from cluster.runtime.section import NamedFile, NotNegative, SealedFile
@@ -48,14 +48,14 @@ class JsonLines:
     def __init__(self, where: str, lines: Lines, template: Template) -> None:
         self.where, self._lines, self._template = where, lines, template
 
-    async def take(self, records: Sequence[Outgoing]) -> Taken:
+    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
         """As `Sink.take`. All records are written with one sync, or none is."""
         rendered = [self._template.render(record.document, record.delivery) + b"\n" for record in records]
         try:
             await self._lines.append(b"".join(rendered))
         except OSError as error:
-            return Taken(trouble=f"{self.where}: {error}")
-        return Taken(delivered=list(records))
+            return DeliveryResult(trouble=f"{self.where}: {error}")
+        return DeliveryResult(delivered=list(records))
 
 
 def _has_it(record: Outgoing, reply: Reply) -> bool:
@@ -76,16 +76,16 @@ class Http:
         # Where each project has an address of its own, the sink may have deleted one.
         self._of_the_sink = OF_THE_SINK - ({HTTPStatus.NOT_FOUND} if "{project}" in url else set())
 
-    async def take(self, records: Sequence[Outgoing]) -> Taken:
+    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
         """As `Sink.take`."""
         runs: dict[str, list[Outgoing]] = {}
         for record in records:
             runs.setdefault(record.project, []).append(record)
-        taken, waiting = Taken(), list(runs.values())
+        taken, waiting = DeliveryResult(), list(runs.values())
         await asyncio.gather(*(self._send_runs(waiting[lane::IN_FLIGHT], taken) for lane in range(IN_FLIGHT)))
         return taken
 
-    async def _send_runs(self, runs: Sequence[Sequence[Outgoing]], taken: Taken) -> None:
+    async def _send_runs(self, runs: Sequence[Sequence[Outgoing]], taken: DeliveryResult) -> None:
         for run in runs:
             for record in run:
                 if taken.trouble is not None:
@@ -94,11 +94,11 @@ class Http:
                 if record.project in taken.held:
                     break
 
-    async def _send(self, record: Outgoing, taken: Taken) -> None:
+    async def _send(self, record: Outgoing, taken: DeliveryResult) -> None:
         try:
             reply = await self._outside.request(self._call(record))
         except Blocked as error:
-            taken.held[record.project] = Held(record.seq, Why.BLOCKED, str(error))
+            taken.held[record.project] = Held(record.seq, HoldReason.BLOCKED, str(error))
             return
         except Unreachable as error:
             taken.trouble = str(error)
@@ -108,7 +108,7 @@ class Http:
         if 200 <= status < 300 or (status == HTTPStatus.CONFLICT and _has_it(record, reply)):
             taken.delivered.append(record)
         elif 400 <= status < 500 and status not in self._of_the_sink:
-            taken.held[record.project] = Held(record.seq, Why.REFUSED, said)
+            taken.held[record.project] = Held(record.seq, HoldReason.REFUSED, said)
         else:
             taken.trouble = f"{self.where} answered {said}"
 

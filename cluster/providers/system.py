@@ -42,7 +42,7 @@ class Files(Protocol):
 
 
 class Host(NamedTuple):
-    """What a node has for its providers.
+    """What a node passes to its providers.
 
     ``redact`` is applied to texts that leave. ``license`` is the license file, ``authorities`` a file of certificates
     to trust in place of the machine's own.
@@ -60,7 +60,7 @@ class Host(NamedTuple):
 
 
 class System(Section, frozen=True):
-    """The table of a system. One that is left out is a system that does not exist."""
+    """The table of an outside system. If the table is left out, the system is not used."""
 
     @property
     def urls(self) -> tuple[str, ...]:
@@ -73,7 +73,7 @@ class System(Section, frozen=True):
         yield from ()
 
     def providers(self, host: Host) -> Iterator[Provider]:
-        """What works with the system while its node leads. Files are opened (`cluster.runtime.section`)."""
+        """The providers for this system. The files that the table names are already opened at this point."""
         raise NotImplementedError
 
 

@@ -32,7 +32,7 @@ class _Last(NamedTuple):
     trouble: str | None
 
 
-class Errands:
+class TaskPool:
     """The tasks of one provider in one term."""
 
     def __init__(self, clock: Clock, entropy: Entropy) -> None:
@@ -49,16 +49,16 @@ class Errands:
         (name, trouble), more = troubled[0], len(troubled) - 1
         return f"{name}: {trouble}" + (f"; and {more} more are in trouble" if more else "")
 
-    def begin(self, name: str, errand: Callable[[], Awaitable[float]]) -> None:
+    def begin(self, name: str, job: Callable[[], Awaitable[float]]) -> None:
         """Start a task, unless it is running, is not due yet, or too many are running.
 
-        ``errand`` returns the seconds until it may be due again. It raises Trouble, Blocked or Unreachable if it
+        ``job`` returns the seconds until it may be due again. It raises Trouble, Blocked or Unreachable if it
         failed.
         """
         last = self._last.get(name)
         is_due = last is None or last.again_at <= self._clock.monotonic()
         if is_due and name not in self._running and len(self._running) < AT_ONCE:
-            self._running[name] = asyncio.ensure_future(self._do(name, errand))
+            self._running[name] = asyncio.ensure_future(self._do(name, job))
 
     def forget(self, name: str) -> None:
         """Forget a task that no longer exists."""
@@ -78,11 +78,11 @@ class Errands:
         for task in self._running.values():
             task.cancel()
 
-    async def _do(self, name: str, errand: Callable[[], Awaitable[float]]) -> None:
+    async def _do(self, name: str, job: Callable[[], Awaitable[float]]) -> None:
         last = self._last.get(name)
         failures = 0 if last is None else last.failures
         try:
-            pause, failures, trouble = await errand(), 0, None
+            pause, failures, trouble = await job(), 0, None
         except Blocked as error:  # nothing was sent, so trying again is cheap
             pause, trouble = PAUSE_MIN_SECONDS, str(error)
         except (Trouble, Unreachable) as error:

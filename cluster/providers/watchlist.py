@@ -1,4 +1,4 @@
-"""Which projects a loop looks at next, so that those which wait for ever cost no more the more of them there are."""
+"""Which projects a polling loop checks next. Idle projects take turns, so their number does not add to the cost."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ RESTING_EACH_TURN = 16
 
 
 class Watchlist:
-    """Projects that get a look in each turn, and resting ones, of which only a few do."""
+    """Active projects, which are checked in every pass, and idle ones, of which each pass checks a few."""
 
     def __init__(self) -> None:
         self._awake: dict[str, None] = {}
@@ -19,23 +19,22 @@ class Watchlist:
         return bool(self._awake or self._resting)
 
     def wake(self, projects: Iterable[str]) -> None:
-        """Look at these in each turn from now on."""
+        """Check these projects in every pass from now on."""
         for project in projects:
             self._resting.pop(project, None)
             self._awake[project] = None
 
     def rest(self, project: str) -> None:
-        """Probably nothing is due until the project changes. It still gets its turn, for keys, facts and clocks change,
-        too."""
+        """Mark a project as idle. It is still checked now and then, because keys, facts and the time change, too."""
         self.drop(project)
         self._resting[project] = None
 
     def drop(self, project: str) -> None:
-        """Nothing is due until the project changes."""
+        """Stop checking a project until `wake` is called for it."""
         self._awake.pop(project, None)
         self._resting.pop(project, None)
 
     def turn(self) -> list[str]:
-        """The projects to look at now. Those that have rested longest wake up."""
+        """The projects to check in this pass. Those that have been idle longest become active."""
         self.wake(list(islice(self._resting, RESTING_EACH_TURN)))
         return list(self._awake)

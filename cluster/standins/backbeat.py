@@ -22,7 +22,7 @@ import click
 
 from cluster.network.outbound import Unreachable
 from cluster.providers.beats import PHASES
-from cluster.providers.broker import Access, Broker, Line
+from cluster.providers.broker import Access, Broker, BrokerConnection
 from cluster.providers.nats import Nats
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.process import until_stopped
@@ -226,12 +226,12 @@ async def play(
 async def _say(
     broker: Broker,
     url: str,
-    line: Line | None,
+    line: BrokerConnection | None,
     reverb: Reverb,
     subject: str,
     message: dict[str, Any],
     complain: Callable[[str], object],
-) -> Line | None:
+) -> BrokerConnection | None:
     try:
         if line is None or line.lost is not None:
             line = await broker.connect(url, ("backbeat.status.>",), reverb.hear)

@@ -10,7 +10,7 @@ import pytest
 from click.testing import Result
 
 from cluster.integrity.earlier_state import Step
-from cluster.node.look_back import LATEST, Seen
+from cluster.node.look_back import LATEST, PastState
 from cluster.storage.history import Mark
 from cluster.storage.kv import RocksKeyValue
 from swoosh.outcome import Change
@@ -28,7 +28,7 @@ class Remembers:
     def __init__(self) -> None:
         self.asked: list[Mark] = []
 
-    async def see(self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int) -> Seen:
+    async def see(self, project: str, upto: Mark, deadline: float, *, since: Mark, steps_max: int) -> PastState:
         self.asked += [since, upto]
         first = (Change("Pause.Phase", "RUNNING", "PAUSED"), Change("Pause.Reason", "", "[b]r[/b]"))
         second = (Change("Pause.Phase", "PAUSED", "RUNNING"),)
@@ -37,7 +37,7 @@ class Remembers:
             Step(number, number, name, KEYS[who].principal, "", "2026-01-01T00:00:00.000+00:00#0", changes)
             for number, (name, who, changes) in enumerate(told, 1)
         ]
-        return Seen(upto.index, None, steps)
+        return PastState(upto.index, None, steps)
 
 
 async def test_diff_shows_what_differs_in_the_end_and_who_changed_it(operator: Operator) -> None:
@@ -51,9 +51,9 @@ async def test_diff_shows_what_differs_in_the_end_and_who_changed_it(operator: O
 
 async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Operator) -> None:
     class Asked:
-        async def see(self, project: str, upto: Mark, deadline: float) -> Seen:
+        async def see(self, project: str, upto: Mark, deadline: float) -> PastState:
             places.append(upto)
-            return Seen(upto.index, operator.desk.machine.project(project), [])
+            return PastState(upto.index, operator.desk.machine.project(project), [])
 
     places: list[Mark] = []
     operator.desk.look_back = Asked()

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.from_whoosh import legacy, mirror
 from cluster.from_whoosh.legacy import Unread
-from cluster.from_whoosh.mirror import Heard, Mirror
+from cluster.from_whoosh.mirror import Mirror, Received
 from cluster.from_whoosh.record import Part, Record, nothing_compared
 from cluster.providers.whoosh_settings import Whoosh
 from tests.helpers.desk import Desk
@@ -93,7 +93,7 @@ class Leader:
 
     async def send(self, peer: str, path: str, body: AsyncIterator[bytes]) -> tuple[int, bytes]:
         assert (peer, path) == ("n2", "/peer/shadow")
-        self.mirror.take(msgspec.msgpack.decode(b"".join([part async for part in body]), type=Heard))
+        self.mirror.take(msgspec.msgpack.decode(b"".join([part async for part in body]), type=Received))
         return 200, msgspec.msgpack.encode(self.mirror.record)
 
 

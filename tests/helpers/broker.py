@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from cluster.network.outbound import Unreachable, address_of
-from cluster.providers.broker import Hear, Line
+from cluster.providers.broker import BrokerConnection, OnMessage
 
 
 class Said(NamedTuple):
@@ -27,7 +27,7 @@ class MemoryBroker:
         """The open connections."""
         self._up = True
 
-    async def connect(self, url: str, subjects: Sequence[str], hear: Hear) -> Line:
+    async def connect(self, url: str, subjects: Sequence[str], hear: OnMessage) -> BrokerConnection:
         if not self._up:
             raise Unreachable(f"{address_of(url)}: connection refused")
         self.lines.append(MemoryLine(self, tuple(subjects), hear))
@@ -52,7 +52,7 @@ class MemoryBroker:
 class MemoryLine:
     """A connection to `MemoryBroker`."""
 
-    def __init__(self, broker: MemoryBroker, subjects: tuple[str, ...], hear: Hear) -> None:
+    def __init__(self, broker: MemoryBroker, subjects: tuple[str, ...], hear: OnMessage) -> None:
         self._broker, self.subjects, self.hear = broker, subjects, hear
         self.lost: str | None = None
 

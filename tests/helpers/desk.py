@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from cluster.config.file import Http
 from cluster.network.outbound import OutboundRules
-from cluster.node.refusal_notes import RefusalNotes
+from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.secret_check import SecretCheck
@@ -151,8 +151,8 @@ class Desk:
         return self.ready or self.disk.trouble
 
     @property
-    def refusals(self) -> RefusalNotes:
-        return RefusalNotes(self.store.reject, self.clock, lambda: True)
+    def refusals(self) -> RefusalLog:
+        return RefusalLog(self.store.reject, self.clock, lambda: True)
 
     def age_s(self) -> float:
         return self.stale_s

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.network.outbound import Busy, Call, Outbound, Reply
 from cluster.providers.bubble import Decisions
-from cluster.providers.outbox import Outbox, Outgoing, Taken
+from cluster.providers.outbox import DeliveryResult, Outbox, Outgoing
 from cluster.raft.driver import Role
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.store import ORIGIN, Store
@@ -24,8 +24,8 @@ from tests.http.conftest import Caller
 class NoSink:
     where = "http://sink.test/records"
 
-    async def take(self, records: Sequence[Outgoing]) -> Taken:
-        return Taken()
+    async def take(self, records: Sequence[Outgoing]) -> DeliveryResult:
+        return DeliveryResult()
 
 
 @pytest.fixture

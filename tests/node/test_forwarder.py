@@ -24,8 +24,8 @@ from cluster.node.forwarder import (
     VOTES,
     Forwarder,
 )
-from cluster.proposals.pace import WAIT_SECONDS_MAX
 from cluster.proposals.ranks import caller
+from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
 from cluster.runtime.clock import ManualClock, SystemClock
 from swoosh import limits

@@ -11,7 +11,7 @@ from cluster import config
 from cluster.config import Config, Misconfigured
 from cluster.network.outbound import Blocked, OutboundRules
 from cluster.node import integrations_setup
-from cluster.providers.kaching import Asked, Claims, Kaching, Terms
+from cluster.providers.kaching import Claims, Kaching, RequestFields, Terms
 from cluster.providers.license import LicenseFile
 from cluster.providers.mcp import ToolProbe
 from cluster.providers.policy import PolicyInForce
@@ -95,7 +95,7 @@ def test_the_configuration_sets_the_names_of_the_authority(file: Path) -> None:
     (terms,) = (each for each in found.systems if isinstance(each, Terms) and each.url)
     assert terms.address == "https://Kaching.example/l/CHORUS%2FDEV%201?full=1"
     assert (terms.secret, terms.public_key) == ("s3cret", "ab" * 32)
-    assert (terms.claims, terms.request) == (Claims(status="state", nonce=""), Asked(node_id="node"))
+    assert (terms.claims, terms.request) == (Claims(status="state", nonce=""), RequestFields(node_id="node"))
     assert terms.statuses == {"ok": "active"}
 
 

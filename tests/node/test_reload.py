@@ -26,13 +26,13 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
     home, taken = tmp_path / "c" / "node-1", list[Config]()
 
-    def take_up(found: Config) -> bool:
+    def reconfigure(found: Config) -> bool:
         if differs := found != (held, *taken)[-1]:
             taken.append(found)
         return differs
 
     held = config.load(home / "swoosh.toml")
-    watch = reload.watch(home / "swoosh.toml", lambda: (held, *taken)[-1], take_up, ManualClock())
+    watch = reload.watch(home / "swoosh.toml", lambda: (held, *taken)[-1], reconfigure, ManualClock())
     watch.look()
     assert taken == [] and watch.trouble is None
     text = (home / "swoosh.toml").read_text()
@@ -90,8 +90,8 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
         host = group.leading()
         node = host.node
 
-        async def take_up(found: Config) -> bool:
-            return node.take_up(found)
+        async def reconfigure(found: Config) -> bool:
+            return node.reconfigure(found)
 
         document = {"brief": "acme_12345678"}
         assert not node.secret_check.scanner.scan(document)
@@ -101,7 +101,7 @@ def test_a_node_checks_requests_with_what_it_took_up(tmp_path: Path) -> None:
             read_tokens=(Secret("new"),),
             issues=Issues(github_secret=Secret("new")),
         )
-        taken = [group.call(host, take_up(renewed)) for _ in range(2)]
+        taken = [group.call(host, reconfigure(renewed)) for _ in range(2)]
         group.run_until(lambda: all(each.done() for each in taken))
         assert [each.result() for each in taken] == [True, False]
         assert [finding.rule for finding in node.secret_check.scanner.scan(document)] == ["acme-key"]

@@ -62,11 +62,11 @@ def test_a_follower_counts_projects_but_never_refuses() -> None:
         full(group)
         leader = group.leading()
 
-        async def take_up() -> bool:
+        async def reconfigure() -> bool:
             held = leader.node.config
-            return leader.node.take_up(replace(held, file=structs.replace(held.file, projects_per_signer=0)))
+            return leader.node.reconfigure(replace(held, file=structs.replace(held.file, projects_per_signer=0)))
 
-        taken = group.call(leader, take_up())
+        taken = group.call(leader, reconfigure())
         group.run_until(taken.done)
         accepted(group.propose(leader.name, group.create("beyond")))
         group.converge()

@@ -14,7 +14,6 @@ import pytest
 
 from chaos.workload import steer
 from chaos.workload.solo import TERM, Solo, next_build, next_chart, the_chart
-from cluster.proposals.pace import WAIT_SECONDS_MAX
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queue import (
     JUDGED_MAX,
@@ -25,6 +24,7 @@ from cluster.proposals.queue import (
     Proposals,
 )
 from cluster.proposals.ranks import caller
+from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.raft.driver import Fate, NoQuorum, NotLeader
 from cluster.raft.wire import COMMAND_BYTES_MAX
 from cluster.runtime.clock import ManualClock

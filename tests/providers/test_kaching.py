@@ -20,7 +20,7 @@ from cluster.providers.kaching import (
     RETRY_SECONDS_MAX,
     Claims,
     Kaching,
-    NoWord,
+    NoAnswer,
     Terms,
 )
 from cluster.providers.license import LOOK_SECONDS
@@ -368,29 +368,29 @@ def read(office: Office, text: str, **how: Any) -> facts.License:
 )
 def test_a_token_must_answer_the_current_request(office: Office, change: dict[str, Any], reason: str) -> None:
     assert read(office, token(office)).status == "active"
-    with pytest.raises(NoWord, match=reason):
+    with pytest.raises(NoAnswer, match=reason):
         read(office, token(office, **change))
 
 
 @pytest.mark.parametrize("text", ["", ".", "..", "a.b.c", "é.b.c", "x" * 100_000])
 def test_an_invalid_token_counts_as_a_missing_answer(office: Office, text: str) -> None:
-    with pytest.raises(NoWord):
+    with pytest.raises(NoAnswer):
         read(office, text)
 
 
 def test_a_changed_token_is_refused(office: Office) -> None:
     head, body, signature = token(office).split(".")
     forged = base64.urlsafe_b64encode(b'{"status":"active","exp":1900000000}').rstrip(b"=").decode()
-    with pytest.raises(NoWord, match="not signed"):
+    with pytest.raises(NoAnswer, match="not signed"):
         read(office, f"{head}.{forged}.{signature}")
-    with pytest.raises(NoWord, match="not signed"):
+    with pytest.raises(NoAnswer, match="not signed"):
         read(office, f"{head}.{body}.")
 
 
 @pytest.mark.parametrize("body", [b"", b"null", b"[]", b"{}", b'{"token": 1}', b"\xff", b"<html>"])
 def test_an_answer_without_a_token_counts_as_missing(office: Office, body: bytes) -> None:
     for status in (200, 301, 403, 500):
-        with pytest.raises(NoWord, match=f"status {status} without a token"):
+        with pytest.raises(NoAnswer, match=f"status {status} without a token"):
             kaching.answer(office.terms(), Reply(status, {}, body), cluster_id="c", nonce="n", now_ms=NOW)
 
 
@@ -418,7 +418,7 @@ def test_member_names_are_configurable_and_empty_ones_are_left_out(office: Offic
         now_ms=NOW,
     )
     assert (said.valid_until, said.max_nodes, said.grace_until) == (1_900_000_000_000, 5, 0)
-    asked = kaching.Asked(cluster_id="cluster", node_id="", nonce="n")
+    asked = kaching.RequestFields(cluster_id="cluster", node_id="", nonce="n")
     terms = office.terms(request=asked, secret_header="X-Key", secret_prefix="")
     call = kaching.question(terms, cluster_id="c", node_id="n1", nonce="1")
     assert canonical.parse(call.body or b"") == {"cluster": "c", "n": "1"}

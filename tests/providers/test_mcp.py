@@ -11,7 +11,7 @@ from chaos.workload.solo import TERM
 from cluster.network.outbound import Blocked, Unreachable
 from cluster.providers import mcp
 from cluster.providers.mcp import ToolProbe
-from cluster.providers.mcp_probe import Seen, ToolServer, Unusable
+from cluster.providers.mcp_probe import ServerInfo, ToolServer, Unusable
 from swoosh import facts
 from swoosh.facts import Known
 from swoosh.outcome import Code, Refused, not_admitted
@@ -19,9 +19,12 @@ from tests.helpers.leading import Leading
 
 DWELL_S, LIFE_S, LOOK_S, STEP_S = 15, 600, 5, 0.25
 SERVER = ToolServer("search", "http://tools.example/mcp", interval=LOOK_S)
-OLD, NEW = Seen("search", "1.4.2", "2026-07-28", "sha256-a"), Seen("search", "2.0.0", "2026-07-28", "sha256-b")
+OLD, NEW = (
+    ServerInfo("search", "1.4.2", "2026-07-28", "sha256-a"),
+    ServerInfo("search", "2.0.0", "2026-07-28", "sha256-b"),
+)
 
-Answers = Seen | Exception
+Answers = ServerInfo | Exception
 
 
 class Bench(Leading):
@@ -42,7 +45,7 @@ class Bench(Leading):
         super().lead(term)
         self.provider = ToolProbe(SERVER, None)  # type: ignore[arg-type]  # the probe is played
 
-    async def _probe(self, *_: Any) -> Seen:
+    async def _probe(self, *_: Any) -> ServerInfo:
         self.looks += 1
         self.answers = self.soon.pop(0) if self.soon else self.answers
         if isinstance(self.answers, Exception):

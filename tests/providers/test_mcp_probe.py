@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from cluster.network.outbound import Blocked, Call, Reply, Unreachable
-from cluster.providers.mcp_probe import BYTES_MAX, LEGACY, MODERN, Seen, ToolServer, Unusable, probe, tools_hash
+from cluster.providers.mcp_probe import BYTES_MAX, LEGACY, MODERN, ServerInfo, ToolServer, Unusable, probe, tools_hash
 from cluster.runtime.clock import ManualClock
 
 SERVER = ToolServer("search", "http://tools.example/mcp", token="secret-token", timeout=5.0)
@@ -18,7 +18,7 @@ TOOL = {"name": "find", "description": "d", "inputSchema": {"type": "object"}}
 INFO = {"name": "search", "version": "1.4.2"}
 DISCOVERED = {"supportedVersions": [MODERN], "_meta": {"io.modelcontextprotocol/serverInfo": INFO}}
 GREETED = {"protocolVersion": LEGACY[0], "serverInfo": INFO}
-KNOWN = Seen("search", "1.4.2", MODERN, tools_hash([TOOL]))
+KNOWN = ServerInfo("search", "1.4.2", MODERN, tools_hash([TOOL]))
 
 Say = Callable[[Call], Reply]
 
@@ -94,7 +94,7 @@ class Scripted:
         return str(json.loads(call.body)["method"]) if call.body else call.method
 
 
-async def look(**says: Say | Exception) -> tuple[Seen, Scripted]:
+async def look(**says: Say | Exception) -> tuple[ServerInfo, Scripted]:
     server = Scripted(ManualClock(), **says)
     return await probe(SERVER, server, server.clock), server
 

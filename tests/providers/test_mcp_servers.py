@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
-from cluster.providers.mcp_probe import LEGACY, MODERN, Seen, ToolServer, Unusable, probe
+from cluster.providers.mcp_probe import LEGACY, MODERN, ServerInfo, ToolServer, Unusable, probe
 from cluster.runtime.clock import SystemClock
 from tests.helpers.toolserver import of_era, search_server, serving
 
 CLOCK = SystemClock()
 
 
-async def look(url: str, token: str = "") -> Seen:
+async def look(url: str, token: str = "") -> ServerInfo:
     """One look, the way a node takes it."""
     rules = OutboundRules(CLOCK, [address_of(url)])
     rules.closed = lambda project: None

@@ -30,7 +30,7 @@ def test_the_shipped_example_is_valid_for_a_council() -> None:
 def test_a_role_is_described_in_the_format_of_whoosh() -> None:
     written = b"roles:\n  qa: {display_name: Tester, description: Tests., skills: [testing], core: true}\n  ux:\n"
     qa, ux = role_profiles.read(written).values()
-    assert qa.told == {
+    assert qa.as_claimed == {
         "role_name": "qa",
         "display_name": "Tester",
         "prompt_key": "qa",

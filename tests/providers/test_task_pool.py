@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 
 from cluster.network.outbound import Blocked
-from cluster.providers.task_pool import PAUSE_MAX_SECONDS, Errands, Trouble
+from cluster.providers.task_pool import PAUSE_MAX_SECONDS, TaskPool, Trouble
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 
@@ -16,11 +16,11 @@ from cluster.runtime.randomness import SeededEntropy
 class Desk:
     def __init__(self) -> None:
         self.clock = ManualClock()
-        self.errands = Errands(self.clock, SeededEntropy(1))
+        self.pool = TaskPool(self.clock, SeededEntropy(1))
         self.tries: list[float] = []
         self.error: Exception | None = None
 
-    async def errand(self) -> float:
+    async def job(self) -> float:
         self.tries.append(self.clock.monotonic())
         if self.error is not None:
             raise self.error
@@ -29,8 +29,8 @@ class Desk:
     async def go(self, seconds: float, step: float = 0.5) -> None:
         end = self.clock.monotonic() + seconds
         while self.clock.monotonic() < end:
-            self.errands.collect()
-            self.errands.begin("it", self.errand)
+            self.pool.collect()
+            self.pool.begin("it", self.job)
             for _ in range(3):
                 await asyncio.sleep(0)
             self.clock.advance(step)
@@ -40,7 +40,7 @@ async def test_a_successful_task_sets_its_next_time() -> None:
     desk = Desk()
     await desk.go(35.0)
     assert desk.tries == [0.0, 10.0, 20.0, 30.0]
-    assert desk.errands.trouble is None
+    assert desk.pool.trouble is None
 
 
 async def test_a_task_that_fails_for_a_day_is_still_retried() -> None:
@@ -51,7 +51,7 @@ async def test_a_task_that_fails_for_a_day_is_still_retried() -> None:
     assert len(desk.tries) > 2_000 and max(pauses) <= PAUSE_MAX_SECONDS + 5.0
     desk.error = None
     await desk.go(PAUSE_MAX_SECONDS + 5.0)
-    assert desk.errands.trouble is None
+    assert desk.pool.trouble is None
 
 
 async def test_a_blocked_task_is_retried_soon() -> None:
@@ -60,7 +60,7 @@ async def test_a_blocked_task_is_retried_soon() -> None:
     desk.error = Blocked("not now")
     await desk.go(60.0)
     assert len(desk.tries) >= 20
-    assert desk.errands.trouble == "it: not now"
+    assert desk.pool.trouble == "it: not now"
 
 
 async def test_an_unexpected_exception_is_not_hidden() -> None:

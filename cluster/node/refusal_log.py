@@ -1,4 +1,4 @@
-"""``RefusalNotes``: records refused proposals for operators (`GET /rejections`), on this node only.
+"""``RefusalLog``: records refused proposals for operators (`GET /rejections`), on this node only.
 
 They are outside every hash. While the disk is stalled they are held in memory, and the oldest ones are dropped.
 """
@@ -15,8 +15,8 @@ from swoosh.outcome import Answer, Refused
 HELD = 1_000
 
 
-class RefusalNotes:
-    """The notes of one node.
+class RefusalLog:
+    """The refusals that one node has recorded.
 
     Args:
         store: stores a refusal, the time in microseconds, and the signer.

@@ -1,18 +1,18 @@
 """A queue refuses newcomers as soon as they would wait too long, however fast it is."""
 
-from cluster.proposals.pace import MANY, WAIT_SECONDS_MAX, Pace
+from cluster.proposals.wait_estimate import MANY, WAIT_SECONDS_MAX, WaitEstimate
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code
 
 
-def most(pace: Pace) -> int:
+def most(pace: WaitEstimate) -> int:
     """The length of the queue at which newcomers are refused."""
     return next(waiting for waiting in range(100_000) if pace.refusal(waiting) is not None)
 
 
 def test_the_limit_follows_the_pace_of_the_queue() -> None:
     clock = ManualClock()
-    pace = Pace(clock, expected=0.01)
+    pace = WaitEstimate(clock, expected=0.01)
     assert most(pace) == WAIT_SECONDS_MAX / 0.01 + 1
     came = clock.monotonic()
     clock.advance(1.0)
@@ -31,7 +31,7 @@ def test_the_limit_follows_the_pace_of_the_queue() -> None:
 
 def test_a_queue_that_stands_still_takes_no_one() -> None:
     clock = ManualClock()
-    pace, oldest = Pace(clock, expected=0.01), clock.monotonic()
+    pace, oldest = WaitEstimate(clock, expected=0.01), clock.monotonic()
     assert pace.refusal(1, oldest) is None
     clock.advance(WAIT_SECONDS_MAX + 0.5)
     refusal = pace.refusal(1, oldest)

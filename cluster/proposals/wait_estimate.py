@@ -1,4 +1,4 @@
-"""Foretells how long a newcomer would wait in a queue, so that it can be refused at once instead of late."""
+"""Estimates how long a new item would wait in a queue, so that it can be refused at once instead of late."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from cluster.runtime.clock import Clock
 from swoosh.outcome import Code, Unavailable, not_admitted
 
 WAIT_SECONDS_MAX = 4.0
-"""Once newcomers would wait this long, more come than are served. They are told so at once, and send less."""
+"""A longer wait means that items arrive faster than they are served, so new ones are refused."""
 MANY = 128
-"""Behind fewer than this, nobody waits because of them: they are decided together."""
+"""A shorter queue says nothing about the time per item, because its items are decided together."""
 AVERAGED = 16
-"""The pace is a moving average over about so many."""
+"""The time per item is a moving average over about this many items."""
 
 
-class Pace:
-    """The pace of one queue: how long the last ones took that had many before them.
+class WaitEstimate:
+    """The time per item in one queue, measured on the recent items that had many ahead of them.
 
-    ``expected`` is what counts until that is known, in seconds for each, and the slowest pace of a short queue.
+    ``expected`` is the seconds per item before the first measurement, and their upper limit for a short queue.
     """
 
     def __init__(self, clock: Clock, expected: float) -> None:
@@ -24,14 +24,14 @@ class Pace:
         self._seconds_each = expected
 
     def on_left(self, since: float, ahead: int) -> None:
-        """One has left the queue, who came at ``since`` (monotonic seconds) when ``ahead`` others were in it."""
+        """An item has left the queue. It came at ``since`` (monotonic seconds), behind ``ahead`` others."""
         if ahead >= MANY:
             self._seconds_each += ((self._clock.monotonic() - since) / ahead - self._seconds_each) / AVERAGED
         else:  # what made the queue slow may be over
             self._seconds_each = min(self._seconds_each, self._expected)
 
     def refusal(self, waiting: int, oldest: float | None = None) -> Unavailable | None:
-        """Why nobody should join a queue in which ``waiting`` are, the first since ``oldest``; None if one may."""
+        """The refusal for an item that has ``waiting`` ahead of it, the first since ``oldest``; None if it may join."""
         seconds = waiting * self._seconds_each
         if oldest is not None:
             seconds = max(seconds, self._clock.monotonic() - oldest)
