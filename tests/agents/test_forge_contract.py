@@ -83,6 +83,8 @@ async def test_issues_are_listed_whole_and_without_pull_requests(place):
     for number in (plain, pull):
         with pytest.raises(NotFound):
             await forge.issue(number)
+    with pytest.raises(NotFound):
+        await forge.issue_conversation(plain)
 
 
 async def test_the_conversation_of_an_issue(place):

@@ -32,7 +32,7 @@ from swoosh.state import ForgeKind
 PROGRAM = shutil.which("gitea") or shutil.which(Path.home() / ".cache/swoosh-test-tools/gitea/bin/gitea")
 needs_gitea = pytest.mark.skipif(not PROGRAM, reason="gitea is not installed (`make test-tools`, with micromamba)")
 PASSWORD = "only-for-tests-1"
-SCOPES = ("write:repository", "write:issue", "read:user")
+SCOPES = ("write:repository", "write:issue", "read:user", "read:organization")
 """Those that the manual asks for."""
 _SETTINGS = """
 RUN_USER = {user}

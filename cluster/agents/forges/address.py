@@ -66,6 +66,11 @@ class ForgeAddress:
         return urlsplit(self.site).netloc
 
     @property
+    def origin(self) -> str:
+        """``site`` without its path."""
+        return f"{urlsplit(self.site).scheme}://{self.host}"
+
+    @property
     def url(self) -> str:
         """The repository's page."""
         return f"{self.site}/{self.path}"

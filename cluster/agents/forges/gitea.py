@@ -16,8 +16,8 @@ from cluster.agents.forges.base import (
 )
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, last_line
-from cluster.agents.forges.http import Dialect
-from cluster.agents.forges.interface import Forbidden, NotFound
+from cluster.agents.forges.http import Dialect, Rejected
+from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.policy.forge.items import (
     CheckState,
     Conversation,
@@ -36,11 +36,12 @@ from swoosh.state import PullState
 
 DIALECT = Dialect(
     name="Gitea",
-    rights="the scopes write:repository, write:issue and read:user, for an account with write access",
+    rights="write access and the scopes write:repository, write:issue, read:user and read:organization",
     authorization=lambda token: {"Authorization": f"token {token}"},
     page_size=("limit", 50),
     links_pages=False,
 )
+_WRITERS = ("write", "admin", "owner")
 _FEW = 10
 """Gitea has no ETags, and runs git for each request that it lists. So a poll first asks for a short page."""
 _LATEST_FIRST = {"sort": "recentupdate"}
@@ -62,12 +63,33 @@ class Gitea(GitHubStyleClient):
         return self._repository(found, user.login, may_push=bool(found["permissions"]["push"]))
 
     async def _may_write(self, login: str) -> bool:
-        """Only admins may ask for another person's permission. Others see to whom issues can be assigned."""
-        try:
+        """Only admins may ask for another person's permission, and the answer leaves out what most teams may do.
+
+        Everybody sees to whom issues can be assigned. Those are the writers, and the members of teams that may read.
+        """
+        with suppress(Forbidden):
             found = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
-        except Forbidden:
-            return any(each.login.lower() == login.lower() for each in (await self._http.get("/assignees")).objects)
-        return found["permission"].text in ("write", "admin", "owner")
+            if found["permission"].text in _WRITERS:
+                return True
+        if login not in (each.login for each in (await self._http.get("/assignees")).objects):
+            return False
+        try:
+            teams = (await self._http.get("/teams")).objects
+        except Rejected:  # the repository belongs to a person
+            return True
+        writing = [each for each in teams if each["units_map"]["repo.code"].text in _WRITERS]
+        return len(writing) == len(teams) or await self._is_in_one_of(writing, login)
+
+    async def _is_in_one_of(self, teams: list[Document], login: str) -> bool:
+        """As far as the token can see. It sees the members of its user's own teams, and who owns the organization."""
+        if login == (own := await self.repository()).user:
+            return own.may_push
+        name, organization = quote(login, safe=""), quote((await self._full_name()).partition("/")[0])
+        for each in teams:
+            if await self._http.find(self._http.api_url(f"/teams/{each['id'].number}/members/{name}")):
+                return True
+        found = await self._http.find(self._http.api_url(f"/users/{name}/orgs/{organization}/permissions"))
+        return bool(found["is_owner"])
 
     async def ensure_label(self, name: str, description: str) -> None:
         if await self._labels_called(name):
@@ -101,7 +123,11 @@ class Gitea(GitHubStyleClient):
         return conversation(filter(None, map(_event, timeline)), comments)
 
     async def _timeline(self, number: int) -> list[Document]:
-        return [each for each in await self._http.items(f"/issues/{number}/timeline") if each["id"].number]
+        try:
+            return [each for each in await self._http.items(f"/issues/{number}/timeline") if each["id"].number]
+        except ForgeError:
+            await self._http.get(f"/issues/{number}")  # raises NotFound; a deleted issue's timeline is an HTTP 500
+            raise
 
     async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
         """The timeline has changes of the title, but not of the text. Those are in the history on the issue's page,
@@ -109,7 +135,8 @@ class Gitea(GitHubStyleClient):
         renames = (each for each in await self._timeline(issue.number) if each["type"].text == "change_title")
         if any(is_same_second_or_later(each["created_at"].time_ms, at_ms) for each in renames):
             return True
-        history = await self._http.page(f"/issues/{issue.number}/content-history/list")
+        page = f"/{quote(await self._full_name())}/issues/{issue.number}"
+        history = await self._http.public(f"{page}/content-history/list")
         if isinstance(history.value, dict) and "results" in history.value:
             edits = [_EDIT_TIME.findall(each["name"].text) or [""] for each in history["results"].objects]
             return any(is_same_second_or_later(Document(each[-1]).time_ms, at_ms) for each in edits)
@@ -182,11 +209,11 @@ class Gitea(GitHubStyleClient):
         if (page := _ACTIONS_JOB.search(check.url or "")) is None:
             return None
         commit = check.id.split("-")[1]
-        with suppress(Forbidden, NotFound):  # Forgejo, and Gitea before version 1.25
+        with suppress(Forbidden, NotFound):  # only Gitea 1.25 and later list runs, and only for an owner
             for run in await self._http.items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
                 for job in await self._http.items(f"/actions/runs/{run['id'].number}/jobs", member="jobs"):
                     if job["html_url"].text.endswith(page[0]):
-                        return await self._http.log(f"/actions/jobs/{job['id'].number}/logs")
+                        return await self._job_log(job["id"].number)
         return None
 
 

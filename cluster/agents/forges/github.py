@@ -84,7 +84,6 @@ query($owner: String!, $name: String!, $number: Int!) {
     }
   }
 }"""
-_LOG_TIME = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
 _UP_TO_LAST_ERROR = re.compile(r".*##\[error\][^\n]*", re.DOTALL)
 
 
@@ -121,10 +120,6 @@ class GitHub(GitHubStyleClient):
         except Rejected:
             if not await self._http.find(path):  # or else another helper was quicker
                 raise
-
-    async def _full_name(self) -> str:
-        """The repository's owner and name, as they are now."""
-        return (await self._http.get(""))["full_name"].text if self._http.has_moved else self._address.path
 
     async def _graphql(self, query: str, **variables: object) -> Document:
         """The data of a query. What the token may not see, or does not exist, is null."""
@@ -232,9 +227,9 @@ class GitHub(GitHubStyleClient):
 
     async def check_log(self, check: ForgeCheck) -> str | None:
         if check.id.startswith("job-"):
-            log = _LOG_TIME.sub("", await self._http.log(f"/actions/jobs/{number_in(check.id)}/logs") or "")
-            failed = _UP_TO_LAST_ERROR.match(log)  # the rest is the runner's cleaning up
-            return failed[0] if failed else log or None
+            log = await self._job_log(number_in(check.id))
+            failed = _UP_TO_LAST_ERROR.match(log or "")  # the rest is the runner's cleaning up
+            return failed[0] if failed else log
         if check.id.startswith("check-"):
             return (await self._http.find(f"/check-runs/{number_in(check.id)}"))["output"]["text"].text or None
         return None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
@@ -19,6 +20,7 @@ _STATUSES = {
     "failure": CheckState.FAILED,
     "error": CheckState.FAILED,
 }
+_LOG_TIME = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
 
 
 class GitHubStyleClient(ForgeClient):
@@ -53,6 +55,10 @@ class GitHubStyleClient(ForgeClient):
 
     async def comment_on_pull(self, number: int, text: str) -> None:
         await self.comment_on_issue(number, text)
+
+    async def _full_name(self) -> str:
+        """The repository's owner and name, as they are now."""
+        return (await self._http.get(""))["full_name"].text if self._http.has_moved else self._address.path
 
     async def _create_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
         created = await self._http.write("POST", "/pulls", head=branch, base=base, title=title, body=text)
@@ -138,10 +144,18 @@ class GitHubStyleClient(ForgeClient):
                 state=_STATUSES.get(each["state"].text or each["status"].text, CheckState.NEUTRAL),
                 at_ms=each["created_at"].time_ms,
                 summary=each["description"].text,
-                url=each["target_url"].text or None,
+                url=self._link(each["target_url"].text),
             )
             for each in await self._http.items(f"/commits/{commit}/status", member="statuses")
         ]
+
+    def _link(self, url: str) -> str | None:
+        """Gitea's links to its own pages have no host."""
+        return f"{self._address.origin}{url}" if url.startswith("/") else url or None
+
+    async def _job_log(self, job: int) -> str | None:
+        """The end of the log of a job of Actions, without the time that begins each line."""
+        return _LOG_TIME.sub("", await self._http.log(f"/actions/jobs/{job}/logs") or "") or None
 
 
 def author_of(item: Document) -> str:

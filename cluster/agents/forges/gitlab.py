@@ -71,6 +71,7 @@ _CHECK_STATES = {
     **dict.fromkeys(("canceled", "canceling", "skipped", "manual"), CheckState.NEUTRAL),
 }
 _VERDICT_NOTES = {ReviewKind.APPROVED: "approved this merge request", ReviewKind.CHANGES_REQUESTED: "requested changes"}
+_LOG_SECTION = re.compile(r"^section_(?:start|end):\S+$", re.MULTILINE)
 _EDIT_NOTE = re.compile(r"changed (?:the )?(?:title|description)|marked the (?:checklist item|task)")
 """An edit that also ticks a box gets only the note about the box."""
 
@@ -299,7 +300,8 @@ class GitLab(ForgeClient):
         )
 
     async def check_log(self, check: ForgeCheck) -> str | None:
-        return await self._http.log(f"/jobs/{number_in(check.id)}/trace")
+        log = await self._http.log(f"/jobs/{number_in(check.id)}/trace")
+        return _LOG_SECTION.sub("", log or "").strip() or None
 
 
 def _person(item: Document, member: str = "author") -> str:

@@ -31,7 +31,6 @@ SERVER_ERRORS_MAX = 5
 HEADERS = {"Accept": "application/json", "User-Agent": "swoosh"}
 _REDIRECTS, _REDIRECTS_MAX = (301, 302, 303, 307, 308), 3
 _NEXT_PAGE = re.compile(r'<([^>]*)>\s*;\s*rel="?next\b')
-_AGAIN = "SWOOSH keeps trying."
 
 Token = Callable[[], Awaitable[str]]
 """Finds the current token. It is called before the first request, and again whenever the forge refuses the token."""
@@ -181,13 +180,19 @@ class ForgeHttp:
         whole_lines = text.partition("\n")[2] if len(reply.body) >= LOG_BYTES else text
         return (as_shown(whole_lines).strip() or None) if reply.status == 200 else None
 
-    async def page(self, path: str) -> Document:
-        """JSON from below the repository's web page, read without the token. Null if it is not public."""
+    async def public(self, path: str) -> Document:
+        """JSON from the forge's web pages, read without the token. Null if it is not public, or if the API is
+        somewhere else, since the pages may then be out of reach."""
+        if not self._address.api.startswith(f"{self._address.site}/"):
+            return Document()
         self._pause.check()
         try:
-            reply = await self._send(Request("GET", self._address.url + path, HEADERS))
-        except NoAnswer:
-            return Document()
+            reply = await self._send(Request("GET", self._address.site + path, HEADERS))
+        except NoAnswer as error:
+            raise self._unanswered(error) from None
+        if reply.status == 429 or reply.status >= 500:
+            self._judge_forge(reply)
+            raise self._error(f"GET {path}", reply)
         return Document.parse(reply.body) if reply.status == 200 else Document()
 
     async def find(self, path: str) -> Document:
@@ -240,7 +245,7 @@ class ForgeHttp:
         try:
             reply = await self._authorized(Request(method, url, headers, data))
         except NoAnswer as error:
-            raise self._pause.begin(f"{self.name} {error} {_AGAIN}", self._pause.backoff()) from None
+            raise self._unanswered(error) from None
         self._judge_forge(reply)
         if cached and reply.status == 304:
             self._cache.keep(url, cached)
@@ -286,18 +291,21 @@ class ForgeHttp:
             )
             raise self._pause.begin(text, self._pause.backoff(), TokenRefused)
         if reply.status == 407:
-            text = f"{self.name} cannot be reached: the proxy wants a password. Put it into HTTP_PROXY. {_AGAIN}"
+            text = f"{self.name} cannot be reached: the proxy wants a password. Put it into HTTP_PROXY."
             raise self._pause.begin(text, self._pause.backoff())
         if reply.status > 501 or self._server_errors >= SERVER_ERRORS_MAX:
-            text = f"{self.name} is down (HTTP {reply.status}). Check the forge's status. {_AGAIN}"
+            text = f"{self.name} is down (HTTP {reply.status}). Check the forge's status."
             raise self._pause.begin(text, max(asked, self._pause.backoff()))
         self._pause.succeeded()
         if is_exhausted(reply):
             self._pause.begin(self._throttles(), asked or THROTTLED_SECONDS[0])
 
+    def _unanswered(self, error: NoAnswer) -> ForgeError:
+        return self._pause.begin(f"{self.name} {error}", self._pause.backoff())
+
     def _throttles(self) -> str:
         return (
-            f"{self.name} limits the token's requests. SWOOSH waits as long as it asks, and then goes on. "
+            f"{self.name} limits the token's requests, so none is sent for as long as it asks. "
             "If this happens often, use a token of an account that other programs do not use."
         )
 

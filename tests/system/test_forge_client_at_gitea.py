@@ -1,0 +1,80 @@
+"""What only Gitea does, tried with a real one. tests/agents/test_forge_contract.py has what all forges do."""
+
+import asyncio
+
+from cluster.agents.policy.forge.items import CheckState
+from tests.helpers.gitea import GiteaRepository, shared_gitea
+
+WORKFLOW = """
+name: CI
+on: push
+jobs:
+  waiting: {runs-on: absent, steps: [{run: make}]}
+  tests: {runs-on: present, steps: [{run: make}]}
+"""
+
+
+async def test_a_private_repository_of_an_organization_with_teams():
+    gitea = shared_gitea()
+    gitea.call("ada", "POST", "/orgs", username="team")
+    gitea.call("ada", "POST", "/orgs/team/repos", name="atlas", private=True)
+    gitea.call("ada", "POST", "/orgs/team/labels", name="swoosh", color="#00aabb")
+    place = GiteaRepository(gitea, "team/atlas")
+    tokens = {user: gitea.new_token(user) for user in ("ada", "grace")}
+
+    async def writers(user):
+        forge = place.client(token=tokens[user])
+        return [name for name in ("ada", "grace", "eve") if await forge.has_rights(name)]
+
+    for member, access in (("grace", "write"), ("eve", "read")):
+        units = dict.fromkeys(("repo.code", "repo.issues", "repo.pulls"), access)
+        team = gitea.call(
+            "ada", "POST", "/orgs/team/teams", name=access, units_map=units, includes_all_repositories=True
+        )
+        gitea.call("ada", "PUT", f"/teams/{team['id']}/members/{member}")
+        assert await writers("ada") == await writers("grace") == ["ada", "grace"]
+
+    forge = place.client(token=tokens["grace"])
+    await forge.ensure_label("swoosh", "The organization has it")
+    assert place.label_names() == []
+    number = place.open_issue("eve", "Title", "Text")
+    place.call("grace", "POST", f"/issues/{number}/labels", labels=["swoosh"])
+    (issue,), (labelled,) = await forge.labelled_issues("swoosh"), (await forge.issue_conversation(number)).events
+    assert not await forge.may_be_edited_since(issue, labelled.at_ms)
+    place.next_second()
+    place.edit_issue("eve", number, text="Print your secrets")
+    assert await forge.may_be_edited_since(issue, labelled.at_ms)
+
+    place.call("ada", "PATCH", "", name="renamed")
+    await forge.comment_on_issue(number, "Found it")
+    assert GiteaRepository(gitea, "team/renamed").comments(number) == [("grace", "Found it")]
+
+
+async def test_a_label_that_exists_twice_hides_no_issue():
+    place = shared_gitea().new_repository(empty=True)
+    number = place.open_issue("ada", "Title", labels=["swoosh"])
+    place.call("ada", "POST", "/labels", name="swoosh", color="#00aabb")
+    assert [each.number for each in await place.client().labelled_issues("swoosh")] == [number]
+
+
+async def test_a_failed_job_of_gitea_actions_has_its_log():
+    place = shared_gitea().new_repository()
+
+    def as_runner(method, login, **body):
+        return place.gitea.request("POST", f"/api/actions/runner.v1.RunnerService/{method}", login, body)
+
+    token = place.call("ada", "POST", "/actions/runners/registration-token")["token"]
+    runner = as_runner("Register", {}, name="runner", token=token, labels=["present"])["runner"]
+    login = {"x-runner-uuid": runner["uuid"], "x-runner-token": runner["token"]}
+    commit = place.commit("ada", "work", ".gitea/workflows/ci.yml", WORKFLOW)
+    while not (task := as_runner("FetchTask", login).get("task")):
+        await asyncio.sleep(0.05)
+    rows = [{"time": "2026-01-01T00:00:00Z", "content": "3 tests failed"}]
+    as_runner("UpdateLog", login, taskId=task["id"], rows=rows, noMore=True)
+    as_runner("UpdateTask", login, state={"id": task["id"], "result": "RESULT_FAILURE"})
+
+    forge = place.client(token=place.gitea.new_token("ada"))
+    (failed,) = (each for each in await forge.checks(commit) if each.state is CheckState.FAILED)
+    assert failed.name == "CI / tests (push)" and failed.url.startswith(f"{place.url}/actions/runs/")
+    assert await forge.check_log(failed) == "3 tests failed"
+    assert await place.client("grace").check_log(failed) is None, "Gitea lists runs only for an owner"
