@@ -9,7 +9,7 @@ import msgspec
 from chaos.bench.connection import Connection
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
-from chaos.bench.requests import SDK, Headers, Requests
+from chaos.bench.requests import SDK, RequestForm, Requests
 from chaos.bench.steps import Outcome, learn
 from swoosh import canonical
 from swoosh.client import Key
@@ -21,7 +21,7 @@ TRY_LATER = (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS)
 class Caller:
     """One connection that signs with one key, for one project."""
 
-    HEADERS = SDK
+    FORM = SDK
 
     def __init__(self, requests: Requests, connection: Connection, key: Key, project: Project) -> None:
         self._requests, self._connection, self._key, self._project = requests, connection, key, project
@@ -32,7 +32,7 @@ class Caller:
         if not self._signed:
             update = self._requests.update(Project(self._project.name, GENESIS), self._key)
             self._signed = canonical.encode(self._key.sign_proposal(update, self._requests.cluster_id))
-        answer = await self._connection.ask("POST", "/transition", self._signed, headers=self.HEADERS.write)
+        answer = await self._connection.ask("POST", "/transition", self._signed, headers=self.FORM.write)
         if answer.status in TRY_LATER:
             return False
         self._signed = b""
@@ -43,7 +43,7 @@ class Caller:
 class NoWaitCaller(Caller):
     """Asks the node to answer at once, and repeats each step until it has the outcome."""
 
-    HEADERS = Headers.of_sdk(wait="wait=0")
+    FORM = RequestForm.of_sdk(wait="wait=0")
 
 
 class FireAndForgetCaller(NoWaitCaller):

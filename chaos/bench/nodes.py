@@ -7,7 +7,7 @@ from pathlib import Path
 
 from chaos.bench.connection import connected
 from chaos.bench.peer import Project
-from chaos.bench.requests import Headers, Requests
+from chaos.bench.requests import RequestForm, Requests
 from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from chaos.live.outside import Haproxy
@@ -55,8 +55,8 @@ class Nodes(Requests):
         if trusts_proxy:
             self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')
         cluster.start(environment=ENVIRONMENT)
-        headers = Headers.of_sdk(token=read_token)
-        super().__init__(cluster.key("operator"), cluster.key("policy"), cluster.cluster_id, headers)
+        form = RequestForm.of_sdk(token=read_token)
+        super().__init__(cluster.key("operator"), cluster.key("policy"), cluster.cluster_id, form)
 
     def _seal(self, name: str, text: str) -> None:
         for home in map(self._cluster.home, self._cluster.nodes):

@@ -23,10 +23,10 @@ PROJECTS = max(each.callers for each in MAIN_WORKLOADS)
 
 
 async def sdk_against_bare(pairs: int, directory: Path) -> dict[str, Ratio]:
-    """The SDK's requests against the same ones without its headers, by the title of the workload."""
+    """The SDK's requests against bare ones, by the title of the workload."""
     with closing(Nodes(directory)) as nodes:
         leader, projects = await nodes.leader(), await nodes.projects(PROJECTS)
-        sdk, bare = (partial(callers, sender, leader) for sender in (nodes, nodes.with_headers(BARE)))
+        sdk, bare = (partial(callers, sender, leader) for sender in (nodes, nodes.with_form(BARE)))
         comparisons = [
             Comparison(each.title, partial(sdk, each, projects), partial(bare, each, projects))
             for each in MAIN_WORKLOADS
@@ -38,33 +38,29 @@ async def paths_against_leader(pairs: int, directory: Path) -> dict[str, Ratio]:
     """Each other path against the SDK's requests to the leader, by the title of its row."""
     token = secrets.token_urlsafe()
     with ExitStack() as stack:
-        nodes = stack.enter_context(closing(Nodes(directory / "open", whoosh_token=token, trusts_proxy=True)))
-        # A read token applies to a whole cluster, so this path needs a second one.
+        # A setting may slow down all requests of a cluster, so the baseline has a cluster with the defaults.
+        default = stack.enter_context(closing(Nodes(directory / "default")))
+        proxied = stack.enter_context(closing(Nodes(directory / "proxied", whoosh_token=token, trusts_proxy=True)))
         with_token = stack.enter_context(closing(Nodes(directory / "with-token", read_token=token)))
-        leader, projects = await nodes.leader(), await nodes.projects(PROJECTS)
-        addresses = {"a follower": next(address for address in nodes.addresses if address != leader)}
+        leaders = {nodes: await nodes.leader() for nodes in (default, proxied, with_token)}
+        projects = {nodes: await nodes.projects(PROJECTS) for nodes in leaders}
+        paths = {"a follower": (default, next(each for each in default.addresses if each != leaders[default]))}
         if reason := lacks("haproxy"):
             print(f"HAProxy is not measured: {reason}", flush=True)
         else:
-            balancer = stack.enter_context(closing(nodes.start_haproxy()))
-            addresses["HAProxy to any node"] = balancer.url.removeprefix("http://")
-            addresses["HAProxy to the leader"] = balancer.leader_url.removeprefix("http://")
+            balancer = stack.enter_context(closing(proxied.start_haproxy()))
+            paths["HAProxy to any node"] = (proxied, balancer.url.removeprefix("http://"))
+            paths["HAProxy to the leader"] = (proxied, balancer.leader_url.removeprefix("http://"))
 
-        def through(address: str, workload: Workload) -> Load:
-            return partial(callers, nodes, address, workload, projects)
+        def through(nodes: Nodes, address: str, workload: Workload) -> Load:
+            return partial(callers, nodes, address, workload, projects[nodes])
 
+        loads = [(name, each, through(*path, each)) for name, path in paths.items() for each in (OWN_PROJECTS, READS)]
+        loads.append(("a read token", READS, through(with_token, leaders[with_token], READS)))
+        loads += [("WHOOSH's task routes", each, partial(_whoosh, proxied, token, each)) for each in (AGENTS, READS)]
         comparisons = [
-            Comparison(f"{name}: {workload.title}", through(address, workload), through(leader, workload))
-            for name, address in addresses.items()
-            for workload in (OWN_PROJECTS, READS)
-        ]
-        reads = partial(callers, with_token, await with_token.leader(), READS, await with_token.projects(PROJECTS))
-        comparisons.append(Comparison(f"a read token: {READS.title}", reads, through(leader, READS)))
-        comparisons += [
-            Comparison(
-                f"WHOOSH's task routes: {each.title}", partial(_whoosh, nodes, token, each), through(leader, each)
-            )
-            for each in (AGENTS, READS)
+            Comparison(f"{name}: {workload.title}", load, through(default, leaders[default], workload))
+            for name, workload, load in loads
         ]
         return await compare(comparisons, pairs)
 

@@ -27,33 +27,35 @@ from swoosh.proposal import inputs_hash
 CREATION = {"brief": "bench", "repository": "", "planned_roles": []}
 POLL_SECONDS = 0.1
 _ADDED_BY_AIOHTTP = (
-    f"Accept-Encoding: {ClientRequest.DEFAULT_HEADERS[hdrs.ACCEPT_ENCODING]}\r\nUser-Agent: {SERVER_SOFTWARE}\r\n"
+    f"Accept-Encoding: {ClientRequest.DEFAULT_FORM[hdrs.ACCEPT_ENCODING]}\r\nUser-Agent: {SERVER_SOFTWARE}\r\n"
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Headers:
-    """The header lines of each kind of request, other than `Host` and `Content-Length`."""
+class RequestForm:
+    """The optional parts of requests: the header lines of each kind, and further parameters of a read."""
 
     read: str = ""
     write: str = JSON_BODY
     write_in_turn: str = JSON_BODY
     """For a step that the caller would submit again on a newer state."""
+    read_query: str = ""
 
     @classmethod
-    def of_sdk(cls, *, token: str = "", wait: str = retry.wait_of(Policy().attempt)) -> Headers:
+    def of_sdk(cls, *, token: str = "", wait: str = retry.wait_of(Policy().attempt)) -> RequestForm:
         """What the SDK sends with this read token. ``wait`` is the value of `Prefer`."""
         start = f"{bearer(token) if token else ''}Accept: application/json\r\nPrefer: {wait}"
         return cls(
             read=f"{start}\r\n{_ADDED_BY_AIOHTTP}",
             write=f"{start}\r\n{JSON_BODY}{_ADDED_BY_AIOHTTP}",
             write_in_turn=f"{start}, turn\r\n{JSON_BODY}{_ADDED_BY_AIOHTTP}",
+            read_query="&consistency=linearizable",
         )
 
 
-SDK = Headers.of_sdk()
-BARE = Headers()
-"""Only the headers that a request needs. It is the baseline that shows what the SDK's headers cost."""
+SDK = RequestForm.of_sdk()
+BARE = RequestForm()
+"""Only what a request needs. It is the baseline that shows what the SDK's further headers and parameters cost."""
 
 
 def bearer(token: str) -> str:
@@ -68,15 +70,15 @@ class Outcomes(msgspec.Struct):
 
 
 class Requests(Steps):
-    """Sends steps and reads to a SWOOSH cluster, with the given headers."""
+    """Sends steps and reads to a SWOOSH cluster, in the given form."""
 
-    def __init__(self, operator: Key, policy: Key, cluster_id: str, headers: Headers = SDK) -> None:
+    def __init__(self, operator: Key, policy: Key, cluster_id: str, form: RequestForm = SDK) -> None:
         super().__init__(operator, policy, cluster_id)
-        self.headers = headers
+        self.form = form
 
-    def with_headers(self, headers: Headers) -> Requests:
-        """A sender for the same cluster with other headers."""
-        return Requests(self.operator, self.policy, self.cluster_id, headers)
+    def with_form(self, form: RequestForm) -> Requests:
+        """A sender for the same cluster whose requests have another form."""
+        return Requests(self.operator, self.policy, self.cluster_id, form)
 
     async def create(self, connection: Connection, count: int) -> list[Project]:
         """Create projects, and wait until each has its license and takes steps."""
@@ -91,7 +93,7 @@ class Requests(Steps):
         return projects
 
     async def send(self, connection: Connection, signed: dict[str, Any], *, in_turn: bool) -> bytes:
-        headers = self.headers.write_in_turn if in_turn else self.headers.write
+        headers = self.form.write_in_turn if in_turn else self.form.write
         return (await connection.ask("POST", "/transition", canonical.encode(signed), headers=headers)).body
 
     async def propose_all(self, connection: Connection, projects: Sequence[Project]) -> int:
@@ -104,14 +106,14 @@ class Requests(Steps):
         return 1
 
     async def _state(self, connection: Connection, project: str) -> bytes:
-        path = f"/state?project={project}&consistency=linearizable"
-        return body_of(await connection.ask("GET", path, headers=self.headers.read))
+        path = f"/state?project={project}{self.form.read_query}"
+        return body_of(await connection.ask("GET", path, headers=self.form.read))
 
     async def _batch(
         self, connection: Connection, key: Key, proposals: list[dict[str, Any]], projects: Sequence[Project]
     ) -> int:
         signed = canonical.encode(key.sign_batch(proposals, self.cluster_id))
-        answer = await connection.ask("POST", "/transitions", signed, headers=self.headers.write)
+        answer = await connection.ask("POST", "/transitions", signed, headers=self.form.write)
         outcomes = msgspec.json.decode(body_of(answer), type=Outcomes).outcomes
         return sum(learn(project, outcome) for project, outcome in zip(projects, outcomes, strict=True))
 

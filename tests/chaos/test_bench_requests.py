@@ -9,7 +9,7 @@ import pytest
 
 from chaos.bench.connection import connected
 from chaos.bench.peer import Project
-from chaos.bench.requests import BARE, Headers, Requests
+from chaos.bench.requests import BARE, RequestForm, Requests
 from chaos.bench.steps import POLICY
 from swoosh import hlc
 from swoosh.client import Client, Draft, Key, Rejected
@@ -48,8 +48,8 @@ async def server():
         yield f"127.0.0.1:{listening.sockets[0].getsockname()[1]}", received
 
 
-async def send_as_benchmark(address, headers):
-    requests = Requests(KEY, KEY, "cluster", headers)
+async def send_as_benchmark(address, form):
+    requests = Requests(KEY, KEY, "cluster", form)
     async with connected([address], 1) as (connection,):
         await requests.propose(connection, Project("atlas", HEAD))
         await requests.compete(connection, Project("atlas", HEAD))
@@ -79,14 +79,14 @@ async def send_as_sdk(address, token):
 async def test_the_benchmark_sends_the_bytes_that_the_sdk_sends(server, token):
     address, received = server
     await send_as_sdk(address, token)
-    await send_as_benchmark(address, Headers.of_sdk(token=token))
+    await send_as_benchmark(address, RequestForm.of_sdk(token=token))
     assert len(received) == 16
     assert received[8:] == received[:8]
 
 
-async def test_bare_requests_differ_from_the_sdk_s_only_in_their_optional_headers(server):
+async def test_bare_requests_differ_from_the_sdk_s_only_in_their_optional_parts(server):
     address, received = server
     await send_as_sdk(address, "")
     await send_as_benchmark(address, BARE)
-    optional = re.compile(rb"(Accept|Accept-Encoding|Prefer|User-Agent): .*\r\n")
+    optional = re.compile(rb"(Accept|Accept-Encoding|Prefer|User-Agent): .*\r\n|&consistency=linearizable")
     assert received[8:] == [optional.sub(b"", request) for request in received[:8]]
