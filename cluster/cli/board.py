@@ -11,6 +11,7 @@ import click
 
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.local.files import listen_file
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import Connection, chart_in_force, fail, key_option
@@ -39,7 +40,7 @@ def accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
 
 def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
     """Do a command's work. If the cluster would be on this machine and is not, say so instead of waiting for it."""
-    if all(map(is_unserved, connection.endpoints)) and not _is_up():
+    if is_stopped(connection) and not _is_up():
         fail(f"no cluster runs at {', '.join(connection.endpoints)}; start it with `swoosh up` in your repository")
     return connection.ask(work, key)
 
@@ -50,6 +51,15 @@ def ask_with_git(connection: Connection, work: Callable[[Client], Coroutine[Any,
         return ask(connection, work, key)
     except (RepositoryError, OSError, ValueError) as error:
         fail(str(error))
+
+
+def is_stopped(connection: Connection) -> bool:
+    """Whether the cluster would be on this machine, and does not run. With ``--listen``, its address does not tell."""
+    if all(map(is_unserved, connection.endpoints)):
+        return True
+    if any("//127.0.0.1:" in each for each in connection.endpoints) or (home := home_here()) is None:
+        return False
+    return listen_file(home).exists() and not home.is_up and home.membership().endpoints == connection.endpoints
 
 
 def _is_up() -> bool:

@@ -23,6 +23,7 @@ from cluster.cli.shared import (
     fail,
     key_option,
     not_offered,
+    print_json,
     run,
     say,
     signer_end,
@@ -31,6 +32,7 @@ from cluster.cli.shared import (
     yes_option,
 )
 from cluster.runtime.clock import SystemClock
+from cluster.security.key_tokens import token_for
 from swoosh import delegation
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.hlc import duration_text
@@ -169,6 +171,18 @@ def list_(connection: Connection) -> None:
         if not each.used_by
     ]
     connection.show(entries, ("NAME", "ROLES", "PROJECTS", "REVOKED", "PRINCIPAL"), rows)
+
+
+@identity.command(epilog="Example: swoosh identity token --key admin.pem > admin.token")
+@key_option("An admin's or an invited key")
+@connected
+def token(connection: Connection, key: Key) -> None:
+    """Print the token with which a key reads from nodes that ask for one. It counts until the key is revoked."""
+    made = token_for(key, connection.ask(Client.health)["cluster_id"])
+    if connection.as_json:
+        print_json({"token": made})
+    else:
+        click.echo(made)
 
 
 @click.group()

@@ -73,6 +73,6 @@ def join(
     if not any(each.startswith("-") for each in options):
         say(f"Start agents: cd {quote(str(top))} && swoosh up --agent claude")
         return
-    say(f"From now on, `swoosh up` in {top} is enough.")
+    say(f"Next time, type `swoosh up` with your options in {top}.")
     with starting:
         up.invoke(starting)

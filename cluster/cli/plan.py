@@ -26,7 +26,7 @@ from cluster.agents.policy.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.proposal_text import proposal_text
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.text import short_line
-from cluster.cli.board import accepted, ask, now_ms, users_home
+from cluster.cli.board import accepted, ask, is_stopped, now_ms, users_home
 from cluster.cli.choices import Choice
 from cluster.cli.plan_review import presented
 from cluster.cli.review import Session
@@ -42,7 +42,6 @@ from cluster.cli.shared import (
     run,
     say,
 )
-from cluster.network.ports import is_unserved
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key, Outcome
 from swoosh.client.tasks import Excerpt
@@ -86,7 +85,7 @@ def plan(
         raise click.UsageError('say what you want, as in `swoosh plan "Add a search"`, or name a file with --from')
     wanted = _wanted(goal, path, auto_accept=yes)
     name, home = wanted if isinstance(wanted, str) else wanted.id, users_home("plan")
-    is_served = key is not None and (home.is_up or not all(map(is_unserved, connection.endpoints)))
+    is_served = key is not None and (home.is_up or not is_stopped(connection))
     if key and is_served and (home.is_up or not agent):
         if agent:
             say("`swoosh up` is running, so the agents that are there plan, and --agent is not used.")

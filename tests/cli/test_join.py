@@ -9,6 +9,8 @@ import pytest
 from cluster.agents.home import Home, Membership, home_of
 from cluster.agents.local import sharing
 from cluster.agents.local.invitation import Invitation
+from cluster.agents.local.membership import Join, join
+from cluster.security.key_tokens import token_for
 from swoosh.client import Key
 from tests.helpers.desk import Desk
 from tests.helpers.gits import Repository
@@ -83,7 +85,9 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
     assert all(not path.stat().st_mode & 0o077 for path in (home.folder / "token", *home.folder.rglob("*.pem")))
     await team.admin("identity", "certify", "--yes")
     assert len(team.keys()) == 2, "they are still revoked together"
-    assert "has been used already" in await refusal(invitation, team.clone("second"))
+    assert await refusal(invitation, team.clone("second")) == (
+        "swoosh: the invitation for grace has been used already, and works only once; ask for a new one"
+    )
 
 
 async def test_what_is_wrong_on_this_machine_leaves_the_invitation_unused(team):
@@ -140,6 +144,13 @@ async def test_only_an_admin_invites_and_only_to_a_project_that_exists(team, mon
     await joins(await team.invites())
     monkeypatch.chdir("atlas")
     assert "only an admin can invite" in (await typed("invite", "eve")).stderr
+
+
+async def test_an_admin_joins_without_a_token_file(team):
+    home, both = await home_of(team.clone("clone")), Key.generate()
+    await team.admin("identity", "add", "pat", both.principal, "--role", "admin,operator")
+    await join(home._replace(remote="origin"), Join((team.url,), both, project="atlas"))
+    assert home.membership().token() == token_for(both, team.desk.cluster_id)
 
 
 def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_name(tmp_path, monkeypatch):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live import Program, free_port
+from chaos.live import Program, free_port, swoosh
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 from tests.helpers.loopback import swoosh_in
@@ -93,6 +93,32 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
         assert "three" in box.does("swoosh tasks -o json")
     finally:
         pat.types("swoosh stop")
+    assert "start it with `swoosh up`" in pat.types("swoosh tasks").stderr
     secret = command.split()[2].encode()
     files = (path for machine in (pat, grace) for path in (machine.clone / ".git" / "swoosh").rglob("*"))
     assert not [path for path in files if path.is_file() and secret in path.read_bytes()]
+
+
+@pytest.mark.timeout(300)
+async def test_a_colleague_merges_alone_on_servers_whose_reads_need_a_token(found, start, tmp_path):
+    cluster, atlas, grace = found(nodes=1), Repository(tmp_path / "atlas"), Machine(tmp_path / "grace", start)
+    atlas.commit({"PLAN.md": "- [ ] One {#one}\n"})
+    cluster.start(environment={"SWOOSH_HTTP_READERS": "keys"})
+    await cluster.ready()
+    async with cluster.client("operator") as operator:
+        await operator.propose(
+            "PROJECT_CREATED", project="atlas", inputs={"brief": "b", "repository": atlas.path.as_uri()}
+        )
+    as_admin = ("--key", cluster.keys / "admin.pem", *cluster.addressed())
+    assert "--token-file" in swoosh("invite", "grace", "--project", "atlas", *as_admin).stderr
+    (tmp_path / "token").write_text(swoosh("identity", "token", *as_admin).stdout)
+    command = swoosh("invite", "grace", "--project", "atlas", "--token-file", tmp_path / "token", *as_admin).stdout
+
+    grace.does(f"{command.strip()} --count 1 --tasks {atlas.path / 'PLAN.md'} --until-done")
+    audit = swoosh("audit", "--trust", cluster.key("admin").principal, "--approvals", 1, "-o", "json", cwd=atlas.path)
+    (merge,) = json.loads(audit.stdout)["merges"]
+    assert audit.returncode == 0 and merge["merger"]["name"] == "grace"
+
+    moved = cluster.endpoints[0].replace("127.0.0.1", "localhost")
+    grace.does(f"swoosh up --join {moved} --key .git/swoosh/key.pem --agent claude --count 1 --until-done")
+    assert moved in (grace.clone / ".git" / "swoosh" / "cluster.toml").read_text()

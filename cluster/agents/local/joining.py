@@ -26,7 +26,7 @@ from cluster.runtime.clock import Clock
 from cluster.security.key_tokens import token_for
 from swoosh import delegation
 from swoosh.client import Accepted, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
-from swoosh.outcome import Code
+from swoosh.outcome import CONDITIONS, Code
 
 LAG_SECONDS, LAG_TRIES = 0.5, 10
 """How a read is repeated at a node that has not applied the join yet."""
@@ -107,7 +107,7 @@ async def _accept(invitation: Invitation, key: Key, policy: Policy) -> None:
         if isinstance(outcome, Accepted):
             return
         where = ", ".join(invitation.endpoints)
-        if not isinstance(outcome, Refused) or outcome.retryable:
+        if not isinstance(outcome, Refused) or outcome.code in CONDITIONS:
             why = outcome.reason if not isinstance(outcome, Refused) else outcome
             raise Unavailable(
                 f"the cluster does not answer at {where} ({why}). Nothing is lost: run the same command again when it "
