@@ -55,7 +55,7 @@ def kill_leader(ada, port):
         for number in (1, 2, 3):
             opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
             with suppress(OSError), opener.open(f"http://127.0.0.1:{port + number - 1}/health", timeout=5) as answer:
-                if json.load(answer)["role"] == "leader":
+                if json.load(answer)["raft"]["role"] == "leader":
                     return f"node-{number}"
         return None
 

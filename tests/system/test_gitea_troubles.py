@@ -107,21 +107,22 @@ def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, 
 
     relay.broken = ALL
     ada.sh(f"{up} --forge --detach")
-    assert ada.log().count("The remote origin cannot be used") == 1
     ada.sh("swoosh task add 'Describe it'")
+    assert ada.log().count(relay.url + "/" + atlas.path + ".git") == 1, "one message"
     relay.broken = API
     until("work without the API", lambda: ada.states().get("describe-it") == "ACCEPTED", ada)
     assert ada.log().count("issues are not followed for now") == 1
 
-    revoke(gitea, "ada", token)
     relay.broken = None
+    until("the second pull request", lambda: "/pulls/3" in ada.log() and "issues are followed again" in ada.log(), ada)
+
+    revoke(gitea, "ada", token)
     until("the word about the token", lambda: "has expired or was revoked" in ada.log(), ada)
     (ada.home / "token").write_text(gitea.new_token("ada"))
-    until("the second pull request", lambda: len(atlas.pulls()) == 2, ada)
-    until("the word that all is well", lambda: "issues are followed again" in ada.log(), ada)
-    until("the record of the request", lambda: "/pulls/3" in ada.log(), ada)
+    atlas.open_issue("grace", "Test it", labels=["swoosh"])
+    until("the third pull request", lambda: "/pulls/5" in ada.log(), ada)
     ada.sh("swoosh stop")
-    assert len(atlas.comments(first)) == 1
+    assert len(atlas.comments(first)) == 1 and len(atlas.pulls()) == 3
 
     merging = ada.tries(f"{up} --no-forge --until-done")
     assert merging.returncode == 0 and "/pulls/2" in merging.stderr and "/pulls/3" in merging.stderr, merging.stderr

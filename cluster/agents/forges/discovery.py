@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -70,12 +71,13 @@ async def find_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """A client of the forge at ``address``, and where its token came from."""
+    """A client of the forge at ``address``. ``renew_token`` looks for the token again, also for git, and returns it."""
 
     remote: GitRemote
     address: ForgeAddress
     forge: Forge
     token_origin: str
+    renew_token: Callable[[], Awaitable[str]]
 
     @property
     def git_uses_token(self) -> bool:
@@ -121,7 +123,7 @@ async def connect(
         return token.value
 
     use(token)
-    return Connection(remote, address, forge_of(address, renewed, clock), token.origin)
+    return Connection(remote, address, forge_of(address, renewed, clock), token.origin, renewed)
 
 
 async def check_rights(connection: Connection) -> Repository:

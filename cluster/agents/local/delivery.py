@@ -61,8 +61,9 @@ class Deliverer:
                 self._board, self._repository, self._clock, self._say_for_merger, forge=forge
             )
             self._issues = IssueSync(self._board, forge, self._clock, self._say, label=LABEL) if forge else None
-            if self._issues and compare_first:
+            if compare_first and self._issues:
                 await self._issues.catch_up()
+            if compare_first and (forge or self._use.options.wanted is False):  # tasks may wait for what is over now
                 await merger.catch_up()
             self.has_compared.set()
             changing = asyncio.ensure_future(self._next_rule(rule, forge))

@@ -6,6 +6,7 @@ from cluster.agents.forges.discovery import GIT_SECONDS
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
+from cluster.agents.local.forge_use import ForgeUse
 from cluster.agents.policy.forge.polling import poll_seconds
 from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock, within
@@ -20,8 +21,9 @@ async def why_away(home: Home, clock: Clock) -> str | None:
     return None
 
 
-async def wait_for_remote(home: Home, clock: Clock) -> None:
-    """Return once the shared branches can be read."""
+async def wait_for_remote(use: ForgeUse, clock: Clock) -> None:
+    """Return once the shared branches can be read. The token is looked for anew each time, since git may need it."""
     began = clock.monotonic()
-    while await why_away(home, clock):
+    while await why_away(use.home, clock):
         await clock.sleep(poll_seconds(clock.monotonic() - began))
+        await (use.connection.renew_token() if use.connection else use.resume())

@@ -25,7 +25,7 @@ from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
 
-_NONE_FOUND = "work is merged WITHOUT A CHECK, because SWOOSH found no test command. Name one with --check 'COMMAND'."
+_NONE_FOUND = "because SWOOSH found no test command. Name one with --check 'COMMAND'."
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +58,12 @@ async def try_rules(
             f"{error}\nNo agent was started. Fix the cause, name another command with --setup 'COMMAND', or go without "
             "one: --setup ''"
         ) from None
-    warnings = (_NONE_FOUND, *trial.warnings) if needs_check and not found else trial.warnings
+    unchecked = f"{'pull requests are opened' if rules.delivery else 'work is merged'} WITHOUT A CHECK"
+    warnings = (f"{unchecked}, {_NONE_FOUND}", *trial.warnings) if needs_check and not found else trial.warnings
     if found and not trial.check.passed:
         tried = replace(tried, check="")
         others = (warning for warning in warnings if trial.check.text not in warning)
-        warnings = (_unchecked(found, trial.check.text), *others)
+        warnings = (f"{unchecked}, {_fails_already(found, trial.check.text)}", *others)
     for warning in warnings:
         say(f"Warning: {warning}")
     return TriedRules(tried, warnings)
@@ -109,9 +110,9 @@ def _with_found(rules: TaskRules, found: UsualCheck, options: RuleOptions, say: 
     return replace(rules, check=found.command)
 
 
-def _unchecked(found: UsualCheck, failure: str) -> str:
+def _fails_already(found: UsualCheck, failure: str) -> str:
     return (
-        f"work is merged WITHOUT A CHECK, because `{found.command}` already fails before any agent has worked. Fix it, "
+        f"because `{found.command}` already fails before any agent has worked. Fix it, "
         "give it what it needs with --setup or .worktreeinclude, or name another command with --check. The next start "
         f"tries it again.\n{failure}"
     )

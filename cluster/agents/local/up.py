@@ -168,7 +168,7 @@ class _Run:
     plans: PlanSync
     merger_has_spoken: bool = False
     rights: Rights = Rights.COLLEAGUE
-    remote_is_away: bool = False
+    remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
     def home(self) -> Home:
@@ -196,7 +196,7 @@ class _Run:
         tried = TriedRules(structs.replace(tried.rules, delivery=stored.delivery))
         if tried.rules.base != stored.base and not stored.delivery:
             await project.check_new_base(home, stored, tried.rules.base)
-        if agents and not self.request.plan_only and not self.remote_is_away:
+        if agents and not self.request.plan_only and self.remote_is_usable.is_set():
             tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, options, say)
         await project.store_rules(board, stored, tried.rules)
         await project.store_budgets(board, stored, self.request.task_budget, self.request.day_budget)
@@ -242,8 +242,10 @@ class _Run:
         if rules.delivery and (why := await why_away(self.home, self.clock)):
             if must_end:
                 raise RepositoryError(why)
-            self.remote_is_away = True
-            say(f"{why}. Agents fetch and push there, so they start when that is over.")
+            hint = f" If git needs a token there: {self.forge.why_not}." if self.forge.why_not else ""
+            say(f"{why}. The work goes on when that is over.{hint}")
+        else:
+            self.remote_is_usable.set()
         return rules, warnings
 
     async def _keep_to_agents(self) -> None:
@@ -272,9 +274,11 @@ class _Run:
         if self.rights.may_merge and not self.request.plan_only:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._explain),
-                deliverer.run(record.rules.delivery or None, compare_first=bool(agents and agents.until_done)),
+                self._deliver(deliverer, record.rules),
                 self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             ]
+        if not self.remote_is_usable.is_set():
+            parts.append(self._wait_for_remote())
         if agents:
             parts.insert(0, self._run_agents(agents, record.rules, monitor, deliverer))
             stopped.add_done_callback(self._say_stopping)
@@ -308,14 +312,24 @@ class _Run:
             self.log.say(f"Notifications have stopped: {self._explain(error)}")
             await asyncio.Event().wait()
 
+    async def _wait_for_remote(self) -> None:
+        """Let the other parts begin once the remote can be used. Ends only if it is cancelled."""
+        await wait_for_remote(self.forge, self.clock)
+        self.log.say(f"The remote {self.home.remote} can be used again.")
+        self.remote_is_usable.set()
+        await asyncio.Event().wait()
+
+    async def _deliver(self, deliverer: Deliverer, rules: TaskRules) -> None:
+        await self.remote_is_usable.wait()
+        agents = self.request.agents
+        await deliverer.run(rules.delivery or None, compare_first=bool(agents and agents.until_done))
+
     async def _run_agents(self, agents: Agents, rules: TaskRules, monitor: Monitor, deliverer: Deliverer) -> None:
         """Run the agents, once the target has the user's newest commits or the merger has said why it does not.
 
         Agents that end when nothing is left to do first wait for the news from the forge.
         """
-        if self.remote_is_away:
-            await wait_for_remote(self.home, self.clock)
-            self.log.say(f"The remote {self.home.remote} can be used again. The agents start.")
+        await self.remote_is_usable.wait()
         teams = agents.teams(self.home, rules.approvals, self.clock)
         options = Options(until_done=agents.until_done, labels=agents.labels)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
@@ -349,7 +363,7 @@ class _Run:
         """Keep the machine awake for the agents, and tell the display when they run. Ends only if it is cancelled."""
         awake = [asyncio.ensure_future(keep_awake(self.log.say))] if self.request.agents else []
         try:
-            if awake and not self.remote_is_away:
+            if awake and self.remote_is_usable.is_set():
                 await monitor.agents_started.wait()
             self.display.started(self.log.path)
             await asyncio.Event().wait()
