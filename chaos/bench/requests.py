@@ -27,7 +27,7 @@ from swoosh.proposal import inputs_hash
 CREATION = {"brief": "bench", "repository": "", "planned_roles": []}
 POLL_SECONDS = 0.1
 _ADDED_BY_AIOHTTP = (
-    f"Accept-Encoding: {ClientRequest.DEFAULT_FORM[hdrs.ACCEPT_ENCODING]}\r\nUser-Agent: {SERVER_SOFTWARE}\r\n"
+    f"Accept-Encoding: {ClientRequest.DEFAULT_HEADERS[hdrs.ACCEPT_ENCODING]}\r\nUser-Agent: {SERVER_SOFTWARE}\r\n"
 )
 
 
