@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from cluster.agents.forges.interface import Forge, ForgeError, NotFound
 from cluster.agents.policy.forge.issue_view import IssueView
-from cluster.agents.policy.forge.items import Issue, Repository
+from cluster.agents.policy.forge.items import Event, Issue, Repository
 from cluster.network.received_text import clean
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock
@@ -31,6 +31,8 @@ class IssueReader:
         """Host and path of each address of the repository, once ``repository`` has returned."""
         self._updated_ms: dict[int, int] = {}
         self._listed: set[int] = set()
+        self._known: dict[int, tuple[tuple[Event, ...], Issue]] = {}
+        """The events of each issue that was viewed, and the newest copy of the issue that was read after them."""
         self._since_ms, self._sweep_at, self._sweeps = 0, clock.monotonic(), 0
 
     async def repository(self) -> Repository:
@@ -66,6 +68,7 @@ class IssueReader:
         unlabelled = sorted(set(unfinished) - numbers)
         first = self._sweeps * UNLABELLED_PER_SWEEP % max(len(unlabelled), 1)
         missing = (self._listed - numbers).union(unlabelled[first : first + UNLABELLED_PER_SWEEP])
+        self._known = {number: each for number, each in self._known.items() if number not in missing}
         news = dict.fromkeys(missing, False) | self._news([*recent, *labelled])
         self._since_ms = max([self._since_ms, since_ms, *(each.updated_ms for each in recent)])
         self._listed, self._sweeps = numbers, self._sweeps + 1
@@ -75,6 +78,8 @@ class IssueReader:
     def _news(self, found: Sequence[Issue]) -> dict[int, bool]:
         news = {}
         for issue in found:
+            if issue.number in self._known:
+                self._known[issue.number] = self._known[issue.number][0], issue
             if self._updated_ms.get(issue.number) != issue.updated_ms:
                 self._updated_ms[issue.number] = issue.updated_ms
                 news[issue.number] = issue.is_open and self._label.lower() in issue.labels
@@ -88,9 +93,12 @@ class IssueReader:
         """
         try:
             conversation = await self._forge.issue_conversation(number)
-            issue = await self._forge.issue(number)
+            events, issue = self._known.get(number, (None, None))
+            if issue is None or events != conversation.events:
+                issue = await self._forge.issue(number)
         except NotFound:
             return None
+        self._known[number] = conversation.events, issue
         people = {issue.author, *(each.by for each in conversation.comments)} - {""}
         view = IssueView(
             replace(issue, title=clean(issue.title), text=clean(issue.text)),

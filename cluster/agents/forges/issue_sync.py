@@ -34,6 +34,8 @@ from swoosh.state import BoardTask, TaskState
 
 EDIT_SECONDS = 10.0
 """The least time between two writes of one status comment."""
+WRITING_SECONDS = 10.0
+"""After so long a pass leaves the remaining writes to the next, so that news does not wait for them."""
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
 _NO_NEWS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
@@ -192,10 +194,10 @@ class IssueSync:
         unfinished = [each.number for each in self._followed.values() if _is_unfinished(board, each.name)]
         for number, is_labelled in (await self._reader.changes(unfinished)).items():
             if is_labelled or number in self._followed or self._name(number) in board.tasks:
-                issue, self._news_at = self._follow(number), self._clock.monotonic()
+                issue = self._follow(number)
                 issue.is_outdated = True
                 for failure in issue.failures.values():
-                    failure.until = self._news_at
+                    failure.until = self._clock.monotonic()
         for name, task in board.tasks.items():
             found = _NUMBER.match(name) if task.source and _needs_following(task) else None
             if found and int(found[1]) not in self._followed and self._name(int(found[1])) == name:
@@ -218,6 +220,8 @@ class IssueSync:
         task = board.tasks.get(issue.name)
         view = await self._reader.view(issue.number, task)
         issue.is_pull_merged = (view is None or view.counts_as_closed(task)) and await self._reader.is_merged(task)
+        if view and view.has_news_since(issue.view):
+            self._news_at = self._clock.monotonic()
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None
 
     # --- steps on the board -------------------------------------------------------------------------------------------
@@ -235,7 +239,7 @@ class IssueSync:
         Raises:
             Unavailable: the cluster takes no steps now, or the outcome is unknown. The next pass sees what is left.
         """
-        outcome = await self._propose(issue.name, step)
+        outcome = await self._propose(issue.name, step, board.tasks.get(issue.name))
         after = await self._board.read()
         match outcome:
             case Accepted():
@@ -250,17 +254,18 @@ class IssueSync:
                 self._say(f"the cluster refuses a step for issue {issue.number}: {issue.refusals[-1].why}")
         return after
 
-    async def _propose(self, name: str, step: Step) -> Outcome:
+    async def _propose(self, name: str, step: Step, task: BoardTask | None) -> Outcome:
         try:
             match step:
                 case AddTask(title, text, source, outside):
-                    task = {"id": name, "title": title, "text": text, "source": source, "outside": outside}
-                    return await self._board.add([task])
+                    new = {"id": name, "title": title, "text": text, "source": source, "outside": outside}
+                    return await self._board.add([new])
                 case EditTask(title, text, outside):
                     return await self._board.edit(name, title, text, outside=outside)
                 case Steer(action, events, by, text):
                     who = person(self._forge.kind, by) if by else self._forge.kind.value
-                    return await self._board.steer(name, action.value, text, by=who, events=events)
+                    state = task.state if task else None
+                    return await self._board.steer(name, action.value, text, by=who, events=events, state=state)
                 case _:
                     assert_never(step)
         except Invalid as error:
@@ -270,13 +275,13 @@ class IssueSync:
 
     async def _write_all(self, due: list[_Followed], *, is_urgent: bool) -> None:
         """Write as much as the allowance permits: first questions, last the status of tasks that merely wait."""
-        board = await self._board.read()
+        board, until = await self._board.read(), self._clock.monotonic() + WRITING_SECONDS
         for each in sorted(due, key=lambda each: _urgency(board.tasks.get(each.name))):
             each.next_edit_at = 0.0 if is_urgent else each.next_edit_at
             if each.is_outdated or _next_step(each, board):
                 continue
             if any(_writes(each, board)):
-                if self._may_write(each, board):
+                if (is_urgent or self._clock.monotonic() < until) and self._may_write(each, board):
                     await self._by_itself(each, self._write)
             elif step := issues.last_step(each.view, board.tasks.get(each.name)):
                 board = await self._take(each, step, board)

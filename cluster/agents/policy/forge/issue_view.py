@@ -66,6 +66,14 @@ class IssueView:
         """Whether it matters if a stranger has edited the issue since the ``labelling``."""
         return self.issue.is_open and self.is_outside and (task is None or self.differs_from(task))
 
+    def has_news_since(self, earlier: IssueView | None) -> bool:
+        """Whether people have done something since an earlier view. SWOOSH's own comments are no news."""
+        return earlier is None or earlier._activity != self._activity
+
+    @property
+    def _activity(self) -> object:
+        return self.text_hash, self.conversation.events, self.steering_comments
+
     # --- closing and reopening ----------------------------------------------------------------------------------------
 
     @property
