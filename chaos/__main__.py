@@ -214,7 +214,7 @@ def _parser() -> argparse.ArgumentParser:
     option("--only", choices=parts, nargs="+", default=parts, help="measure only these parts; default: all")
     option("--rounds", type=at_least_one, default=5, help="rounds in which the systems take turns")
     option("--seconds", type=positive, default=1.5, help="length of one system's turn")
-    option("--pairs", type=at_least_one, default=150, help="pairs of turns of the SDK's and bare requests")
+    option("--pairs", type=at_least_one, default=90, help="pairs of turns of the SDK's and bare requests")
     option = add("browser", _browser, "how soon does the page show a change, or something large?")
     option("--rounds", type=at_least_one, default=5, help="the medians of so many rounds are reported")
     option = add("pages", lambda o, d: pages.conduct(o.pages, o.rounds, o.seconds, d), "what do open pages cost?")

@@ -2,8 +2,8 @@
 
 The other callers send at a steady pace, each with its own key, project and address. The flood repeats requests on
 hundreds of connections without a pause, and ignores `Retry-After`. It runs against the default settings, and again with
-the rate limit that is meant for it. A node's rate limits cannot delay reads or requests with `Prefer: wait=0`, so those
-floods are limited in HAProxy. One flood of plain steps goes through HAProxy too, to show what HAProxy itself costs.
+the rate limit that is meant for it. A node's rate limits do not apply to reads, so that flood is limited in HAProxy.
+Two floods of steps go through HAProxy too.
 
 Each flood gets a new cluster that has checked its first snapshots, or those checks would count as the flood's cost. The
 speed of a shared machine changes within seconds, so quiet periods and floods alternate, and the median round counts.
@@ -45,7 +45,7 @@ MEDIAN_MS_MAX = 150.0
 """The others' median latency that a flood of steps may cause with the default settings."""
 WINDOW_SECONDS = 0.5
 """After a flood, latency counts as recovered once the median of such a window is within `RISE_MAX`."""
-HAPROXY_LIMIT = "SWOOSH_LB_RATE_PER_IP"
+HAPROXY_LIMIT, SIGNER_LIMIT = "SWOOSH_LB_RATE_PER_IP", "SWOOSH_HTTP_RATE_PER_SIGNER"
 
 
 class Flood(NamedTuple):
@@ -53,7 +53,7 @@ class Flood(NamedTuple):
 
     Attributes:
         keys, projects: how many keys sign its steps, and for how many projects.
-        limit: the variable of the rate limit that is meant for it; empty if there is none.
+        limit: the variable of the rate limit that is meant for it.
     """
 
     title: str
@@ -64,7 +64,7 @@ class Flood(NamedTuple):
 
 
 FLOODS = {
-    "caller": Flood("steps from one caller", 1, FLOODING, "SWOOSH_HTTP_RATE_PER_SIGNER"),
+    "caller": Flood("steps from one caller", 1, FLOODING, SIGNER_LIMIT),
     "project": Flood("steps for one project", KEYS, 1, "SWOOSH_HTTP_RATE_PER_PROJECT"),
     "address": Flood("steps from one address", KEYS, FLOODING, "SWOOSH_HTTP_RATE_PER_IP"),
     "haproxy": Flood("steps from one address, through HAProxy", KEYS, FLOODING, HAPROXY_LIMIT),
@@ -72,7 +72,9 @@ FLOODS = {
     "no-wait": Flood(
         "steps with `Prefer: wait=0` from one address, through HAProxy", KEYS, FLOODING, HAPROXY_LIMIT, NoWaitCaller
     ),
-    "no-wait-new": Flood("ever new steps with `Prefer: wait=0` from one caller", 1, FLOODING, "", FireAndForgetCaller),
+    "no-wait-new": Flood(
+        "ever new steps with `Prefer: wait=0` from one caller", 1, FLOODING, SIGNER_LIMIT, FireAndForgetCaller
+    ),
 }
 
 
@@ -214,7 +216,7 @@ async def conduct(names: Sequence[str], rounds: int, directory: Path) -> Ending:
         require("haproxy")
     costs: list[Cost] = []
     for flood in floods:
-        for limit in ("", flood.limit) if flood.limit else ("",):
+        for limit in ("", flood.limit):
             costs.append(await _measure(directory / f"swoosh-{len(costs)}", flood, limit, rounds))
             print(describe(costs[-1]), flush=True)
     append("floods", {"costs": costs})
@@ -227,7 +229,7 @@ async def conduct(names: Sequence[str], rounds: int, directory: Path) -> Ending:
 def table(costs: Sequence[Cost]) -> list[str]:
     """The other callers' median latency under each flood, as docs/benchmarks.md has it."""
     limited = {cost.title: f"{cost.median_ms:,.0f} ms" for cost in costs if cost.limit}
-    rows = [[cost.title, f"{cost.median_ms:,.0f} ms", limited.get(cost.title, "-")] for cost in costs if not cost.limit]
+    rows = [[cost.title, f"{cost.median_ms:,.0f} ms", limited[cost.title]] for cost in costs if not cost.limit]
     return markdown_table(["flood", "others' median, default settings", "with a rate limit"], "<>>", rows)
 
 

@@ -18,7 +18,8 @@ import msgspec
 
 from chaos.bench.load import ANSWER_SECONDS, PAUSE_SECONDS, Request, Unavailable
 
-TURN_SECONDS = 0.15
+TURN_SECONDS = 0.25
+"""Long enough for several requests of each caller, so that the simultaneous start matters little."""
 PAIRS_PER_CONNECTION = 30
 """After this many pairs, a load gets new connections and a new board, which would otherwise fill up."""
 CONFIDENCE = 0.95
