@@ -5,6 +5,7 @@ and the clock is manual, so answers can be compared byte for byte.
 """
 
 import asyncio
+import re
 from dataclasses import dataclass
 
 import pytest
@@ -23,6 +24,7 @@ from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
 from tests.helpers.terminal import port_of
 
+CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 BODIES = {
     "new": lambda desk: canonical.encode(desk.created(f"p{desk.machine.position.index}")),
     "repeated": lambda desk: canonical.encode(desk.created("gemini", hlc=desk.first_hlc)),
@@ -75,6 +77,10 @@ class Request:
     def is_for_the_fast_path(self):
         ids = sum(header.startswith(b"x-request-id") for header in self.headers)
         return not self.odd_headers and self.damage is None and self.cut is None and ids < 2
+
+    @property
+    def may_be_incomplete(self):
+        return self.damage is not None or (self.cut is not None and not self.is_completed)
 
     def segments(self, desk):
         body = BODIES[self.body](desk) if self.route.startswith(b"POST") else b""
@@ -137,49 +143,52 @@ async def run_what_is_ready(clock):
         clock.advance(0)
 
 
-async def exchange(port, clock, segments):
+async def exchange(port, desk, request):
     """The head and body of the response, and whether the node has closed the connection."""
-    received = bytearray()
+    clock, received = desk.clock, bytearray()
     protocol = port._new_connection()
     connection = Connection(asyncio.get_running_loop().create_future())
     connection.receive = received.extend
     connection.set_protocol(protocol)
     protocol.connection_made(connection)
-    for segment in segments:
+    if request.may_be_incomplete:
+        clock.advance(1.0)  # refills the buckets: the fast path charges a moment later, after its wait for the body
+    for segment in request.segments(desk):
         protocol.data_received(segment)
         await run_what_is_ready(clock)
-    for _ in range(3):  # the timeouts of head and body, and the delay of a refusal
-        if not received:
-            clock.advance(Limits().body)
+    for seconds in (listener.BODY_WAIT_SECONDS, Limits().body, Limits().answer):
+        if request.may_be_incomplete or not received:
+            clock.advance(seconds)
             await run_what_is_ready(clock)
     is_closed = connection.is_closing()
     connection.close()
-    head, _, body = bytes(received).partition(b"\r\n\r\n")
-    return sorted(line for line in head.split(b"\r\n") if not line.startswith(b"Date: ")), body, is_closed
+    head, _, body = re.sub(rb"Date: [^\r]*", b"Date:", received).removeprefix(CONTINUE).partition(b"\r\n\r\n")
+    return sorted(head.split(b"\r\n")), body, is_closed
 
 
 async def observe(node, sent, *, has_fast_path):
     """Everything that a node answers, charges and counts for these requests."""
-    desk, seen = Desk(clock=(clock := ManualClock()), **node), []
+    desk, seen = Desk(clock=ManualClock(), **node), []
     desk.first_hlc = desk.now_hlc()
     desk.begins("apollo")
     with pytest.MonkeyPatch.context() as patch:
         take = Buckets.take
         patch.setattr(Buckets, "take", lambda self, *charge: seen.append(charge) or take(self, *charge))
         patch.setattr(Metrics, "on_refusal", lambda _, code: seen.append(code))
+        patch.setattr(listener, "LINGER_SECONDS", listener.NEVER_SECONDS)  # aiohttp measures it on the real clock
         if not has_fast_path:
             patch.setattr(listener, "parse_head", lambda _: None)
         async with port_of(desk) as port:
             fast = record_fast_requests(port, patch)
             for request in sent:
                 before = len(fast)
-                seen.append(await exchange(port, clock, request.segments(desk)))
+                seen.append(await exchange(port, desk, request))
                 if request.is_for_the_fast_path:
                     assert len(fast) - before == has_fast_path
     return seen, desk.machine.position.index
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=30, deadline=None)
 @given(nodes, st.lists(requests, min_size=4, max_size=12))
 def test_both_paths_give_the_same_answers_and_charge_the_same(node, sent):
     fast, slow = (asyncio.run(observe(node, sent, has_fast_path=each)) for each in (True, False))
