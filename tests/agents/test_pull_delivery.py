@@ -200,6 +200,19 @@ async def test_a_request_from_a_fork_is_not_the_tasks(team):
 
 
 @story
+async def test_two_helpers_write_once_and_a_duplicate_is_closed(team):
+    await team.begin("parser")
+    team.helper(), team.helper()
+    request = await team.deliver("parser")
+    await team.clock.sleep(30)
+    assert len(team.forge.writes) == 1
+    duplicate = team.forge.open_pull("ada", request.branch, text=request.text)
+    await team.until(lambda: team.forge.comments(duplicate))
+    await team.clock.sleep(30)
+    assert (request.is_open, team.forge.is_open(duplicate), team.task("parser").is_delivered) == (True, False, True)
+
+
+@story
 async def test_a_slow_check_delays_no_feedback_and_ends_although_the_base_moves(team):
     await team.begin("reviewed", "merged", "slow")
     team.helper()

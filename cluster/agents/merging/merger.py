@@ -76,6 +76,7 @@ class Merger:
         check_seconds: how long a check may take.
         forge: where it opens pull requests, if the project's rules ask for them.
         delivery: the rule that it records at its start, unless the project has one. It needs a ``forge``.
+        tells_news: whether ``say`` also receives what the board shows of pull requests.
     """
 
     def __init__(
@@ -88,9 +89,10 @@ class Merger:
         check_seconds: float = CHECK_SECONDS,
         forge: Forge | None = None,
         delivery: Delivery | None = None,
+        tells_news: bool = True,
     ) -> None:
         self._board, self._repository, self._clock = board, repository, clock
-        self._notes, self._messages = Notes(say), Messages(board, say)
+        self._notes, self._messages = Notes(say, tells_news=tells_news), Messages(board, say)
         self._log = QueueLog(board, clock, self._notes, repository.machine)
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
         self._target = TargetKeeper(repository, self._log, checks, self._notes, clock)
@@ -146,7 +148,7 @@ class Merger:
         seconds = REMOTE_LOOK_SECONDS if self._repository.is_remote else LOOK_SECONDS
         beside = [asyncio.ensure_future(self._listen(changed))]
         if role is _Role.DELIVERS:
-            beside.append(asyncio.ensure_future(self._watcher.run()))
+            beside.append(asyncio.ensure_future(self._watcher.run(on_recovery=self._bell.ring)))
         try:
             while True:
                 if changed.is_set() or not await self._is_idle():

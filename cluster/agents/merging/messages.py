@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from cluster.agents.policy.forge.description import Evidence, own_issue
+from cluster.agents.policy.forge.description import ISSUE, Evidence, own_issue
 from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.rules import LOWERED
 from cluster.agents.policy.target import Target
@@ -87,7 +87,7 @@ class Messages:
         trailers = [("Task", name), ("Done-by", agent if task.agent == did else f"{agent} ({one_line(did)})")]
         approvers = [self._registry.name(who) for who, each in task.verdicts.items() if each.reason != LOWERED]
         trailers += [("Approved-by", one_line(each)) for each in approvers]
-        if issue := own_issue(task):
+        if issue := own_issue(task) if rules.delivery else ISSUE.fullmatch(task.source):
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))  # forges do so when they see it
         lines = "\n".join(f"{key}: {value}" for key, value in trailers)
         return f"Merge task {name}: {title}\n\n{lines}"

@@ -11,8 +11,8 @@ ALL, BASE = "all tasks", "the base branch"
 class Notes:
     """The reasons to wait that a merger has found in its present pass. ``say`` tells the user of a single event."""
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self.say = say
+    def __init__(self, say: Callable[[str], None], *, tells_news: bool = True) -> None:
+        self.say, self._tells_news = say, tells_news
         self._present: dict[str, str] = {}
         self._said: dict[str, str] = {}
         self._warned: set[Hashable] = set()
@@ -29,6 +29,11 @@ class Notes:
             self._said[about] = text
             self.say(text)
 
+    def news(self, text: str) -> None:
+        """Tell of a step on the board, unless the user is shown the board's changes anyway."""
+        if self._tells_news:
+            self.say(text)
+
     def keep(self, about: str, text: str) -> None:
         """Keep a reason for the board that the user has been told in another way."""
         self._present[about] = text
@@ -39,11 +44,13 @@ class Notes:
             self._troubled.add(about)
             self.say(text)
 
-    def trouble_over(self, about: str, text: str) -> None:
-        """Tell of the end of a trouble, if there was one."""
-        if about in self._troubled:
-            self._troubled.remove(about)
-            self.say(text)
+    def trouble_over(self, about: str, text: str) -> bool:
+        """Tell of the end of a trouble. Returns whether there was one."""
+        if about not in self._troubled:
+            return False
+        self._troubled.remove(about)
+        self.say(text)
+        return True
 
     def warn_once(self, about: Hashable, text: str) -> None:
         """Tell of something that holds up no task, and is found again whenever the target has moved."""

@@ -97,8 +97,8 @@ class PullReader:
         """A task's recorded request. Unless it must be ``fresh``, the last poll says whether it has changed."""
         record = task.pull_request
         assert record, "only a recorded request is read"
-        if fresh or record.number not in self._pulls:
-            self._pulls[record.number] = await self._pull(name, record)
+        if (fresh or record.number not in self._pulls) and not await self.fresh(record.number):
+            self._pulls[record.number] = _deleted(name, record)
         pull, known = self._pulls[record.number], self._known.get(record.number)
         if not with_feedback or pull.state == PullState.MERGED:
             return Request(pull, Discussion())
@@ -120,6 +120,17 @@ class PullReader:
         self._known[record.number] = _Known(request, record.commit, since, now)
         return request
 
+    async def fresh(self, number: int) -> Pull | None:
+        """A request as it is now; None if it was deleted."""
+        try:
+            pull = self._pulls[number] = await self._forge.pull(number)
+        except NotFound:
+            self._pulls.pop(number, None)
+            return None
+        if self._since_ms is None:
+            self._since_ms = pull.updated_ms
+        return pull
+
     def note_posted(self, number: int, marker: str) -> None:
         """Remember a comment of this helper, which the forge may show late or not at all."""
         if known := self._known.get(number):
@@ -129,16 +140,6 @@ class PullReader:
         for each in listed:
             if each.number in self._pulls or (each.branch.startswith(_OURS) and not each.is_from_fork):
                 self._pulls[each.number] = each
-
-    async def _pull(self, name: str, record: PullRequest) -> Pull:
-        """A request that was deleted counts as closed."""
-        try:
-            pull = await self._forge.pull(record.number)
-        except NotFound:
-            return Pull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
-        if self._since_ms is None:
-            self._since_ms = pull.updated_ms
-        return pull
 
     async def _discussion(self, pull: Pull) -> Discussion:
         conversation = await self._part(self._forge.pull_conversation(pull.number), Conversation())
@@ -184,6 +185,11 @@ class PullReader:
         except Forbidden as error:
             self._lacks_right(error)
             return without
+
+
+def _deleted(name: str, record: PullRequest) -> Pull:
+    """A request that was deleted counts as closed."""
+    return Pull(record.number, record.url, PullState.CLOSED, task_branch(name), "", None, "", "", "", 0)
 
 
 def _version(pull: Pull) -> tuple[object, ...]:

@@ -32,6 +32,8 @@ from swoosh.state import BoardTask, PullState
 
 RETRY_SECONDS = 55.0
 """How soon a delivery that has failed is tried again. A merger's next look at the remote is after that."""
+GIVE_WAY_SECONDS = 15
+"""For how long a delivery is left to the machine whose check of it has passed first."""
 
 
 class Deliveries:
@@ -77,7 +79,7 @@ class Deliveries:
                 if await self._advance(snapshot, target, name) is Progress.CHANGED:
                     return Progress.CHANGED
         except ForgeUnusable as error:  # the watcher says that
-            self._notes.keep(ALL, str(error))
+            self._notes.keep(ALL, f"gets no pull request yet: {error}")
             return Progress.BLOCKED
         return Progress.NOTHING
 
@@ -113,6 +115,10 @@ class Deliveries:
         if isinstance(step, Progress):
             return step
         self._examined.discard((name, task.commit))
+        for _ in range(GIVE_WAY_SECONDS if step.check.machine != snapshot.machine else 0):
+            await self._clock.sleep(1)
+            if await self._still_due(snapshot, name) is None:
+                return Progress.CHANGED
         return await self._publish(snapshot, target, name, step)
 
     async def _examine(self, snapshot: Snapshot, target: Target, name: str) -> Progress | None:
@@ -204,14 +210,16 @@ class Deliveries:
             notice = description.update_notice(task)
             with suppress(Forbidden):  # a token for an earlier release needed no right to comment
                 comments = (await self._forge.pull_conversation(number)).comments
-                if all(marker_of(each) != notice.marker for each in comments):
+                if not any([await self._forge.has_rights(x.by) for x in comments if marker_of(x) == notice.marker]):
                     await self._forge.comment_on_pull(number, marked(*notice))
         return True
 
     async def _record(self, name: str, task: BoardTask, pull: Pull) -> Progress:
+        if task.delay:
+            await self._log.delayed(name, task, "")
         is_taken = await self._pulls.delivered(name, task, pull.number, pull.url, Record(task.commit))
         if is_taken and pull.state == PullState.OPEN:
-            self._notes.say(_waits(name, pull.url))
+            self._notes.news(_waits(name, pull.url))
         return Progress.CHANGED
 
     async def _would_lose(self, tip: str, task: BoardTask, target: Target) -> bool:

@@ -6,7 +6,9 @@ a request only tells whether something may be due. Before each action, it reads 
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable
 from cluster.agents.git.branches import task_branch
@@ -17,14 +19,14 @@ from cluster.agents.merging.log import NotRecorded
 from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.pull_reader import PullReader
-from cluster.agents.policy.forge import polling, pulls
+from cluster.agents.policy.forge import description, polling, pulls
 from cluster.agents.policy.forge.comments import marked
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Action, Close, Post, Record, ReportMerge, Request
 from cluster.runtime.clock import Bell, Clock
 from swoosh.client import Board, Unavailable
 from swoosh.client.tasks import Seen
-from swoosh.state import BoardTask, Delivery, TaskState
+from swoosh.state import BoardTask, Delivery, PullState, TaskState
 
 MERGE_SECONDS = 300.0
 """How long the report of a merge waits for the remote to show it. After that, the base branch was rewritten."""
@@ -33,6 +35,7 @@ RETRY_SECONDS = 30.0
 _ACTIONS_MAX = 16
 """For one task in one pass, so that a forge which never shows a change holds up no other task."""
 _FORGE, _CLUSTER = "the forge", "the cluster"
+_FOLLOWED_AGAIN = "pull requests are followed again"
 
 
 class PullWatcher:
@@ -63,12 +66,13 @@ class PullWatcher:
         self._changed_at = self._clock.monotonic()
         self._bell.ring()
 
-    async def run(self) -> None:
-        """Watch for ever."""
+    async def run(self, on_recovery: Callable[[], None]) -> None:
+        """Watch for ever. ``on_recovery`` is called when the forge answers again."""
         clock = self._clock
         while True:
             began = clock.monotonic()
-            await self.catch_up()
+            if await self.catch_up():
+                on_recovery()
             ended = clock.monotonic()
             await clock.sleep(polling.SECONDS_MIN)
             due = min(
@@ -77,8 +81,8 @@ class PullWatcher:
             if self._changed_at <= began and due > clock.monotonic():
                 await self._bell.rest(clock, due - clock.monotonic())
 
-    async def catch_up(self) -> None:
-        """Do all that is due now. Troubles are said, not raised."""
+    async def catch_up(self) -> bool:
+        """Do all that is due now. Troubles are said, not raised. Returns whether one with the forge has ended."""
         try:
             await self._pass()
         except Unavailable as error:
@@ -86,20 +90,21 @@ class PullWatcher:
         except OSError as error:
             self._notes.trouble(_FORGE, f"pull requests are neither opened nor followed now: {error}")
         else:
-            for about in (_CLUSTER, _FORGE):
-                self._notes.trouble_over(about, "pull requests are followed again")
+            self._notes.trouble_over(_CLUSTER, _FOLLOWED_AGAIN)
+            return self._notes.trouble_over(_FORGE, _FOLLOWED_AGAIN)
+        return False
 
     async def _pass(self) -> None:
         board = await self._board.read()
         followed = self._followed(board)
         if await self._reader.poll({task.pull_request.number for task in followed.values() if task.pull_request}):
             self._changed_at = self._clock.monotonic()
-        if not self._log.is_chart_too_old and await self._adopt(board):
+        if not self._log.is_chart_too_old and await self._deal_with_unrecorded(board):
             followed = self._followed(board := await self._board.read())
         self._settled = {name: each for name, each in self._settled.items() if name in followed}
         for name, task in followed.items():
-            if (delivery := self._log.rule(board.rules)) and self._clock.monotonic() >= self._retry_at.get(name, 0):
-                await self._follow_or_say(name, task, delivery)
+            if delivery := self._log.rule(board.rules):
+                await self._try(f"the pull request of {name}", partial(self._follow, name, task, delivery))
 
     def _followed(self, board: Seen) -> dict[str, BoardTask]:
         """The tasks with requests to follow, those that have changed last first."""
@@ -107,27 +112,48 @@ class PullWatcher:
         followed = [(name, task) for name, task in tasks if pulls.is_followed(task)]
         return dict(sorted(followed, key=lambda each: -each[1].since_ms))
 
-    async def _adopt(self, board: Seen) -> bool:
-        """Record the open requests of SWOOSH that the log does not know. Returns whether there were any."""
-        found = False
-        for pull in self._reader.open_pulls:
-            name = pull.branch.removeprefix(task_branch(""))
-            if (task := board.tasks.get(name)) and pulls.is_unrecorded(name, task, pull, board.rules.base):
-                with suppress(NotRecorded):  # the next pass tries again
-                    found |= await self._log.delivered(name, task, pull.number, pull.url, Record(task.commit))
-        return found
-
-    async def _follow_or_say(self, name: str, task: BoardTask, delivery: Delivery) -> None:
+    async def _try(self, about: str, work: Callable[[], Awaitable[None]]) -> None:
+        """Trouble with one request holds up no other."""
+        if self._clock.monotonic() < self._retry_at.get(about, 0):
+            return
         try:
-            await self._follow(name, task, delivery)
+            await work()
         except ForgeUnusable:
             raise
         except (NotRecorded, RepositoryError, OSError) as error:
-            self._retry_at[name] = self._clock.monotonic() + RETRY_SECONDS
-            self._notes.trouble(name, f"the pull request of {name} cannot be followed now: {error}")
+            self._retry_at[about] = self._clock.monotonic() + RETRY_SECONDS
+            self._notes.trouble(about, f"{about} cannot be followed now: {error}")
         else:
-            self._retry_at.pop(name, None)
-            self._notes.trouble_over(name, f"the pull request of {name} is followed again")
+            self._retry_at.pop(about, None)
+            self._notes.trouble_over(about, f"{about} is followed again")
+
+    # --- requests that the log does not know --------------------------------------------------------------------------
+
+    async def _deal_with_unrecorded(self, board: Seen) -> bool:
+        """Record SWOOSH's open requests for tasks that have none, and close the others. True if there were any."""
+        found = False
+        for pull in self._reader.open_pulls:
+            name = pull.branch.removeprefix(task_branch(""))
+            if (task := board.tasks.get(name)) and pulls.for_unrecorded(name, task, pull, board.rules.base):
+                await self._try(pull.url, partial(self._record_or_close, name, pull.number))
+                found = True
+        return found
+
+    async def _record_or_close(self, name: str, number: int) -> None:
+        pull, board = await self._reader.fresh(number), await self._board.read()
+        task = board.tasks[name]
+        match pull and pulls.for_unrecorded(name, task, pull, board.rules.base):
+            case Record() as record if pull:
+                await self._log.delivered(name, task, number, pull.url, record)
+            case Close() if task.pull_request:
+                if (await self._forge.pull(task.pull_request.number)).state != PullState.CLOSED:  # else it is the next
+                    await self._forge.close_pull(number)
+                    with suppress(Forbidden):
+                        await self._forge.comment_on_pull(
+                            number, marked(*description.duplicate_notice(task.pull_request))
+                        )
+
+    # --- recorded requests --------------------------------------------------------------------------------------------
 
     async def _follow(self, name: str, task: BoardTask, delivery: Delivery) -> None:
         assert task.pull_request, "it is followed"
@@ -171,7 +197,7 @@ class PullWatcher:
             case _:
                 is_taken = await self._log.take(name, task, self._forge.kind, action)
                 if is_taken and (told := pulls.told(name, action, pull)):
-                    self._notes.say(told)
+                    self._notes.news(told)
         return True
 
     async def _report_merge(self, name: str, task: BoardTask, pull: Pull) -> bool:

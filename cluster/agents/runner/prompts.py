@@ -94,7 +94,8 @@ def work(name: str, board: Seen, resumed: Resumed | None, shell: Shell, follow_u
     task = board.tasks[name]
     endings = _ENDINGS
     if resumed:
-        endings += "\nIf the earlier work needs no further change, end with the line `COMPLETE`."
+        also = ", also after the feedback" if task.pull_request else ""
+        endings += f"\nIf the earlier work needs no further change{also}, end with the line `COMPLETE`."
     elif task.after:
         endings += (
             "\nIf the tasks before this one have left nothing to change, say why, and end with the line `COMPLETE`."

@@ -14,13 +14,13 @@ from typing import NamedTuple
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
 from cluster.agents.policy.rules import LOWERED
 from cluster.agents.policy.text import SHORT, one_line, short_line
-from swoosh.state import AttemptOutcome, BoardTask
+from swoosh.state import AttemptOutcome, BoardTask, PullRequest
 
 _TITLE_CHARS, _TASK_CHARS, _REASON_CHARS = 160, 8_000, 1_000
 _BEGIN = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
 _END = "<!-- swoosh:end -->"
 _PART = re.compile(rf"<!-- swoosh:task [^>]*-->.*?{_END}", re.DOTALL)
-_ISSUE = re.compile(
+ISSUE = re.compile(
     r"https?://[\w.:-]+/(?P<repository>[\w.-]+(?:/[\w.-]+)+?)(?:/-)?/(?:issues|work_items)/(?P<number>\d+)", re.ASCII
 )
 """The address of an issue at GitHub, GitLab or Gitea."""
@@ -52,7 +52,7 @@ class Notice(NamedTuple):
 
 def own_issue(task: BoardTask) -> re.Match[str] | None:
     """The issue that a task's merge closes. An agent can name any source for a task that it adds."""
-    return None if task.added_by else _ISSUE.fullmatch(task.source)
+    return None if task.added_by else ISSUE.fullmatch(task.source)
 
 
 def title(task: BoardTask) -> str:
@@ -98,6 +98,11 @@ def drop_notice(task: BoardTask) -> Notice:
     """For a request that is about to be closed."""
     why = f"\n\n{block_quote(_cut(task.note, _REASON_CHARS))}" if task.note.strip() else ""
     return Notice(f"{_DROPPED} {task.since_ms}", f"SWOOSH closes this request, because its task was dropped.{why}")
+
+
+def duplicate_notice(recorded: PullRequest) -> Notice:
+    """For a second request of one task."""
+    return Notice("duplicate", f"SWOOSH has closed this request, because it duplicates {recorded.url}")
 
 
 def is_drop_notice(marker: str | None) -> bool:

@@ -89,9 +89,9 @@ class Request:
 
     @property
     def own_comments(self) -> list[Comment]:
-        """SWOOSH's comments. The request's author is the user of a token, of whose rights a forge may not tell."""
-        trusted = self.discussion.writers | {self.pull.author}
-        return [each for each in self.discussion.conversation.comments if each.by in trusted and marker_of(each)]
+        """SWOOSH's comments. A stranger's copy of a marker means nothing."""
+        comments = self.discussion.conversation.comments
+        return [each for each in comments if each.by in self.discussion.writers and marker_of(each)]
 
     def has(self, post: Post) -> bool:
         """Whether this comment has been posted."""
@@ -112,16 +112,21 @@ def is_followed(task: BoardTask) -> bool:
     return record.state == PullState.OPEN or not task.is_finished or task.state == TaskState.DROPPED
 
 
-def is_unrecorded(name: str, task: BoardTask, pull: Pull, base: str) -> bool:
-    """Whether an open request from the task's branch is one of SWOOSH that the log does not know.
+def for_unrecorded(name: str, task: BoardTask, pull: Pull, base: str) -> Record | Close | None:
+    """What to do about a request from the task's branch, if SWOOSH has opened it and the log does not know it.
 
-    An earlier release has opened it, or a helper that died then. For an accepted submission, the delivery finds it.
+    An earlier release may have done that, or a helper that died then; for an accepted submission, the delivery finds
+    it. Gitea also lets two helpers open one each in the same moment. Then the one that was recorded first stays.
     """
+    record = task.pull_request
     if pull.state != PullState.OPEN or pull.is_from_fork or pull.base != base or not task.commit:
-        return False
-    is_known = task.open_pull_request or (task.pull_request and task.pull_request.number >= pull.number)
+        return None
+    if (record and record.number == pull.number) or not description.is_about(name, pull.text):
+        return None
+    if task.open_pull_request or (record and (record.state, task.state) == (PullState.MERGED, TaskState.MERGED)):
+        return Close()
     is_due = task.state in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK, TaskState.DROPPED)
-    return is_due and not is_known and description.is_about(name, pull.text)
+    return Record(task.commit) if is_due else None
 
 
 def decide(task: BoardTask, delivery: Delivery, request: Request) -> Action | None:
