@@ -428,6 +428,27 @@ def test_a_token_that_may_not_comment_is_said_once_and_tasks_are_still_made(site
     assert [task.state for task in site.tasks.values()] == ["OPEN", "DROPPED"] and len(site.said) == 1
 
 
+def test_an_issue_for_which_the_forge_never_answers_stops_no_other(site):
+    site.labelled()
+    site.labelled()
+    site.forge.interfere = lambda request: reply_of(504, {}) if "/issues/1/" in request.url else None
+    site.start()
+    site.wait(300)
+    assert list(site.tasks) == ["issue-2"] and site.status(2)
+
+
+def test_a_colleagues_status_that_cannot_be_edited_holds_up_no_question(followed):
+    followed.kill()
+    followed.forge.interfere = lambda request: reply_of(403, {}) if request.method == "PATCH" else None
+    followed.start("grace")
+    followed.claim()
+    followed.wait(15)
+    followed.does("alice", "TASK_REQUEST_MADE", kind="question", text="Which?")
+    followed.wait(15)
+    (said,) = followed.said
+    assert "the token of ada" in said and followed.comments("question") and followed.status()
+
+
 def test_a_write_or_a_step_without_an_answer_is_not_made_twice(site):
     site.labelled()
     site.forge.comment("grace", 1, "Use maps")

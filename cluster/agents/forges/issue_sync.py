@@ -21,6 +21,7 @@ from cluster.agents.policy.forge.comments import person
 from cluster.agents.policy.forge.issue_tasks import id_in_project, issue_task_id
 from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.issues import AddTask, EditTask, Steer, Step
+from cluster.agents.policy.forge.items import Comment
 from cluster.agents.policy.forge.polling import SECONDS_MIN, WriteAllowance, poll_seconds
 from cluster.agents.policy.forge.status_comment import AskQuestion, CloseIssue, Refusal, ShowStatus, Write
 from cluster.agents.policy.text import short_line
@@ -97,6 +98,7 @@ class IssueSync:
         self._reader = IssueReader(forge, clock, label)
         self._followed: dict[int, _Followed] = {}
         self._own_place: str | None = None
+        self._other_authors: set[str] = set()
         self._passes, self._allowance = 0, WriteAllowance()
         self._trouble: type[Exception] | None = None
         self._news_at = self._paused_until = clock.monotonic()
@@ -165,22 +167,24 @@ class IssueSync:
             return
         try:
             await work(issue)
-        except ForgeUnusable:
-            raise
         except ForgeError as error:
-            if not before and not (isinstance(error, Forbidden) and self._lacks_a_right()):
+            if not before and self._is_worth_saying(error):
                 self._say(f"issue {issue.number} is left out for now: {error}")
             seconds = min(2 * before.seconds, RETRY_SECONDS_MAX) if before else RETRY_SECONDS_MIN
             issue.failures[work.__name__] = _Failure(error, seconds, self._clock.monotonic() + seconds)
+            if isinstance(error, ForgeUnusable):  # this issue may be the cause, so the next pass goes on without it
+                raise
         else:
             issue.failures.pop(work.__name__, None)
-            if before and not (isinstance(before.error, Forbidden) and self._lacks_a_right()):
+            if before and self._is_worth_saying(before.error):
                 self._say(f"issue {issue.number} is followed again")
 
-    def _lacks_a_right(self) -> bool:
-        """Whether the forge has forbidden something with any issue. That has one cause, and is said only once."""
+    def _is_worth_saying(self, error: ForgeError) -> bool:
+        """Whether an error with one issue needs a message. A missing right is said for only one issue at a time."""
+        if not isinstance(error, Forbidden):
+            return not isinstance(error, ForgeUnusable)
         failures = (failure for each in self._followed.values() for failure in each.failures.values())
-        return any(isinstance(each.error, Forbidden) for each in failures)
+        return not any(isinstance(each.error, Forbidden) for each in failures)
 
     # --- what has changed ---------------------------------------------------------------------------------------------
 
@@ -234,24 +238,21 @@ class IssueSync:
             board = await self._take(issue, step, board)
 
     async def _take(self, issue: _Followed, step: Step, board: Seen) -> Seen:
-        """Take a step, and return the board after it. One that is refused for good is not sent again.
+        """Take a step, and return the board after it. One that has left the task as it was is not sent again.
 
         Raises:
             Unavailable: the cluster takes no steps now, or the outcome is unknown. The next pass sees what is left.
         """
         outcome = await self._propose(issue.name, step, board.tasks.get(issue.name))
         after = await self._board.read()
-        match outcome:
-            case Accepted():
-                pass
-            case Unknown():
-                raise Unavailable(outcome.reason)
-            case Refused() if not outcome.findings and outcome.code not in _ABOUT_ONE_STEP:
-                raise Unavailable(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
-            case Refused() if after.tasks.get(issue.name) == board.tasks.get(issue.name):  # else another was quicker
-                others = [each for each in issue.refusals if isinstance(step, Steer) or isinstance(each.step, Steer)]
-                issue.refusals = [*others, Refusal(step, _why_refused(step, outcome))]
-                self._say(f"the cluster refuses a step for issue {issue.number}: {issue.refusals[-1].why}")
+        if isinstance(outcome, Unknown):
+            raise Unavailable(outcome.reason)
+        if isinstance(outcome, Refused) and not outcome.findings and outcome.code not in _ABOUT_ONE_STEP:
+            raise Unavailable(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
+        if after.tasks.get(issue.name) == board.tasks.get(issue.name):
+            others = [each for each in issue.refusals if isinstance(step, Steer) or isinstance(each.step, Steer)]
+            issue.refusals = [*others, Refusal(step, _why_refused(step, outcome))]
+            self._say(f"the cluster refuses a step for issue {issue.number}: {issue.refusals[-1].why}")
         return after
 
     async def _propose(self, name: str, step: Step, task: BoardTask | None) -> Outcome:
@@ -313,8 +314,22 @@ class IssueSync:
                     if comment is None:
                         await self._forge.comment_on_issue(issue.number, text)
                     else:
-                        await self._forge.edit_issue_comment(issue.number, comment.id, text)
+                        await self._edit(issue.number, comment, text)
                     issue.shown, issue.next_edit_at = _shown(write, board.tasks.get(issue.name)), now + EDIT_SECONDS
+
+    async def _edit(self, number: int, comment: Comment, text: str) -> None:
+        """GitLab lets only its author edit a comment. That of a colleague's helper is then left to that helper."""
+        try:
+            await self._forge.edit_issue_comment(number, comment.id, text)
+        except Forbidden:
+            if comment.by == (await self._reader.repository()).user:
+                raise
+            if comment.by not in self._other_authors:
+                self._other_authors.add(comment.by)
+                self._say(
+                    f"only a helper with the token of {short_line(comment.by)} can update that user's status comments. "
+                    "If none runs any more, delete them, and new ones are posted"
+                )
 
 
 def _due_steps(issue: _Followed, board: Seen) -> Iterator[Step]:
@@ -360,8 +375,10 @@ def _needs_following(task: BoardTask) -> bool:
     return not task.is_finished or (bool(task.handled) and not issues.is_followed_to_end(task))
 
 
-def _why_refused(step: Step, refused: Refused) -> str:
+def _why_refused(step: Step, outcome: Accepted | Refused) -> str:
     """Why the cluster refuses a step, in words for a public comment: without a secret or its place."""
-    if refused.findings:
-        return f"it seems to contain a secret ({', '.join(sorted({each['rule'] for each in refused.findings}))})"
-    return issues.why_too_long(step) or short_line("; ".join(refused.reasons), 300)
+    if isinstance(outcome, Accepted):
+        return "it does not show on the board as it was sent"
+    if outcome.findings:
+        return f"it seems to contain a secret ({', '.join(sorted({each['rule'] for each in outcome.findings}))})"
+    return issues.why_too_long(step) or short_line("; ".join(outcome.reasons), 300)

@@ -62,16 +62,14 @@ Write = AskQuestion | ShowStatus | CloseIssue
 def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] = ()) -> Iterator[Write]:
     """What is to be written at an issue once its steps are taken, other than the ``refusals``."""
     task, shown = board.tasks.get(name), view.own_comment(STATUS)
+    if task and (marker := issues.question_marker(task)) and not view.own_comment(marker):
+        paragraphs = ("**SWOOSH: the agent has a question.**", *_question(task))
+        yield AskQuestion(marked(marker, "\n\n".join(paragraphs)))
     if shown or (view.issue.is_open and (task or view.is_labelled)):
         text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield ShowStatus(text, shown)
-    if task is None:
-        return
-    if (marker := issues.question_marker(task)) and not view.own_comment(marker):
-        paragraphs = ("**SWOOSH: the agent has a question.**", *_question(task))
-        yield AskQuestion(marked(marker, "\n\n".join(paragraphs)))
-    if view.issue.is_open and _is_merged_at_forge(task) and not issues.is_followed_to_end(task):
+    if task and view.issue.is_open and _is_merged_at_forge(task) and not issues.is_followed_to_end(task):
         yield CloseIssue()
 
 
