@@ -22,7 +22,7 @@ BRANCH = "swoosh/tasks/one"
 async def place(request):
     """The repository, as people act in it."""
     if request.param == "gitea":
-        yield shared_gitea().new_repository()
+        yield shared_gitea().new_repository(empty=True)
         return
     server = GitHubServer() if request.param == "github" else GitLabServer(path="ada/tools/atlas")
     server.page_size_max = PAGE_SIZE
@@ -48,7 +48,7 @@ async def test_the_repository_and_who_has_rights_there(place):
 
     with pytest.raises(Forbidden, match="Give the token"):
         await place.client("eve").ensure_label("swoosh", "For agents")
-    for name in ("swoosh", "Swoosh"):
+    for name in ("swoosh", "swoosh", "swoosh", "Swoosh"):
         await forge.ensure_label(name, "For agents")
     assert place.label_names() == ["swoosh"]
 
@@ -136,10 +136,10 @@ async def test_only_an_edit_after_the_label_counts_whatever_else_happens(place):
 
 async def test_a_pull_request_from_opening_to_merging(place):
     forge = place.client()
+    head = place.commit("ada", BRANCH, "a.txt")
     assert await forge.find_pull(BRANCH, "main") is None
     with pytest.raises(ForgeError):
-        await forge.open_pull(BRANCH, "main", "No branch yet", "")
-    head = place.commit("ada", BRANCH, "a.txt")
+        await forge.open_pull("missing", "main", "Title", "")
     first = await forge.open_pull(BRANCH, "main", "Title", "Text")
     assert (first.state, first.branch, first.base, first.head) == (PullState.OPEN, BRANCH, "main", head)
     assert (first.title, first.text, first.author, first.merged, first.is_from_fork) == (
@@ -177,7 +177,7 @@ async def test_a_request_is_found_among_many_and_beside_an_odd_one(place):
     place.close("grace", ours)
     place.close("grace", odd)
     place.delete_branch("gone")
-    for _ in range(PAGE_SIZE):
+    for _ in range(PAGE_SIZE - 2):  # so that ours is on the second page
         place.close("grace", place.open_pull("grace", BRANCH))
     last = place.open_pull("grace", BRANCH)
 

@@ -247,6 +247,8 @@ class GiteaRepository:
 
     def commit(self, by, branch, file, text="one\ntwo\nthree\n"):
         """Add a file on a branch, which begins at `main` if it is new. Returns the commit."""
+        if branch != "main" and self.tip("main") is None:
+            self.commit("ada", "main", "README.md")
         where = {"branch": branch} if self.tip(branch) else {"branch": "main", "new_branch": branch}
         content = base64.b64encode(text.encode()).decode()
         return self.call(by, "POST", f"/contents/{quote(file)}", content=content, **where)["commit"]["sha"]

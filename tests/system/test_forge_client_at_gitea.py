@@ -2,6 +2,9 @@
 
 import asyncio
 
+import pytest
+
+from cluster.agents.forges.interface import ForgeError
 from cluster.agents.policy.forge.items import CheckState
 from tests.helpers.gitea import GiteaRepository, shared_gitea
 
@@ -50,6 +53,11 @@ async def test_a_private_repository_of_an_organization_with_teams():
     assert GiteaRepository(gitea, "team/renamed").comments(number) == [("grace", "Found it")]
 
 
+async def test_an_empty_repository_is_named_as_the_cause():
+    with pytest.raises(ForgeError, match="Push a first commit"):
+        await shared_gitea().new_repository(empty=True).client().open_pulls()
+
+
 async def test_a_label_that_exists_twice_hides_no_issue():
     place = shared_gitea().new_repository(empty=True)
     number = place.open_issue("ada", "Title", labels=["swoosh"])
@@ -58,7 +66,7 @@ async def test_a_label_that_exists_twice_hides_no_issue():
 
 
 async def test_a_failed_job_of_gitea_actions_has_its_log():
-    place = shared_gitea().new_repository()
+    place = shared_gitea().new_repository(empty=True)
 
     def as_runner(method, login, **body):
         return place.gitea.request("POST", f"/api/actions/runner.v1.RunnerService/{method}", login, body)
@@ -66,7 +74,7 @@ async def test_a_failed_job_of_gitea_actions_has_its_log():
     token = place.call("ada", "POST", "/actions/runners/registration-token")["token"]
     runner = as_runner("Register", {}, name="runner", token=token, labels=["present"])["runner"]
     login = {"x-runner-uuid": runner["uuid"], "x-runner-token": runner["token"]}
-    commit = place.commit("ada", "work", ".gitea/workflows/ci.yml", WORKFLOW)
+    commit = place.commit("ada", "main", ".gitea/workflows/ci.yml", WORKFLOW)
     while not (task := as_runner("FetchTask", login).get("task")):
         await asyncio.sleep(0.05)
     rows = [{"time": "2026-01-01T00:00:00Z", "content": "3 tests failed"}]

@@ -196,9 +196,14 @@ class ForgeHttp:
         return Document.parse(reply.body) if reply.status == 200 else Document()
 
     async def find(self, path: str) -> Document:
-        """As ``get``, but null if the forge does not find it, for whatever reason."""
+        """As ``get``, but null if it does not exist or the token may not see it."""
         reply = await self._exchange("GET", self._url(path))
-        return Document.parse(reply.body) if reply.status == 200 else Document()
+        if reply.status in _REDIRECTS:
+            await self._find_repository()
+            reply = await self._exchange("GET", self._url(path))
+        if reply.status >= 500:
+            raise self._error(f"GET {urlsplit(self._url(path)).path}", reply)
+        return Document.parse(reply.body) if reply.status in (200, 304) else Document()
 
     async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> Reply:
         """A successful answer. If its status is 304, it has the body of the earlier one."""
@@ -324,6 +329,11 @@ class ForgeHttp:
             named = self._said(reply.headers.get("x-accepted-github-permissions", ""))
             needed = f"the permission {named}" if named else self._dialect.rights
             return Forbidden(f"{self.name} does not allow the token {request} ({answer}). Give the token {needed}.")
+        if reply.status == 404 and request.endswith(("/pulls", "/issues")):
+            return ForgeError(
+                f"{self.name} does not find {request}. Push a first commit if the repository is empty, "
+                "and turn on issues and pull requests in its settings."
+            )
         if reply.status in (*_REDIRECTS, 404, 410):
             return NotFound(f"{self.name} does not find {request} ({answer}). It may have been deleted or moved.")
         if reply.status >= 500:
