@@ -16,7 +16,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 from cluster.agents.forges import discovery
-from cluster.agents.forges.discovery import LABEL, LABEL_DESCRIPTION, GitRemote
+from cluster.agents.forges.discovery import LABEL, GitRemote
 from cluster.agents.forges.issue_sync import IssueSync
 from cluster.agents.forges.tokens import NamedBy, Tokens
 from cluster.agents.home import Home, clone_of, home_of
@@ -182,9 +182,8 @@ class Helper:
         if kind is None:
             found = await discovery.check_rights(connection)
             await discovery.check_push(connection, (await board.read()).rules.base, self.clock)
-            if found.has_issues:
-                await forge.ensure_label(LABEL, LABEL_DESCRIPTION)
-                issues.append(IssueSync(board, forge, self.clock, board.tell, label=LABEL))
+            await discovery.create_label(connection, found)
+            issues.append(IssueSync(board, forge, self.clock, board.tell, label=LABEL))
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         delivery = Delivery(forge.kind.value, reopens=kind is not None)
         await until_one_ends(merger(forge=forge, delivery=delivery).run(), *(each.run() for each in issues))

@@ -7,12 +7,18 @@ import subprocess
 import pytest
 
 from cluster.agents.credentials import HELD, TOKEN_VARIABLES, GitLogin, Held
-from cluster.agents.forges.discovery import GitRemote, connect, find_remote
+from cluster.agents.forges.discovery import GitRemote, check_rights, connect, find_remote
 from cluster.agents.forges.tokens import NamedBy, NoToken, Tokens
 from cluster.agents.git.command import GitError
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import forge_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, use_in_command
+from cluster.agents.forges.interface import Forbidden
+from cluster.cli.shared import projects_of
+from cluster.worker.helper import ForgeAccess, Helper, Settings, _SharedStreamBoard
+from tests.helpers.forge_servers.github import GitHubServer
+from tests.helpers.forge_servers.gitlab import GitLabServer
+from tests.helpers.script import Script, client
 from cluster.runtime import system
 from cluster.runtime.clock import SystemClock
 from swoosh.state import Delivery, ForgeKind
@@ -105,6 +111,32 @@ async def test_a_project_cannot_have_a_token_sent_over_plain_http(user, monkeypa
     user.sh("git remote add origin http://git.example/team/atlas.git")
     with pytest.raises(NoToken, match="plain http"):
         await connect(GitRemote(user.top / ".git", "origin"), GITEA, None, Tokens(None, CLOCK), PROJECT, CLOCK)
+
+
+async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_names(user):
+    user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
+    access, asked = ForgeAccess(Tokens(user.home_folder / "token", CLOCK), None, GITEA), client(Script())
+    helper = Helper(asked, projects_of, Settings(forge=access), CLOCK, print)
+    with pytest.raises(NoToken, match="only a project names"):
+        await helper._merge(_SharedStreamBoard(asked, "atlas", print), await user.home())
+
+
+@pytest.mark.parametrize(("make", "variable"), [(GitHubServer, "GH_ENTERPRISE_TOKEN"), (GitLabServer, "GITLAB_TOKEN")])
+async def test_an_enterprise_host_is_recognized_and_the_rights_are_checked(user, monkeypatch, make, variable):
+    server = make()
+    async with server.served():
+        user.sh(f"git remote add origin {server.remote}")
+        monkeypatch.setenv("GITLAB_HOST", server.site)
+
+        async def rights_of(person):
+            monkeypatch.setenv(variable, server.tokens[person])
+            remote = GitRemote(user.top / ".git", "origin")
+            return await check_rights(await connect(remote, None, None, Tokens(None, CLOCK), USER, CLOCK))
+
+        assert (await rights_of("ada")).user == "ada"
+        with pytest.raises(Forbidden, match=f"{variable} belongs to eve"):
+            await rights_of("eve")
+    assert server.writes == []
 
 
 async def test_the_remote_is_the_shared_one_or_that_of_the_base_or_origin(user):

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import signal
-import urllib.request
-from contextlib import suppress
+from contextlib import closing, suppress
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -53,9 +52,9 @@ def kill_leader(ada, port):
 
     def leader():
         for number in (1, 2, 3):
-            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            with suppress(OSError), opener.open(f"http://127.0.0.1:{port + number - 1}/health", timeout=5) as answer:
-                if json.load(answer)["raft"]["role"] == "leader":
+            with suppress(OSError), closing(HTTPConnection("127.0.0.1", port + number - 1, timeout=5)) as node:
+                node.request("GET", "/leader")
+                if node.getresponse().status == 200:
                     return f"node-{number}"
         return None
 

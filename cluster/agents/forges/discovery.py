@@ -21,7 +21,7 @@ from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock, within
 from swoosh.state import ForgeKind
 
-LABEL, LABEL_DESCRIPTION = "swoosh", "A coding agent of SWOOSH works on this"
+LABEL = "swoosh"
 GIT_SECONDS = 60.0
 NAMES = {ForgeKind.GITHUB: "GitHub", ForgeKind.GITLAB: "GitLab", ForgeKind.GITEA: "Gitea"}
 _GIT_USERS = {ForgeKind.GITHUB: "x-access-token", ForgeKind.GITLAB: "oauth2", ForgeKind.GITEA: "oauth2"}
@@ -168,6 +168,16 @@ async def check_push(connection: Connection, base: str, clock: Clock) -> None:
         f"{name} has no branch {base}, so no pull request can go there. Push it with `git push {name} {base}`, or name "
         "another with --base"
     )
+
+
+async def create_label(connection: Connection, repository: Repository) -> None:
+    """Create the label that makes an issue a task, unless it exists or issues are turned off.
+
+    Raises:
+        ForgeError: the forge refuses, or does not answer.
+    """
+    if repository.has_issues:
+        await connection.forge.ensure_label(LABEL, "Makes this issue a task for the coding agents of SWOOSH")
 
 
 def _api_origin(address: ForgeAddress) -> tuple[str, str]:

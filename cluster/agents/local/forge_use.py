@@ -16,7 +16,7 @@ import msgspec
 from cluster.agents.credentials import HELD
 from cluster.agents.forges import discovery
 from cluster.agents.forges.address import parse_remote
-from cluster.agents.forges.discovery import LABEL, LABEL_DESCRIPTION, NAMES, Connection, GitRemote
+from cluster.agents.forges.discovery import NAMES, Connection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
 from cluster.agents.forges.tokens import NamedBy, Tokens
 from cluster.agents.git.branches import Away
@@ -90,15 +90,12 @@ class ForgeUse:
         was_known = self.is_known
         try:
             connection, repository = await self.check(base)
-            if repository.has_issues:
-                await connection.forge.ensure_label(LABEL, LABEL_DESCRIPTION)
+            await discovery.create_label(connection, repository)
         except (ForgeUnusable, Away) as error:
             if isinstance(error, TokenRefused) or not (was_known and self.connection):
                 raise
             return  # whatever needs the forge says that it is down
         say(f"Forge: {describe(connection, repository)}.")
-        if not repository.has_issues:
-            say(f"Issues are turned off at {repository.url}, so tasks come only from plans and `swoosh task add`.")
         self.home = await share_branches(self.home, say, connection.remote.name)
         await self._remember(connection.remote, connection.address.kind)
 

@@ -12,12 +12,14 @@ from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
+from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.files import listen_file, nodes_folder
 from cluster.runtime.durable import new_file
 
 Address = IPv4Address | IPv6Address
+_OURS = "refs/heads/swoosh/*"
 HOW_TO_LISTEN = (
     "Stop `swoosh up`, and start it with --listen ADDRESS: this machine's IP address in your network or VPN, 0.0.0.0 "
     "for all of them, or 127.0.0.1 behind a tunnel"
@@ -92,7 +94,7 @@ async def share_branches(home: Home, say: Callable[[str], None], remote: str = "
         return home
     if await git(home.top, "for-each-ref", "--count=1", "refs/heads/swoosh/"):
         try:
-            await git(home.top, "push", "--quiet", "--atomic", remote, "refs/heads/swoosh/*:refs/heads/swoosh/*")
+            await Branches(home.git_folder).git("push", "--quiet", "--atomic", remote, f"{_OURS}:{_OURS}")
         except GitError as error:
             raise GitError(
                 f"the branches swoosh/* cannot be pushed to {remote}, where machines share them. {error}"

@@ -242,7 +242,8 @@ class _Run:
         if rules.delivery and (why := await why_away(self.home, self.clock)):
             if must_end:
                 raise RepositoryError(why)
-            hint = f" If git needs a token there: {self.forge.why_not}." if self.forge.why_not else ""
+            is_unsaid = self.forge.why_not and not self.rights.may_merge
+            hint = f" Git may need a token, and {self.forge.why_not}." if is_unsaid else ""
             say(f"{why}. The work goes on when that is over.{hint}")
         else:
             self.remote_is_usable.set()

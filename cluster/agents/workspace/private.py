@@ -17,7 +17,7 @@ from pathlib import Path
 from cluster.agents.git.command import Git
 from cluster.agents.git.settings import Setting, as_file
 from cluster.agents.workspace.attributes import hide_false_changes
-from cluster.agents.workspace.secrets import without_credentials
+from cluster.agents.workspace.hidden_tokens import without_credentials
 from cluster.agents.workspace.source import Source
 
 NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")

@@ -21,7 +21,7 @@ from cluster.agents.credentials import HELD, TOKEN_VARIABLES
 from cluster.agents.home import Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
-from cluster.agents.workspace import secrets
+from cluster.agents.workspace import hidden_tokens
 from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
 from cluster.agents.workspace.private import hooks_folder
 from cluster.agents.workspace.python_path import STARTUP
@@ -173,7 +173,7 @@ class Sandbox:
         files = [each.file for each in self.source.settings if each.file]
         files += [file for pattern in _SUBMODULE_SETTINGS for file in self.source.git_folder.glob(pattern)]
         for file in _existing(*dict.fromkeys(files)):
-            if (text := secrets.cleaned(file)) is not None:
+            if (text := hidden_tokens.cleaned(file)) is not None:
                 yield file, self._file(f"settings-{digest_hex('folder', os.fsencode(file))[:16]}", text)
 
     def _keys(self) -> Iterator[Path]:
@@ -235,7 +235,7 @@ def _forge_tokens() -> Iterator[Path]:
     """Where the token of a forge that is in use may be. Other files of git stay, since builds may need their logins."""
     yield from HELD.files
     if HELD.is_guarding:
-        yield from (*_forge_logins(), *filter(secrets.has_token, _git_logins()))
+        yield from (*_forge_logins(), *filter(hidden_tokens.has_token, _git_logins()))
 
 
 def _forge_logins() -> Iterator[Path]:
