@@ -1568,7 +1568,7 @@ components:
       name: Prefer
       in: header
       schema: {type: string}
-      description: "RFC 7240: `wait=SECONDS` shortens the wait; on /transition `respond-async` asks for 202, and with `turn` callers that are late (STALE_STATE) learn the new hash one after the other"
+      description: "RFC 7240: `wait=SECONDS` shortens the wait, that of a POST to no less than 1 s; on /transition `respond-async` asks for 202, and with `turn` callers that are late (STALE_STATE) learn the new hash one after the other"
     signature: {name: X-HMMM-Signature, in: header, schema: {type: string}, description: "The signature, if it is not in the body"}
     idemKeyHeader: {name: X-Swoosh-Idem-Key, in: header, schema: {type: string}, description: "May repeat the body; also `Idempotency-Key`, `idem_key`"}
     hlcHeader: {name: X-Swoosh-HLC, in: header, schema: {type: string}, description: "May repeat the body; also `hlc`"}
