@@ -128,6 +128,15 @@ async def test_a_branch_moves_only_from_where_it_was_seen(world, local):
     assert await repository.tips(TARGET) == {TARGET: other}
 
 
+async def test_a_branch_is_deleted_only_from_where_it_was_seen_and_changed_files_are_listed(world, repository):
+    later = change(world, world.first, {"new": "text\n"})
+    world.point("other", later)
+    assert await repository.changed_files(world.first, later) == ["new"]
+    assert not await repository.move("other", "", world.first)
+    assert await repository.move("other", "", later)
+    assert await repository.tips("other") == {}
+
+
 async def test_a_branch_that_is_checked_out_does_not_move(world, repository):
     assert await repository.checked_out("main") and not await repository.checked_out(TARGET)
     assert not await repository.move("main", change(world, world.first, {"new": "text\n"}), world.first)

@@ -307,6 +307,21 @@ async def test_one_request_that_cannot_be_read_holds_up_no_other(team):
 
 
 @story
+async def test_a_token_that_may_not_read_reviews_still_delivers_and_reads_them_once_it_may(team):
+    await team.begin("parser")
+    refusal = reply_of(403, {"message": "Resource not accessible by personal access token"})
+    team.forge.interfere = lambda request: refusal if "/reviews" in request.url else None
+    helper = team.helper()
+    request = await team.deliver("parser")
+    team.forge.review("grace", request.number, "request_changes", "Use tabs")
+    await team.clock.sleep(200)
+    assert team.task("parser").is_delivered
+    assert sum("neither read nor answered" in each for each in helper.said) == 1
+    team.forge.interfere = lambda request: None
+    await team.until_state("parser", "OPEN")
+
+
+@story
 async def test_200_open_requests_at_rest_cost_little(team):
     names = [f"task-{number}" for number in range(200)]
     await team.begin(*names, delivery=Delivery("github"))

@@ -76,7 +76,8 @@ class Merger:
         check_seconds: how long a check may take.
         forge: where it opens pull requests, if the project's rules ask for them.
         delivery: the rule that it records at its start, unless the project has one. It needs a ``forge``.
-        tells_news: whether ``say`` also receives what the board shows of pull requests.
+        tells_news: whether ``say`` also receives the steps at pull requests, and why this merger stands by.
+            `swoosh up` shows both by itself.
     """
 
     def __init__(
@@ -109,6 +110,7 @@ class Merger:
         """The target when nothing was left to do; None while something waits."""
         self._base_seen: tuple[Target, int, float] | None = None
         """The base branch as it was last read for deliveries, how many tasks were merged then, and the time."""
+        self._why_standing_by: str | None = None
         self._undelivered: dict[tuple[str, str], float] = {}
         """While it stands by: when to say on the board why each task and submission waits."""
 
@@ -205,7 +207,7 @@ class Merger:
         if await self._pulls.record_rule(snapshot.rules):
             return Progress.CHANGED
         if (role := self._role_under(snapshot.rules)) is not self._role:
-            self._role = role
+            self._role, self._why_standing_by = role, None
             return Progress.BLOCKED
         if role is _Role.STANDS_BY:
             return await self._stand_by(snapshot)
@@ -253,7 +255,9 @@ class Merger:
         rule, now = self._pulls.rule(snapshot.rules), self._clock.monotonic()
         assert rule, "only a rule of delivery makes a merger stand by"
         why = f"accepted work is to become pull requests, but {self._obstacle(rule)}"
-        self._notes.note(ALL, why)
+        if why != self._why_standing_by:
+            self._why_standing_by = why
+            self._notes.news(why)
         running = snapshot.queue.running
         is_served = running and running.until_ms > self._clock.wall_us() // 1000
         waiting = {name: task for name, task in snapshot.waiting.items() if not (task.is_delivered or is_served)}

@@ -30,7 +30,7 @@ class Notes:
             self.say(text)
 
     def news(self, text: str) -> None:
-        """Tell of a step on the board, unless the user is shown the board's changes anyway."""
+        """Tell of something that the board shows too, unless the user is shown the board's changes anyway."""
         if self._tells_news:
             self.say(text)
 

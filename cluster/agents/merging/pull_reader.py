@@ -27,12 +27,16 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class _Known:
-    """A request as it was last read, while the log had the submission ``commit`` for it."""
+    """A request as it was last read, while the log had the submission ``commit`` for it.
+
+    Unless it ``is_whole``, the token has lacked a right. It is then read again at its turn.
+    """
 
     request: Request
     commit: str
     head_since: float
     checks_read_at: float
+    is_whole: bool
 
     @property
     def checks_due_at(self) -> float | None:
@@ -59,6 +63,7 @@ class PullReader:
         self._full_list_at = self._sweep_at = clock.monotonic()
         self._in_turn: int | None = None
         """The request whose turn it is to have its checks read."""
+        self._refusals = 0
 
     @property
     def open_pulls(self) -> list[Pull]:
@@ -103,9 +108,13 @@ class PullReader:
         if not with_feedback or pull.state == PullState.MERGED:
             return Request(pull, Discussion())
         now = self._clock.monotonic()
-        if known and known.commit == record.commit and _version(known.request.pull) == _version(pull):
-            if record.number == self._in_turn or now >= (known.checks_due_at or float("inf")):
-                self._in_turn, known.checks_read_at = None, now
+        is_in_turn, refusals = record.number == self._in_turn, self._refusals
+        if is_in_turn:
+            self._in_turn = None
+        is_current = known and (known.commit, _version(known.request.pull)) == (record.commit, _version(pull))
+        if known and is_current and (known.is_whole or not is_in_turn):
+            if is_in_turn or now >= (known.checks_due_at or float("inf")):
+                known.checks_read_at = now
                 discussion = await self._with_checks(known.request.discussion, pull, task)
                 known.request = replace(known.request, discussion=discussion)
             return known.request
@@ -117,7 +126,7 @@ class PullReader:
         else:
             since = now - check_polling.age_at_first_sight(discussion.checks, self._clock.wall_us() // 1000)
         request = Request(pull, discussion, known.request.posted if known else frozenset())
-        self._known[record.number] = _Known(request, record.commit, since, now)
+        self._known[record.number] = _Known(request, record.commit, since, now, self._refusals == refusals)
         return request
 
     async def fresh(self, number: int) -> Pull | None:
@@ -183,6 +192,7 @@ class PullReader:
         except NotFound:
             return without
         except Forbidden as error:
+            self._refusals += 1
             self._lacks_right(error)
             return without
 

@@ -15,7 +15,7 @@ from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import ALL, Notes
 from cluster.agents.merging.pull_conflicts import PullConflicts
@@ -94,7 +94,7 @@ class Deliveries:
             progress = await part(snapshot, target, name)
         except ForgeUnusable:
             raise
-        except (RepositoryError, OSError) as error:
+        except (NotRecorded, RepositoryError, OSError) as error:
             self._failed[key] = self._clock.monotonic() + RETRY_SECONDS, f"{name} cannot be merged yet: {error}"
             self._notes.note(name, self._failed[key][1])
             return Progress.NOTHING
