@@ -63,7 +63,7 @@ def test_a_task_that_a_webhook_has_made_is_the_same_task(site):
     site.does("pam", "TASKS_ADDED", None, tasks=[ingest.task_of({"issue": issue}, outside=False)])
     site.start()
     site.wait(10)
-    assert site.sent == ["TASK_STEERED"] and "another text" not in site.status()
+    assert set(site.sent) == {"TASK_STEERED"} and "another text" not in site.status()
     site.forge.edit_issue("grace", 1, text="New")
     site.wait(10)
     assert [task.text for task in site.tasks.values()] == ["New"]
@@ -447,6 +447,21 @@ def test_a_colleagues_status_that_cannot_be_edited_holds_up_no_question(followed
     followed.wait(15)
     (said,) = followed.said
     assert "the token of ada" in said and followed.comments("question") and followed.status()
+
+
+def test_of_two_helpers_that_find_a_comment_missing_only_one_posts_it(site):
+    async def slowly(request, send=site.forge.send):
+        await site.sleep(0.5)
+        return await send(request)
+
+    site.forge.send = slowly
+    site.labelled()
+    site.start("ada")
+    site.start("grace")
+    site.wait(30)
+    site.ask("Which?")
+    site.wait(120)
+    assert (len(site.comments("status")), len(site.comments("question"))) == (1, 1)
 
 
 def test_a_write_or_a_step_without_an_answer_is_not_made_twice(site):

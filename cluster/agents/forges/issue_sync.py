@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import assert_never
 
+from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
 from cluster.agents.forges.issue_reader import IssueReader
 from cluster.agents.policy.forge import issues, status_comment
@@ -39,7 +40,8 @@ WRITING_SECONDS = 10.0
 """After so long a pass leaves the remaining writes to the next, so that news does not wait for them."""
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
-_NO_NEWS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
+_NO_NEWS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT", "TASK_STEERED")
+"""Steps after which polling need not speed up. The helper that takes a TASK_STEERED updates the status itself."""
 _ABOUT_ONE_STEP = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
 """Any other refusal, such as that of a paused project, holds for all steps and only for a while."""
 _NUMBER = re.compile(r"issue-(\d{1,10})\b")
@@ -96,6 +98,7 @@ class IssueSync:
     ) -> None:
         self._board, self._forge, self._clock, self._say = board, forge, clock, say
         self._reader = IssueReader(forge, clock, label)
+        self._claims = CommentClaims(board, forge.kind.value, clock)
         self._followed: dict[int, _Followed] = {}
         self._own_place: str | None = None
         self._other_authors: set[str] = set()
@@ -302,11 +305,15 @@ class IssueSync:
         await self._read(issue, board)
         if _next_step(issue, board):
             return
+        task = board.tasks.get(issue.name)
         for write in list(_writes(issue, board)):
+            marker = status_comment.new_comment(write)
+            if task and marker and not await self._claims.claim(issue.name, task, marker):
+                return  # another helper posts it, and what comes after it
             now = self._clock.monotonic()
             self._allowance, issue.is_outdated = self._allowance.after_write(now), True
             match write:
-                case AskQuestion(text):
+                case AskQuestion(text, _):
                     await self._forge.comment_on_issue(issue.number, text)
                 case CloseIssue():
                     await self._forge.close_issue(issue.number)
@@ -315,7 +322,7 @@ class IssueSync:
                         await self._forge.comment_on_issue(issue.number, text)
                     else:
                         await self._edit(issue.number, comment, text)
-                    issue.shown, issue.next_edit_at = _shown(write, board.tasks.get(issue.name)), now + EDIT_SECONDS
+                    issue.shown, issue.next_edit_at = _shown(write, task), now + EDIT_SECONDS
 
     async def _edit(self, number: int, comment: Comment, text: str) -> None:
         """GitLab lets only its author edit a comment. That of a colleague's helper is then left to that helper."""

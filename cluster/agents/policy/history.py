@@ -41,7 +41,7 @@ _VERBS = {
     "TASK_CHANGES_REQUESTED": "requested changes to",
     "TASK_DECLINED": "reported a closed pull request of",
     "TASK_MERGED_AT_FORGE": "reported the merge of",
-    "TASK_STEERED": "followed the forge about",
+    "TASK_STEERED": "recorded what it has seen at the forge about",
 }
 _STEERING_VERBS = {
     "message": "sent a message about",

@@ -41,6 +41,7 @@ class AskQuestion:
     """Post an agent's question."""
 
     text: str
+    marker: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,13 +65,20 @@ def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] 
     task, shown = board.tasks.get(name), view.own_comment(STATUS)
     if task and (marker := issues.question_marker(task)) and not view.own_comment(marker):
         paragraphs = ("**SWOOSH: the agent has a question.**", *_question(task))
-        yield AskQuestion(marked(marker, "\n\n".join(paragraphs)))
+        yield AskQuestion(marked(marker, "\n\n".join(paragraphs)), marker)
     if shown or (view.issue.is_open and (task or view.is_labelled)):
         text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield ShowStatus(text, shown)
     if task and view.issue.is_open and _is_merged_at_forge(task) and not issues.is_followed_to_end(task):
         yield CloseIssue()
+
+
+def new_comment(write: Write) -> str | None:
+    """The marker of the comment that a write adds. None if it can be repeated without harm."""
+    if isinstance(write, AskQuestion):
+        return write.marker
+    return STATUS if isinstance(write, ShowStatus) and write.comment is None else None
 
 
 def _is_merged_at_forge(task: BoardTask) -> bool:

@@ -1,0 +1,51 @@
+"""Decides which of several helpers posts a comment.
+
+All helpers wake up at the same step, and each finds the comment missing. A forge has no conditional write, so the log
+decides: a helper first records a claim among the task's handled events, and only the first such step is accepted. If
+the comment is still missing a while later, its helper has probably died, and the next claim may be made.
+"""
+
+from __future__ import annotations
+
+from itertools import count
+
+from cluster.agents.policy.forge.issue_tasks import undated
+from cluster.runtime.clock import Clock
+from swoosh.client import Accepted, Board, Refused
+from swoosh.outcome import Code
+from swoosh.state import BoardTask, SteeringAction
+
+CLAIM_SECONDS = 45.0
+"""How long another helper's claim holds. That is longer than a request to the forge may take."""
+
+
+class CommentClaims:
+    """The claims of one helper. ``by`` names the forge in their steps."""
+
+    def __init__(self, board: Board, by: str, clock: Clock) -> None:
+        self._board, self._by, self._clock = board, by, clock
+        self._own: set[tuple[str, str]] = set()
+        self._seen_at: dict[tuple[str, str], float] = {}
+        """When another helper's claim was first seen while its comment was missing, by task and event."""
+
+    async def claim(self, name: str, task: BoardTask, comment: str) -> bool:
+        """Whether this helper may now post the task's missing ``comment``, which is named by its marker."""
+        handled = task.handled.latest if task.handled else {}
+        number = next(each for each in count(1) if _event(comment, each) not in handled)
+        if number > 1:
+            now, last = self._clock.monotonic(), (name, _event(comment, number - 1))
+            if last in self._own:
+                return True
+            if now < self._seen_at.setdefault(last, now) + CLAIM_SECONDS:
+                return False
+            del self._seen_at[last]
+        events = undated(task, _event(comment, number))
+        outcome = await self._board.steer(name, SteeringAction.NOTHING.value, "", by=self._by, events=events)
+        if isinstance(outcome, Accepted):
+            self._own.add((name, _event(comment, number)))
+            return True
+        return isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION  # before statechart 5
+
+
+def _event(comment: str, number: int) -> str:
+    return f"post-{comment.replace(' ', '-')}-{number}"
