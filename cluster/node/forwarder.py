@@ -40,6 +40,9 @@ TURNS_IN_FLIGHT = 96
 """Calls with `Prefer: turn` that may wait at the leader. Each takes a connection; more are sent as ordinary calls."""
 TRAVEL_SECONDS = 1.0
 """How long before its deadline a caller that waits for its turn is answered, or half of its time if that is less."""
+LATE_ANSWER_SECONDS = 1.0
+"""How long a message stays open after its callers' deadlines. A busy leader refuses them at that very moment, and
+giving up on its answer would close the connection, so that the next message needed a TLS handshake."""
 DEPOSED_SECONDS = 0.25
 """How long callers still wait for a member that no longer leads. If it runs, it answers at once."""
 MESSAGE_ITEMS_MAX = limits.ENTRY_PROPOSALS_MAX
@@ -280,7 +283,7 @@ class Lane:
         )
         try:
             last = max((call.deadline for call in calls), default=0.0)
-            if await done_by(self._clock, last, asking):
+            if await done_by(self._clock, last + LATE_ANSWER_SECONDS, asking):
                 answers = asking.result()
                 if [len(group) for group in answers] != [call.size for call in live]:
                     raise Unreachable("the leader's answers do not match the forwarded items")

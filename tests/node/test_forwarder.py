@@ -16,6 +16,7 @@ from cluster.node.forwarder import (
     BUSY_MESSAGES,
     DEPOSED_SECONDS,
     IN_TURN,
+    LATE_ANSWER_SECONDS,
     MESSAGE_BYTES_MAX,
     MESSAGE_ITEMS_MAX,
     MESSAGES_IN_FLIGHT,
@@ -36,6 +37,7 @@ from tests.helpers.desk import KEYS, Desk
 from tests.helpers.electors import asked, cast
 from tests.helpers.peer_members import Papers
 from tests.helpers.peers import reached
+from tests.helpers.running import turns
 
 DEADLINE = 20.0
 
@@ -333,6 +335,20 @@ async def test_a_deadline_after_sending_means_unknown_and_a_late_answer_is_ignor
     assert verdicts(await call) == [(Code.OUTCOME_UNKNOWN, True)]
     post.answer()
     assert isinstance((await other)[0], Accepted)
+
+
+async def test_a_message_outlasts_its_callers_a_little_so_that_its_connection_stays_open(
+    line: Line, forwarder: Forwarder, clock: ManualClock
+) -> None:
+    call = submit(forwarder, item("a"), within=1.0)
+    post = await line.taken()
+    clock.advance(1.0)
+    assert verdicts(await call) == [(Code.OUTCOME_UNKNOWN, True)]
+    await turns(10)
+    assert not post.reply.cancelled()
+    clock.advance(LATE_ANSWER_SECONDS)
+    await turns(10)
+    assert post.reply.cancelled()
 
 
 @pytest.mark.parametrize(("seconds", "left_ms"), [(9.0, 8_000), (1.0, 500)])
