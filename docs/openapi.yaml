@@ -1,38 +1,42 @@
-# What is served, exactly. tests/http/test_openapi.py walks the routes both ways and holds every answer of the suite
-# against this page; cluster/http/openapi.json is made from it by `make docs`.
+# The HTTP API of a node. tests/http/test_openapi.py checks that this file lists exactly the routes that are served, and
+# the tests in tests/http validate each response against it. `make docs` generates cluster/http/openapi.json from it.
 openapi: 3.1.0
 info:
   title: SWOOSH
   version: "1"
   license: {name: MIT, identifier: MIT}
   description: |
-    SWOOSH records where each AI-agent project stands and decides what may happen next. Every node answers every route.
+    SWOOSH is a replicated state machine that records where each AI-agent project stands, and decides what may happen
+    next. You can send any request to any node. docs/concepts.md explains the terms that are used here, and the Python
+    SDK (docs/sdk.md) does the signing and retrying for you.
 
-    A proposal gets a 2xx after it is committed. A 4xx is final for that attempt. A 503 says in `admitted` whether the
-    proposal may still be applied: `false` means that it was not and never will be; otherwise the outcome is unknown.
-    You may repeat it with the same `idem_key` at any time, on any node.
+    **Proposals.** To change a project, send a signed proposal for one transition of the statechart. The response is
+    2xx once the change is committed, and 4xx if this attempt was refused. A 503 has the field `admitted`. If that is
+    `false`, the proposal was not applied and never will be. Otherwise its outcome is unknown. It is always safe to
+    retry a proposal with the same `idem_key`, at any time and on any node.
 
-    Each node limits the proposals per second of an address, a signer and a project; those of a second may come at once,
-    and a batch counts as its proposals. Beyond that the answer is 429 with `Retry-After` in seconds, and nothing is
-    stored. In an array, proposals are refused one by one. A node sends at most 50 such refusals a second; further ones
-    come later, within `Prefer: wait`.
+    **Signatures.** Proposals, facts and orders are signed with Ed25519. The signed bytes are `swoosh/<kind>/v1`, a line
+    feed, and the canonical JSON (RFC 8785) of the object as sent, with `signature` removed and `cluster_id` added.
+    A signed body must have no floats and no duplicate keys, and its text must be in Unicode NFC.
 
-    A read with `Cache-Control: max-age=1` may get the answer that another reader got less than a second ago, but never
-    one from before its `min_index` or from before the present leader. More than two seconds have no effect.
+    **Rate limits.** A node can limit the proposals per second from each address, from each signer and for each project.
+    One second's allowance may arrive as a burst, and a batch counts as the number of its proposals. Over the limit, the
+    response is 429 with `Retry-After` in seconds, and nothing is stored. In an array, each proposal is refused
+    separately. A node sends at most 50 of these refusals per second, and delays further ones for up to `Prefer: wait`.
 
-    Proposals, facts and orders are signed with Ed25519 over `swoosh/<kind>/v1`, a line feed, and the canonical JSON
-    (RFC 8785) of the object as sent, without `signature` and with `cluster_id`. Signed bodies are JSON without floats
-    and duplicate members, with text in Unicode NFC.
+    **Cached reads.** A read with `Cache-Control: max-age=1` may get the response that another reader got less than a
+    second ago. It never gets one from before its `min_index`, or from before the current leader was elected. A
+    `max-age` above 2 counts as 2.
 
 servers: [{url: /}]
 security: [{}, {readToken: []}, {whooshToken: []}]
 tags:
-  - {name: proposals, description: Change state}
-  - {name: reads, description: Committed state and records}
-  - {name: page, description: "What the page draws. The bodies may change with each release, so programs should use the reads"}
-  - {name: health, description: For monitors and load balancers}
-  - {name: admin, description: "Commands, facts and orders"}
-  - {name: whoosh, description: "Routes of WHOOSH, for callers that do not know transitions"}
+  - {name: proposals, description: "Change the state of a project"}
+  - {name: reads, description: "Read committed state and records"}
+  - {name: page, description: "Data for the web page. These responses may change with any release, so programs should use the routes tagged `reads`"}
+  - {name: health, description: "Health, metrics and documentation, for monitoring and load balancers"}
+  - {name: admin, description: "Commands that change the whole cluster, facts about the outside world, and orders to a single node"}
+  - {name: whoosh, description: "The API of WHOOSH, the coordinator that SWOOSH replaces. Callers send a bearer token, and the node signs for them. See docs/whoosh.md"}
 
 paths:
   /transition:
@@ -54,7 +58,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Accepted"}
         "202":
-          description: "The same result, also after commit, if `Prefer` says `respond-async`"
+          description: "The same body as with 200, if the request has `Prefer: respond-async`. It is also sent only after the commit"
           headers:
             Location: {schema: {type: string}, description: URL of the recorded outcome}
             Preference-Applied: {schema: {const: respond-async}}
@@ -73,7 +77,7 @@ paths:
     get:
       tags: [proposals]
       operationId: outcomeByQuery
-      summary: As `/transitions/{key}`, for keys that a URL's path cannot carry, such as `..`
+      summary: "The same as `/transitions/{key}`, for idempotency keys that cannot be part of a URL's path, such as `..`"
       parameters:
         - {name: idem_key, in: query, required: true, schema: {type: string, maxLength: 200}}
         - {$ref: "#/components/parameters/project"}
@@ -92,9 +96,10 @@ paths:
       operationId: proposeMany
       summary: Propose up to 512 transitions for one or more projects
       description: |
-        Send a JSON array, NDJSON, or one object with one signature (kind `batch`, over `cluster_id` and `proposals`).
-        In the last form a proposal may have `@prev` as `current_state_hash`: the hash that the previous one of its
-        project produces. Refusals of single proposals do not change the status.
+        The body is a JSON array of signed proposals, the same as NDJSON, or a signed batch. A signed batch has one
+        signature of kind `batch`, over `cluster_id` and `proposals`. Its proposals may have `@prev` as
+        `current_state_hash`, which stands for the hash that the previous proposal for the same project produces.
+        The status is 200 even if individual proposals are refused, so check each outcome.
       security: [{}]
       parameters:
         - {$ref: "#/components/parameters/dryRun"}
@@ -128,11 +133,12 @@ paths:
     post:
       tags: [proposals]
       operationId: message
-      summary: "Hand in one HMMM message, as a libp2p bridge does"
+      summary: "Submit a vote or a proposal as a message of HMMM, the messaging layer of CHORUS agents"
       description: |
-        `swoosh.vote.v1` goes to the leader's list of votes. `swoosh.proposal.v1` is treated and answered as in `POST
-        /transition`. Other types are ignored. The signature in `data` decides; `from`, `timestamp` and `hop_count` do
-        not matter. You may post a message any number of times, to any node.
+        A message of type `swoosh.vote.v1` is a vote for a council, which the leader collects. One of type
+        `swoosh.proposal.v1` is handled as in `POST /transition`. Types that do not begin with `swoosh.` are ignored.
+        Only the signature in `data` authenticates a message; `from`, `timestamp` and `hop_count` have no effect. You may
+        post a message any number of times, to any node. See docs/councils.md.
       security: [{}]
       parameters: [{$ref: "#/components/parameters/prefer"}]
       requestBody:
@@ -168,14 +174,14 @@ paths:
     get:
       tags: [reads]
       operationId: votes
-      summary: Votes that the leader holds for a project's council
+      summary: "The votes that the leader has received for a project's council"
       description: |
-        The leader keeps votes in memory until they form a certificate, the election changes, or the leader does. Post a
-        missing vote again.
+        The leader keeps votes only in memory. It discards them when they form a certificate, when a new election begins,
+        and when it loses leadership. If a vote is missing, post it again.
       parameters: [{$ref: "#/components/parameters/project"}]
       responses:
         "200":
-          description: The votes as they were handed in
+          description: "The votes, as they were submitted"
           content: {application/json: {schema: {$ref: "#/components/schemas/Votes"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -215,7 +221,7 @@ paths:
     get:
       tags: [reads]
       operationId: state
-      summary: The state of one project, as hashed
+      summary: "The state of one project, exactly as it is hashed"
       parameters:
         - name: projection
           in: query
@@ -237,7 +243,7 @@ paths:
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "404":
-          description: "The project does not exist; its hash is `genesis`"
+          description: "The project does not exist. To create it, use `genesis` as `current_state_hash`"
           content:
             application/json:
               schema:
@@ -274,10 +280,10 @@ paths:
     get:
       tags: [reads]
       operationId: members
-      summary: Whether the cluster is well as this node sees it, and every member as it reports itself
+      summary: "The health of the cluster as this node sees it, with each member's own report"
       responses:
         "200":
-          description: "At most two seconds old"
+          description: "The reports, which are at most two seconds old"
           content: {application/json: {schema: {$ref: "#/components/schemas/Members"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
         "500": {$ref: "#/components/responses/Refused"}
@@ -287,7 +293,7 @@ paths:
     get:
       tags: [reads]
       operationId: nextSteps
-      summary: Where a project stands, what may happen next, and what each step lacks
+      summary: "The phases of a project, the transitions that may come next, and what blocks each of them"
       parameters:
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/consistency"}
@@ -295,7 +301,7 @@ paths:
         - {$ref: "#/components/parameters/minIndex"}
       responses:
         "200":
-          description: "As of now, by this node's clock"
+          description: "The current situation, according to this node's clock"
           content: {application/json: {schema: {$ref: "#/components/schemas/NextSteps"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -309,17 +315,17 @@ paths:
     get:
       tags: [reads]
       operationId: tasks
-      summary: "The tasks of a project, those first that need somebody"
+      summary: "The tasks of a project, beginning with those that need attention"
       parameters:
         - {name: limit, in: query, schema: {type: integer, maximum: 1000, default: 50}}
-        - {name: each, in: query, description: "At most this many of each state", schema: {type: integer, maximum: 1000}}
+        - {name: each, in: query, description: "The largest number of tasks to return for each state", schema: {type: integer, maximum: 1000}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
         - {$ref: "#/components/parameters/minIndex"}
       responses:
         "200":
-          description: "Counts by state, and the first tasks"
+          description: "The number of tasks in each state, and the first tasks"
           content: {application/json: {schema: {$ref: "#/components/schemas/Tasks"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -333,10 +339,10 @@ paths:
     get:
       tags: [reads]
       operationId: board
-      summary: What has changed on a project's board since a version that the caller has
+      summary: "The changes to a project's board of tasks since a given version"
       description: >-
-        Send the `version` of the last answer as `since`, to any node. A node keeps the 4,096 latest versions of the
-        boards that were read there. If it does not know the version, it sends the whole board.
+        Send the `version` from your previous response as `since`, to any node. A node remembers the latest 4,096
+        versions of the boards that were read from it. If it does not know your version, it sends the whole board.
       parameters:
         - {name: since, in: query, description: "The `version` of an earlier answer", schema: {type: string}}
         - {$ref: "#/components/parameters/project"}
@@ -345,7 +351,7 @@ paths:
         - {$ref: "#/components/parameters/minIndex"}
       responses:
         "200":
-          description: "The changed tasks, or all"
+          description: "The tasks that have changed, or all tasks if `whole` is true"
           content: {application/json: {schema: {$ref: "#/components/schemas/BoardChanges"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -359,10 +365,10 @@ paths:
     get:
       tags: [reads]
       operationId: boardExcerpt
-      summary: Some tasks of a project's board, with the others that explain why they wait
+      summary: "Selected tasks of a project's board, together with the tasks that they are waiting for"
       parameters:
         - {name: tasks, in: query, description: "Ids, separated by commas. Unknown ones are left out", schema: {type: string}}
-        - {name: each, in: query, description: "Also the first so many of each state, in the order of `/tasks`", schema: {type: integer, maximum: 1000, default: 0}}
+        - {name: each, in: query, description: "Also return this many tasks of each state, in the order of `/tasks`", schema: {type: integer, maximum: 1000, default: 0}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
@@ -383,10 +389,10 @@ paths:
     get:
       tags: [page]
       operationId: viewSession
-      summary: What the server of the page can do
+      summary: "Whether this server lets the web page take actions, and for which project and user"
       responses:
         "200":
-          description: "A node takes no actions. `project` is set if exactly one project has a board"
+          description: "On a node, `can_act` is always false. `project` is set if exactly one project has a board"
           content:
             application/json:
               schema:
@@ -403,14 +409,14 @@ paths:
     get:
       tags: [page]
       operationId: viewBoard
-      summary: What needs a person, the columns of the board, the agents, the merge queue and today's usage
+      summary: "The board with its columns, the items that need a person, the agents, the merge queue and today's usage"
       description: Search and filters apply to the columns only.
       parameters:
         - {name: q, in: query, description: "Words that must all occur in a task's id, title, text or agents", schema: {type: string, maxLength: 200}}
         - {name: state, in: query, description: "Only the columns of these states, separated by commas", schema: {type: string}}
-        - {name: agent, in: query, description: "Only tasks on which this agent works or has run", schema: {type: string}}
-        - {name: limit, in: query, description: "How many cards of each column, and how many needs", schema: {type: integer, maximum: 500, default: 20}}
-        - {name: more, in: query, description: "Other limits for single lists", example: "OPEN:100,needs:50", schema: {type: string}}
+        - {name: agent, in: query, description: "Only tasks that this agent is working on or has worked on", schema: {type: string}}
+        - {name: limit, in: query, description: "The largest number of cards in each column, and of items that need a person", schema: {type: integer, maximum: 500, default: 20}}
+        - {name: more, in: query, description: "Different limits for individual columns, or for the list `needs`", example: "OPEN:100,needs:50", schema: {type: string}}
         - {name: offset, in: query, description: "How many cards of each column to skip", schema: {type: integer, default: 0}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/at"}
@@ -437,7 +443,7 @@ paths:
       operationId: viewTask
       summary: One task with its text as a Markdown tree, its attempts, verdicts, checks and usage
       parameters:
-        - {name: task, in: query, required: true, description: "Its id", schema: {type: string}}
+        - {name: task, in: query, required: true, description: "The task's id", schema: {type: string}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/at"}
         - {$ref: "#/components/parameters/consistency"}
@@ -449,9 +455,9 @@ paths:
     get:
       tags: [page]
       operationId: viewUsage
-      summary: What the agents have used, by day, agent and task, and the budgets
+      summary: "The tokens, cost and time that agents have used, by day, agent and task, and the budgets"
       parameters:
-        - {name: limit, in: query, description: "How many of the costliest tasks", schema: {type: integer, maximum: 1000, default: 20}}
+        - {name: limit, in: query, description: "How many of the most expensive tasks to list", schema: {type: integer, maximum: 1000, default: 20}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/at"}
         - {$ref: "#/components/parameters/consistency"}
@@ -465,7 +471,7 @@ paths:
       operationId: viewGraph
       summary: The dependencies of at most 150 tasks, laid out in layers
       parameters:
-        - {name: task, in: query, description: "A task whose neighbours are shown first, if not all fit", schema: {type: string}}
+        - {name: task, in: query, description: "If not all tasks fit, show this task and its neighbours", schema: {type: string}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/at"}
         - {$ref: "#/components/parameters/consistency"}
@@ -477,7 +483,7 @@ paths:
     get:
       tags: [reads]
       operationId: windows
-      summary: The present window of a project and what is open in it; the cluster decides by the leader's clock
+      summary: "The current time window of a project, and which kinds of steps it allows. Proposals are judged by the leader's clock"
       parameters:
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/consistency"}
@@ -485,7 +491,7 @@ paths:
         - {$ref: "#/components/parameters/minIndex"}
       responses:
         "200":
-          description: "As of now, by this node's clock"
+          description: "The current situation, according to this node's clock"
           content: {application/json: {schema: {$ref: "#/components/schemas/Windows"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -499,10 +505,10 @@ paths:
     get:
       tags: [reads]
       operationId: shadow
-      summary: How far this cluster agrees with the WHOOSH that it is compared with
+      summary: "A summary of the comparison between this cluster and the WHOOSH that it is to replace"
       responses:
         "200":
-          description: "For each part, what was compared and since when there was no difference"
+          description: "For each part of WHOOSH's API, how many events were compared, and since when there has been no difference"
           content: {application/json: {schema: {$ref: "#/components/schemas/Shadow"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
         "500": {$ref: "#/components/responses/Refused"}
@@ -512,7 +518,7 @@ paths:
     get:
       tags: [reads]
       operationId: shadowReport
-      summary: Everything that the comparison with WHOOSH found
+      summary: "The full report of the comparison with WHOOSH"
       responses:
         "200":
           description: The summary, the number of differences by field, examples, and what could not be compared
@@ -527,10 +533,10 @@ paths:
       operationId: mirror
       parameters:
         - {name: path, in: path, required: true, schema: {type: string}, description: Path and query as sent to WHOOSH}
-      summary: Take a copy of a request to WHOOSH from a trusted proxy
+      summary: "Receive a copy of a request to WHOOSH from a trusted proxy, for the comparison"
       requestBody: {content: {"*/*": {schema: {}}}}
       responses:
-        "204": {description: Always the same answer; nobody has to read it}
+        "204": {description: "The copy was received. The proxy need not wait for this response"}
         "403": {$ref: "#/components/responses/Refused"}
         "501":
           description: No WHOOSH is configured
@@ -540,10 +546,10 @@ paths:
     get:
       tags: [reads]
       operationId: rollout
-      summary: Who answers the callers of the WHOOSH that is replaced, and what each part lacks before it may be switched
+      summary: "The progress of the migration from WHOOSH, with who answers each part and what prevents a switch"
       responses:
         "200":
-          description: As this node knows it
+          description: "The migration as this node sees it"
           content: {application/json: {schema: {$ref: "#/components/schemas/Rollout"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
         "500": {$ref: "#/components/responses/Refused"}
@@ -553,12 +559,12 @@ paths:
     get:
       tags: [health]
       operationId: health
-      summary: State of this node; 200 while the process serves
+      summary: "A health report of this node. The status is 200 as long as the process serves requests"
       security: [{}]
       parameters: [{$ref: "#/components/parameters/project"}]
       responses:
         "200":
-          description: Also if the node is catching up or has no leader
+          description: "The report. It has this status even if the node is catching up or has no leader"
           content: {application/json: {schema: {$ref: "#/components/schemas/Health"}}}
         "400": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
@@ -567,7 +573,7 @@ paths:
     get:
       tags: [health]
       operationId: live
-      summary: The process serves
+      summary: "Liveness probe, which passes while the process serves requests"
       security: [{}]
       responses: &probe
         "200": {$ref: "#/components/responses/ProbeHolds"}
@@ -583,21 +589,21 @@ paths:
     get:
       tags: [health]
       operationId: ready
-      summary: Caught up with the leader and in touch with a majority
+      summary: "Readiness probe, which passes if the node has caught up with the leader and is in contact with a majority"
       security: [{}]
       parameters:
-        - {name: max_lag, in: query, schema: {type: integer, minimum: 0}, description: Number of entries that the node may be behind}
+        - {name: max_lag, in: query, schema: {type: integer, minimum: 0}, description: "How many log entries the node may be behind"}
       responses: *probe
     head: {tags: [health], operationId: headReady, security: [{}], responses: *probe}
     options: *options
 
   /leader:
-    get: {tags: [health], operationId: leader, summary: This node leads, security: [{}], responses: *probe}
+    get: {tags: [health], operationId: leader, summary: "A probe that passes if this node is the leader", security: [{}], responses: *probe}
     head: {tags: [health], operationId: headLeader, security: [{}], responses: *probe}
     options: *options
 
   /follower:
-    get: {tags: [health], operationId: follower, summary: This node follows a leader, security: [{}], responses: *probe}
+    get: {tags: [health], operationId: follower, summary: "A probe that passes if this node follows a leader", security: [{}], responses: *probe}
     head: {tags: [health], operationId: headFollower, security: [{}], responses: *probe}
     options: *options
 
@@ -605,7 +611,7 @@ paths:
     get:
       tags: [reads]
       operationId: wal
-      summary: WAL records of one project
+      summary: "The write-ahead log (WAL) of one project, with one record for each accepted transition"
       parameters: &page
         - {$ref: "#/components/parameters/project"}
         - {name: from, in: query, schema: {type: integer, minimum: 0, default: 1}, description: First sequence number}
@@ -630,16 +636,16 @@ paths:
     get:
       tags: [reads]
       operationId: changes
-      summary: What changed in one project between two places in the log, and who proposed it
+      summary: "The changes to one project between two positions in the log, and who proposed them"
       parameters:
         - {$ref: "#/components/parameters/project"}
         - name: from
           in: query
           required: true
           schema: {type: string}
-          description: "After this log entry, or after this time (`2026-10-19T01:23:45Z`)"
+          description: "Begin after this log index, or after this time (`2026-10-19T01:23:45Z`)"
           example: "4711"
-        - {name: to, in: query, schema: {type: string}, description: "Up to this one, or this time. Default: the newest entry"}
+        - {name: to, in: query, schema: {type: string}, description: "End at this log index or time. By default, end at the newest entry"}
         - {$ref: "#/components/parameters/limit"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
@@ -659,7 +665,7 @@ paths:
     get:
       tags: [reads]
       operationId: decisions
-      summary: Decision Records of one project
+      summary: "The Decision Records of one project, which say why each transition was accepted (docs/reference/records.md)"
       parameters: *page
       responses: *records
 
@@ -675,7 +681,7 @@ paths:
         - {$ref: "#/components/parameters/minIndex"}
       responses:
         "200":
-          description: The exact bytes that its hash covers
+          description: "The record, byte for byte as it is stored"
           content: {application/json: {schema: {type: object, required: [dr_id, prev_dr, guards]}}}
         "400": {$ref: "#/components/responses/Refused"}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -689,15 +695,15 @@ paths:
       operationId: rejections
       summary: Recent refusals
       description: |
-        Refused proposals and facts that were sent to this node with a valid signature.
+        Proposals and facts that were sent to this node with a valid signature, and were refused.
       parameters:
         - name: everywhere
           in: query
           schema: {enum: ["true", "false"], default: "false"}
-          description: Also those that were sent to other members, as far as these answer
+          description: "Also include the refusals of the other nodes that respond"
         - {name: project, in: query, schema: {type: string}}
         - {name: signer, in: query, schema: {type: string}}
-        - {name: idem_key, in: query, schema: {type: string}, description: Finds out why a proposal was refused}
+        - {name: idem_key, in: query, schema: {type: string}, description: "Only refusals with this idempotency key. Use it to find out why a proposal was refused"}
         - {$ref: "#/components/parameters/limit"}
       responses:
         "200":
@@ -719,15 +725,16 @@ paths:
     get:
       tags: [reads]
       operationId: watch
-      summary: "Accepted transitions as Server-Sent Events; the records in `/wal` are authoritative"
+      summary: "A stream of accepted transitions, as Server-Sent Events. `/wal` has the authoritative history"
       description: |
-        `event: transition` with the WAL record as `data` and `index.seq` as id. A project's stream resumes without a
-        gap. For `*`, after an event that the project has not reached, and after the cluster was restored from a
-        backup, it begins with `event: gap`. A reader that falls behind is disconnected.
+        Each event has the type `transition`, the WAL record as `data`, and `index.seq` as its id. Send that id as
+        `Last-Event-ID` to resume the stream of one project without a gap. Where a stream cannot be resumed, it begins
+        with `event: gap`. That happens with `project=*`, with an id that the project has not reached, and after the
+        cluster was restored from a backup. A reader that falls behind is disconnected.
       parameters:
-        - {name: project, in: query, schema: {type: string, default: default}, description: "`*` for all"}
+        - {name: project, in: query, schema: {type: string, default: default}, description: "`*` for all projects"}
         - {name: from, in: query, schema: {type: integer}, description: "First sequence number; default: new events only"}
-        - {name: newest, in: query, schema: {type: integer, maximum: 50}, description: "For onlookers: at most so many of the newest events every two seconds, beginning with past ones since the node's start. With `project=*`, `event: members` has what `GET /members` answers, and `event: leader` says at once that another node leads"}
+        - {name: newest, in: query, schema: {type: integer, maximum: 50}, description: "For dashboards that may skip events. Every two seconds, send at most this many of the newest events, beginning with past events since the node started. With `project=*`, the stream also has `event: members` with the response of `GET /members`, and `event: leader` as soon as the leader changes"}
         - {name: Last-Event-ID, in: header, schema: {type: string}}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
@@ -753,9 +760,9 @@ paths:
     get:
       tags: [health]
       operationId: page
-      summary: The page for browsers
+      summary: "The web page"
       security: [{}]
-      parameters: [{name: Accept, in: header, schema: {type: string}, description: The page is sent only to those who accept text/html}]
+      parameters: [{name: Accept, in: header, schema: {type: string}, description: "The page is sent only if this includes text/html"}]
       responses:
         "200": {description: The page, content: {text/html: {schema: {type: string}}}}
         "404": {$ref: "#/components/responses/Refused"}
@@ -765,7 +772,7 @@ paths:
     get:
       tags: [health]
       operationId: pageFile
-      summary: A script, style or picture of the page
+      summary: "A script, style sheet or image of the web page"
       security: [{}]
       parameters: [{name: name, in: path, required: true, schema: {type: string}}]
       responses:
@@ -784,7 +791,7 @@ paths:
     get:
       tags: [health]
       operationId: llms
-      summary: A list of the docs, for programs that read
+      summary: "An index of the manual, for language models and other programs"
       security: [{}]
       responses:
         "200": {description: The list in Markdown, content: {text/plain: {schema: {type: string}}}}
@@ -794,7 +801,7 @@ paths:
     get:
       tags: [health]
       operationId: doc
-      summary: A page of the docs
+      summary: "A page of the manual"
       security: [{}]
       parameters: [{name: page, in: path, required: true, schema: {type: string}}]
       responses:
@@ -808,7 +815,7 @@ paths:
     get:
       tags: [health]
       operationId: docBelow
-      summary: A page of the reference, or a decision
+      summary: "A page from the manual's folder `reference` or `decisions`"
       security: [{}]
       parameters:
         - {name: folder, in: path, required: true, schema: {type: string}}
@@ -824,7 +831,7 @@ paths:
     get:
       tags: [reads]
       operationId: openapi
-      summary: This description
+      summary: "This API description, as JSON"
       responses:
         "200": {description: OpenAPI 3.1, content: {application/json: {schema: {type: object, required: [openapi, paths]}}}}
         "401": {$ref: "#/components/responses/Unsigned"}
@@ -834,8 +841,8 @@ paths:
   /admin/identities:
     post: &command
       tags: [admin]
-      summary: IDENTITY_ADDED, IDENTITY_REVOKED
-      description: "A proposal for `@cluster`, as `/transition` takes it. Each of these paths accepts its own transitions only."
+      summary: "Register or revoke a key (IDENTITY_ADDED, IDENTITY_REVOKED)"
+      description: "The body is a proposal for the project `@cluster`, in the same form as for `/transition`. This path accepts only the transitions that its summary names."
       security: [{}]
       parameters:
         - {$ref: "#/components/parameters/dryRun"}
@@ -856,17 +863,17 @@ paths:
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /admin/flags:
-    post: {<<: *command, summary: FLAG_SET}
+    post: {<<: *command, summary: "Set a flag (FLAG_SET)"}
   /admin/settings:
-    post: {<<: *command, summary: SETTING_SET}
+    post: {<<: *command, summary: "Change a replicated setting (SETTING_SET)"}
   /admin/members:
-    post: {<<: *command, summary: MEMBER_REJOINED}
+    post: {<<: *command, summary: "Accept the new store of a node (MEMBER_REJOINED)"}
 
   /admin/facts:
     post:
       tags: [admin]
       operationId: facts
-      summary: Report signed facts
+      summary: "Report signed observations of the outside world (docs/reference/facts.md)"
       security: [{}]
       parameters: [{$ref: "#/components/parameters/prefer"}]
       requestBody:
@@ -879,7 +886,7 @@ paths:
                 - {type: array, minItems: 1, maxItems: 512, items: {$ref: "#/components/schemas/Fact"}}
       responses:
         "200":
-          description: "For an array one outcome per fact, in order"
+          description: "The outcome. For an array, there is one outcome per fact, in the same order"
           content:
             application/json:
               schema: {oneOf: [{$ref: "#/components/schemas/FactAccepted"}, {$ref: "#/components/schemas/Outcomes"}]}
@@ -896,7 +903,7 @@ paths:
   /admin/snapshot:
     post: &order
       tags: [admin]
-      summary: Ask a node for a snapshot; it takes one now or when the shortest interval has passed
+      summary: "Ask a node to take a snapshot, now or as soon as the minimum interval between snapshots has passed"
       security: [{}]
       requestBody:
         required: true
@@ -921,7 +928,7 @@ paths:
       responses:
         <<: *orderAnswers
         "200":
-          description: "`backup.json`, which names the cluster and every file with its digest, then the files"
+          description: "An archive that begins with `backup.json`, which names the cluster and has the digest of every file. The files follow"
           content: {application/x-tar: {schema: {type: string, format: binary}}}
         "404": {$ref: "#/components/responses/Refused"}
   /snapshots:
@@ -930,30 +937,30 @@ paths:
       summary: The snapshots that this node keeps, oldest first
       responses:
         "200":
-          description: Their manifests
+          description: "The manifest of each snapshot"
           content: {application/json: {schema: {$ref: "#/components/schemas/Snapshots"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /admin/transfer-leadership:
-    post: {<<: *order, summary: Hand leadership over; ask the leader}
+    post: {<<: *order, summary: "Transfer leadership to another node. Send this to the leader"}
   /outboxes:
     get:
       tags: [health]
-      summary: "Records that wait for delivery, and why; ask the leader"
+      summary: "The records that are waiting for delivery to a sink, and why. Send this to the leader"
       responses:
         "200":
-          description: All outboxes with a sink
+          description: "The outbox (delivery queue) of each configured sink"
           content: {application/json: {schema: {$ref: "#/components/schemas/Outboxes"}}}
         "401": {$ref: "#/components/responses/Unsigned"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
   /admin/outbox-retry:
-    post: {<<: *order, summary: Retry the delivery of an outbox now; ask the leader}
+    post: {<<: *order, summary: "Retry the deliveries of an outbox now. Send this to the leader"}
   /admin/outbox-pass-over:
     post:
       <<: *order
-      summary: Pass over a record that a sink refuses; ask the leader
+      summary: "Skip a record that a sink refuses. Send this to the leader"
       responses:
         <<: *orderAnswers
         "404": {$ref: "#/components/responses/Refused"}
@@ -965,7 +972,7 @@ paths:
       tags: [whoosh]
       operationId: whooshCreateProject
       summary: Create a project whose council the cluster forms
-      description: "PROJECT_CREATED with the given roles, or the node's core roles. 409 if the id is taken."
+      description: "Proposes PROJECT_CREATED with the given roles, or else with the core roles of the node's role file. The response is 409 if the id is taken."
       security: [{}, {whooshToken: []}]
       requestBody: &whooshBody
         required: true
@@ -1039,8 +1046,9 @@ paths:
       operationId: whooshOpportunity
       summary: Ask the cluster to form a council
       description: |
-        PROJECT_CREATED for an unknown project, otherwise COUNCIL_PROFILES_LOADED. The cluster then asks registered
-        agents, and its nodes vote. A repeat is the same request until another election begins.
+        Proposes PROJECT_CREATED if the project is new, and otherwise COUNCIL_PROFILES_LOADED. The cluster then offers
+        the roles to registered agents, and its nodes vote on their claims. Until another election begins, a repeat of
+        the request counts as the same operation.
       security: [{}, {whooshToken: []}]
       requestBody: *whooshBody
       responses: *whooshPost
@@ -1093,8 +1101,8 @@ paths:
     post:
       tags: [whoosh]
       operationId: whooshClaimRole
-      summary: Claim a role for an agent; the answer has the role profile
-      description: COUNCIL_ROLE_CLAIMED. 201 first, 200 to the same agent again, 409 taken, 404 unknown.
+      summary: "Claim a role in a council for an agent, and get the role's profile"
+      description: "Proposes COUNCIL_ROLE_CLAIMED. The response is 201, or 200 if the agent already has the role. It is 409 if another agent has the role, and 404 if the role or council is unknown."
       security: [{}, {whooshToken: []}]
       parameters: &whooshId
         - {name: id, in: path, required: true, schema: {type: string}}
@@ -1105,7 +1113,7 @@ paths:
     get:
       tags: [whoosh]
       operationId: whooshTasks
-      summary: Tasks of all boards and locked plans; with the status `open`, those that can be claimed now
+      summary: "The tasks of all boards and council plans. With `status=open`, only those that can be claimed now"
       security: [{}, {whooshToken: []}]
       parameters:
         - {name: status, in: query, schema: {enum: ["", open, claimed, completed, blocked, cancelled]}}
@@ -1146,7 +1154,7 @@ paths:
       tags: [whoosh]
       operationId: whooshClaimTask
       summary: Claim a task for a member of the council
-      description: EXECUTION_TASK_CLAIMED.
+      description: "Proposes EXECUTION_TASK_CLAIMED."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1157,7 +1165,7 @@ paths:
       tags: [whoosh]
       operationId: whooshCompleteTask
       summary: Complete a task
-      description: "EXECUTION_TASK_COMPLETED. The address of the first artifact is kept, otherwise the hash of the result."
+      description: "Proposes EXECUTION_TASK_COMPLETED. The task keeps the address of the first artifact as its evidence, or the hash of the result if there is no artifact."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1168,7 +1176,7 @@ paths:
       tags: [whoosh]
       operationId: whooshReviewTask
       summary: Approve or reject the task of another member
-      description: "EXECUTION_APPROVAL_RECORDED. `verdict` is approve or reject; a rejection needs a `reason`. `commit` or `evidence` may name the result that was read; if another has replaced it, the answer is 409. WHOOSH has no such route."
+      description: "Proposes EXECUTION_APPROVAL_RECORDED. `verdict` is `approve` or `reject`, and a rejection needs a `reason`. `commit` or `evidence` may name the result that was reviewed. If a newer result has replaced that one, the response is 409. WHOOSH does not have this route."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1178,8 +1186,8 @@ paths:
     post:
       tags: [whoosh]
       operationId: whooshIngest
-      summary: Name the sources of a project
-      description: INGESTION_SOURCES_RESOLVED for the project with this id or repository.
+      summary: "Set the sources of a project's content"
+      description: "Proposes INGESTION_SOURCES_RESOLVED for the project with the given id or repository."
       security: [{}, {whooshToken: []}]
       requestBody: *whooshBody
       responses: *whooshPost
@@ -1188,11 +1196,12 @@ paths:
     post:
       tags: [whoosh]
       operationId: whooshGitea
-      summary: Receive a webhook of Gitea
+      summary: "Receive a webhook from Gitea"
       description: |
-        The board follows the issues of the repository, as for the other forges (docs/issues.md). PROJECT_CREATED for a
-        Design Brief issue labelled `chorus-entrypoint`, INGESTION_SOURCES_RESOLVED for one labelled `bzzz-task`.
-        Everything else is ignored with 200. Signed with HMAC-SHA256 in `X-Gitea-Signature`.
+        Keeps the board in step with the repository's issues, as `/webhooks/github` does (docs/issues.md). In addition,
+        an issue titled "Design Brief" with the label `chorus-entrypoint` causes PROJECT_CREATED, and an issue with the
+        label `bzzz-task` causes INGESTION_SOURCES_RESOLVED. Other events are ignored with 200. Gitea signs the request
+        with HMAC-SHA256 in `X-Gitea-Signature`.
       security: [{}]
       parameters:
         - {name: X-Gitea-Signature, in: header, schema: {type: string}}
@@ -1206,7 +1215,7 @@ paths:
       responses: &webhookAnswers
         <<: *whooshPost
         "202":
-          description: "Taken, but not decided yet: this node goes on with it"
+          description: "The event was received but is not applied yet. This node keeps working on it"
           content: {application/json: {schema: {$ref: "#/components/schemas/WhooshDone"}}}
         "501": {$ref: "#/components/responses/Refused"}
 
@@ -1214,11 +1223,12 @@ paths:
     post:
       tags: [whoosh]
       operationId: webhookGithub
-      summary: Receive a webhook of GitHub
+      summary: "Receive a webhook from GitHub"
       description: |
-        TASKS_ADDED for an issue that a person with rights releases, TASK_EDITED when its text changes before somebody
-        takes it, TASK_DROPPED when it is closed, TASK_REOPENED when it is opened again. Everything else is ignored with
-        200. Signed with HMAC-SHA256 in `X-Hub-Signature-256`.
+        Keeps the board in step with the repository's issues (docs/issues.md). An issue becomes a task when a person with
+        write access releases it (TASKS_ADDED). The task follows edits of the issue until it is claimed (TASK_EDITED).
+        It is dropped when the issue is closed (TASK_DROPPED), and reopened with the issue (TASK_REOPENED). Other events
+        are ignored with 200. GitHub signs the request with HMAC-SHA256 in `X-Hub-Signature-256`.
       security: [{}]
       parameters:
         - {name: X-Hub-Signature-256, in: header, schema: {type: string}}
@@ -1231,10 +1241,10 @@ paths:
     post:
       tags: [whoosh]
       operationId: webhookGitlab
-      summary: Receive a webhook of GitLab
+      summary: "Receive a webhook from GitLab"
       description: |
-        The same for GitLab. It sends the secret token in `X-Gitlab-Token`, or signs with a signing token in
-        `webhook-signature`.
+        Works like `/webhooks/github`. GitLab either sends the secret token in `X-Gitlab-Token`, or signs the request with
+        a signing token in `webhook-signature`.
       security: [{}]
       parameters:
         - {name: X-Gitlab-Token, in: header, schema: {type: string}}
@@ -1271,7 +1281,7 @@ paths:
       tags: [whoosh]
       operationId: whooshSubmit
       summary: Submit the results
-      description: EXECUTION_SUBMITTED under the locked plan; 400 outside REVERB.
+      description: "Proposes EXECUTION_SUBMITTED for the current plan. The response is 400 unless the project's execution is in its submission phase, REVERB."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1282,7 +1292,7 @@ paths:
       tags: [whoosh]
       operationId: whooshRegister
       summary: Register an agent with its capabilities and address
-      description: An `agent` fact, signed by this node. 201 when the agent is new.
+      description: "Records an `agent` fact that this node signs. The response is 201 if the agent is new."
       security: [{}, {whooshToken: []}]
       requestBody: *whooshBody
       responses: *whooshPost
@@ -1324,7 +1334,7 @@ paths:
                         name: {type: string}
                         capabilities: {type: array, items: {type: string}}
                         endpoint: {type: [string, "null"]}
-                        status: {type: string, description: "As the agent reported; `offline` if its last report is too old"}
+                        status: {type: string, description: "The status that the agent reported, or `offline` if its last report is too old"}
                         last_seen: {type: string}
                       additionalProperties: false
                   total: {type: integer}
@@ -1336,7 +1346,7 @@ paths:
     get:
       tags: [whoosh]
       operationId: whooshBootstrapPeers
-      summary: Peers from which an agent can join the mesh
+      summary: "Peers through which an agent can join the peer-to-peer network of agents"
       security: [{}, {whooshToken: []}]
       parameters: &whooshRead
         - {$ref: "#/components/parameters/consistency"}
@@ -1358,13 +1368,13 @@ paths:
     get:
       tags: [whoosh]
       operationId: whooshTopology
-      summary: "Present agents, and the councils they share"
+      summary: "The agents that are present, and the councils that they share"
       security: [{}, {whooshToken: []}]
       parameters: *whooshRead
       responses:
         <<: *whooshGet
         "200":
-          description: "The mesh, from what agents registered"
+          description: "The network of agents, based on what they registered"
           content:
             application/json:
               schema:
@@ -1395,7 +1405,7 @@ paths:
       responses:
         <<: *whooshGet
         "200":
-          description: "Its roles, and peers from which it can join the mesh"
+          description: "The agent's roles, and peers through which it can join the network of agents"
           content:
             application/json:
               schema:
@@ -1527,24 +1537,25 @@ paths:
 
 components:
   securitySchemes:
-    readToken: {type: http, scheme: bearer, description: "Needed for reads if the node has `http.read_tokens`"}
+    readToken: {type: http, scheme: bearer, description: "Required for reads if the node has `http.read_tokens`, or `http.readers` is `keys`. It is a token from that file, or one that an admin or an invited key has signed (`swoosh identity token`)"}
     whooshToken:
       type: http
       scheme: bearer
       bearerFormat: JWT
       description: |
-        A JWT of the configured identity provider, or a service token. It proves a name, for which the node signs, and
-        roles. With any role it also opens reads. By default each name may send 100 requests a minute from each address,
-        and so may each address without a valid token.
+        A JWT from the configured identity provider, or a service token (docs/whoosh.md). It gives the caller a name and
+        roles, and the node signs proposals on that caller's behalf. A token with any role also allows reads. By default,
+        each caller may send 100 requests a minute from each address. The same limit applies to each address that sends
+        no valid token.
 
   parameters:
     project: {name: project, in: query, schema: {type: string, default: default}}
-    limit: {name: limit, in: query, schema: {type: integer, minimum: 0}, description: Largest number of entries on the page}
+    limit: {name: limit, in: query, schema: {type: integer, minimum: 0}, description: "The largest number of items to return"}
     dryRun:
       name: dry_run
       in: query
       schema: {enum: ["true", "false"], default: "false"}
-      description: Judge the proposal and write nothing
+      description: "Check the proposal and return its outcome, but write nothing"
     consistency:
       name: consistency
       in: query
@@ -1553,39 +1564,40 @@ components:
       name: max_staleness
       in: query
       schema: {type: integer, minimum: 0, default: 5}
-      description: "For `local`: refuse if the last contact with a majority is more seconds ago"
+      description: "With `consistency=local`, refuse the read if the node's last contact with a majority was more than this many seconds ago"
     at:
       name: at
       in: query
       schema: {type: string, pattern: '^\d+$|T'}
       description: |
-        Show the state after this log entry, or after the last one at this time (`2026-10-19T01:23:45.678Z`). `index` in
-        the answer is that entry. Each node keeps earlier states within limits of its own (`history` in its
-        configuration); for an older one the answer is 410 and names the oldest that can be shown.
+        Return an earlier state: the one after this log index, or after the last entry at this time
+        (`2026-10-19T01:23:45.678Z`). `index` in the response is the index of that entry. Each node keeps earlier states
+        as far back as `history` in its configuration allows. For an older state, the response is 410 and names the
+        oldest one that is available.
       example: "4711"
     minIndex: {name: min_index, in: query, schema: {type: integer, minimum: 0}, description: Wait until the node has applied this log index}
     prefer:
       name: Prefer
       in: header
       schema: {type: string}
-      description: "RFC 7240: `wait=SECONDS` shortens the wait, that of a POST to no less than 1 s; on /transition `respond-async` asks for 202, and with `turn` callers that are late (STALE_STATE) learn the new hash one after the other"
+      description: "Preferences as in RFC 7240. `wait=SECONDS` limits how long the node waits for an outcome; a POST may always wait 1 s. On /transition, `respond-async` asks for the status 202. `turn` makes callers that are refused with STALE_STATE get the new hash one at a time, so that their retries do not collide"
     signature: {name: X-HMMM-Signature, in: header, schema: {type: string}, description: "The signature, if it is not in the body"}
-    idemKeyHeader: {name: X-Swoosh-Idem-Key, in: header, schema: {type: string}, description: "May repeat the body; also `Idempotency-Key`, `idem_key`"}
-    hlcHeader: {name: X-Swoosh-HLC, in: header, schema: {type: string}, description: "May repeat the body; also `hlc`"}
-    windowHeader: {name: X-Swoosh-Window-Id, in: header, schema: {type: string}, description: "May repeat the body; also `window_id`"}
+    idemKeyHeader: {name: X-Swoosh-Idem-Key, in: header, schema: {type: string}, description: "Optional. Must equal `idem_key` in the body. The header may also be named `Idempotency-Key` or `idem_key`"}
+    hlcHeader: {name: X-Swoosh-HLC, in: header, schema: {type: string}, description: "Optional. Must equal `hlc` in the body. The header may also be named `hlc`"}
+    windowHeader: {name: X-Swoosh-Window-Id, in: header, schema: {type: string}, description: "Optional. Must equal `window_id` in the body. The header may also be named `window_id`"}
 
   headers:
     RetryAfter: {schema: {type: integer, minimum: 1}, description: Seconds}
 
   responses:
     Accepted:
-      description: "Committed and applied; in a dry run, acceptable"
+      description: "The proposal is committed and applied. In a dry run, it would be accepted"
       content: {application/json: {schema: {$ref: "#/components/schemas/Accepted"}}}
     Refused:
-      description: Refused; nothing changed
+      description: "The request was refused, and nothing changed. docs/reference/refusal-codes.md explains each code"
       content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
     NotKept:
-      description: The node keeps no state that old, or none yet
+      description: "The node has not kept a state that old, or has kept no earlier states yet"
       content:
         application/json:
           schema:
@@ -1600,10 +1612,10 @@ components:
       headers: {WWW-Authenticate: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
     WhooshDone:
-      description: "Done; 201 if this request did it, 200 if it was done before"
+      description: "Success. Where a route creates something, the status is 201 the first time, and 200 for a repeat"
       content: {application/json: {schema: {$ref: "#/components/schemas/WhooshDone"}}}
     NotServed:
-      description: "WHOOSH had this route, SWOOSH has not"
+      description: "WHOOSH had this route, but SWOOSH does not serve it"
       content:
         application/json:
           schema:
@@ -1613,7 +1625,7 @@ components:
                 required: [reason, contact]
                 properties: {reason: {type: string}, contact: {type: string, description: What to use instead}}
     NotYet:
-      description: Not found up to this log index; it may still come
+      description: "Not found in the log up to `as_of_index`. It may still be applied later"
       content:
         application/json:
           schema:
@@ -1621,7 +1633,7 @@ components:
               - {$ref: "#/components/schemas/Refused"}
               - {type: object, required: [as_of_index], properties: {as_of_index: {type: integer}}}
     Unavailable:
-      description: Not decided; try again
+      description: "The node could not decide the request. Retry after the time in `Retry-After`"
       headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}
       content:
         application/json:
@@ -1631,12 +1643,12 @@ components:
               - type: object
                 required: [admitted]
                 properties:
-                  admitted: {type: boolean, description: "false: not applied, and never will be; otherwise unknown"}
+                  admitted: {type: boolean, description: "If false, the request was not applied and never will be. If true, its outcome is unknown"}
                   status: {const: cold}
                   missing: {type: array, items: {type: string}}
-    ProbeHolds: {description: The answer is yes, content: {text/plain: {schema: {type: string}}}}
+    ProbeHolds: {description: "The probe passes", content: {text/plain: {schema: {type: string}}}}
     ProbeFails:
-      description: The answer is no; one line says why
+      description: "The probe fails. The body gives the reason in one line"
       headers: {Retry-After: {$ref: "#/components/headers/RetryAfter"}}
       content: {text/plain: {schema: {type: string}}}
 
@@ -1648,17 +1660,17 @@ components:
       type: object
       required: [current_state_hash, transition, inputs_hash, signer, idem_key, hlc]
       properties:
-        current_state_hash: {type: string, description: "The state hash you decided on, as `sha256-`, `sha256:` or bare hex; `genesis` for a project to which nothing was applied; `@prev` in a signed batch. Or the hash of the part that the transition concerns, see `part_hash`; `genesis` if its guards check all that you would look at"}
+        current_state_hash: {type: string, description: "The hash of the state on which the proposal is based, with the prefix `sha256-` or `sha256:`, or as bare hex. It may also be the hash of only the part that the transition concerns (docs/reference/state-hash.md). Use `genesis` for a new project, and for transitions marked `unseen` in the statechart if you have not read the state. In a signed batch, `@prev` stands for the result of the previous proposal"}
         transition: {type: string, description: The canonical name or an alias}
         inputs_hash: {type: string, description: "SHA-256 over `swoosh/inputs/v1`, a line feed and the canonical bytes of `inputs`"}
         signer: {type: string, description: "`hmmm:pubkey:` and an Ed25519 key"}
-        idem_key: {type: string, pattern: "^[A-Za-z0-9._:@/-]{1,200}$"}
-        hlc: {type: string, description: "`2025-10-19T01:23:45.678+00:00#7`, or `physical-logical-node`"}
+        idem_key: {type: string, pattern: "^[A-Za-z0-9._:@/-]{1,200}$", description: "The idempotency key. A project applies each key at most once"}
+        hlc: {type: string, description: "The caller's hybrid logical clock, as a time and a counter (`2025-10-19T01:23:45.678+00:00#7`) or as `physical-logical-node`"}
         window_id: {type: string, maxLength: 137, default: ""}
         evidence: {type: array, maxItems: 64, items: {type: string, maxLength: 512}, description: "Addresses that begin with `ucxl://` or `bubble://`"}
         project: {type: string, default: default}
         inputs: {type: [object, "null"]}
-        on_behalf_of: {type: [string, "null"], description: For signers with the role `node`}
+        on_behalf_of: {type: [string, "null"], description: "The caller for whom a node signs. Only a signer with the role `node` may set it"}
         signature: {type: [string, "null"], description: base64url}
       additionalProperties: false
 
@@ -1696,7 +1708,7 @@ components:
         member_set_hash: {type: string, description: Hash of the present claims or of the seated members; empty if nobody is seated}
         vote: {type: string, description: "`approve`, `eject:` and a role, or `reelect`"}
         voter: {type: string, description: "`hmmm:pubkey:` and an Ed25519 key"}
-        signature: {type: string, description: "Preimage kind `vote`: over the five members above, by `voter`"}
+        signature: {type: string, description: "The voter's signature of kind `vote`, over the first five fields"}
       additionalProperties: false
 
     VoteMessage:
@@ -1736,7 +1748,7 @@ components:
         project: {type: string}
         election: {type: integer}
         vote: {type: string}
-        votes: {type: integer, description: Number of votes that the leader has for this motion}
+        votes: {type: integer, description: "How many votes the leader has for this motion"}
         threshold: {type: integer}
       additionalProperties: false
 
@@ -1760,7 +1772,7 @@ components:
         electorate: {type: array, items: {type: string}}
         votes: {type: array, items: {$ref: "#/components/schemas/Vote"}}
         node: {type: string, description: The node that answered}
-        leader: {type: [string, "null"], description: The leader that holds them}
+        leader: {type: [string, "null"], description: "The leader that has these votes"}
       additionalProperties: false
 
     Order:
@@ -1768,11 +1780,11 @@ components:
       required: [order, node, hlc, signer, signature]
       properties:
         order: {enum: [snapshot, backup, transfer-leadership, outbox-retry, outbox-pass-over]}
-        node: {type: string, description: The node that gets the order}
-        hlc: {type: string, description: Within 30 s of that node's clock}
-        signer: {type: string, description: Needs the role `admin`}
-        to: {type: [string, "null"], description: "The next leader; an outbox; a record in one, `outbox/project/seq`"}
-        signature: {type: string, description: Preimage kind `order`}
+        node: {type: string, description: "The id of the node that is to carry out the order"}
+        hlc: {type: string, description: "A timestamp within 30 s of that node's clock"}
+        signer: {type: string, description: "A key with the role `admin`"}
+        to: {type: [string, "null"], description: "The order's target. For transfer-leadership it is the next leader, for outbox-retry an outbox, and for outbox-pass-over a record, as `outbox/project/seq`"}
+        signature: {type: string, description: "A signature of kind `order`"}
       additionalProperties: false
 
     GuardOutcome:
@@ -1787,7 +1799,7 @@ components:
 
     GuardsV1:
       type: object
-      description: The five booleans of v1.0.0
+      description: "The guards' results, as the five booleans that SWOOSH v1.0.0 returned"
       required: [LicenseOK, BackbeatOK, QuorumOK, PolicyOK, MCPHealthy]
       properties:
         LicenseOK: {type: boolean}
@@ -1802,10 +1814,10 @@ components:
       required: [success, state_hash, quarantined, duplicate, project, transition, idem_key, index, seq, hlc, state_pre_hash, state_post_hash, record_hash, guard_outcomes, guards_v1, decision]
       properties:
         success: {const: true}
-        status: {const: 200, description: In `outcomes` only}
+        status: {const: 200, description: "Present only in the items of `outcomes`"}
         state_hash: {$ref: "#/components/schemas/Hash"}
         quarantined: {type: boolean}
-        duplicate: {type: boolean, description: Applied before under this key; the hashes are those of the first time}
+        duplicate: {type: boolean, description: "The proposal was applied earlier under this idempotency key. The hashes are those of that first time"}
         project: {type: string}
         transition: {type: string}
         idem_key: {type: string}
@@ -1836,12 +1848,12 @@ components:
     WhooshDone:
       type: object
       description: |
-        If a transition was applied, this also has all members of Accepted, and those of the route, such as
-        `council_id`, `role_profile` or `ucxl_address`.
+        If a transition was applied, the response also has all fields of the schema Accepted. Each route adds fields of
+        its own, such as `council_id`, `role_profile` or `ucxl_address`.
       required: [success]
       properties:
         success: {const: true}
-        duplicate: {type: boolean, description: It was done before this request}
+        duplicate: {type: boolean, description: "An earlier request has already done this"}
         state_hash: {$ref: "#/components/schemas/Hash"}
         project_id: {type: string}
         council_id: {type: string}
@@ -1980,7 +1992,7 @@ components:
       required: [success, kind, subject, digest, index]
       properties:
         success: {const: true}
-        status: {const: 200, description: In `outcomes` only}
+        status: {const: 200, description: "Present only in the items of `outcomes`"}
         kind: {type: string}
         subject: {type: string}
         digest: {$ref: "#/components/schemas/Hash"}
@@ -1992,25 +2004,25 @@ components:
       required: [success, error, code, failing_guard, reasons, state_hash, hlc_last, quarantined, retryable, help, guard_outcomes, guards_v1]
       properties:
         success: {const: false}
-        status: {description: "In `outcomes`: the status of a single request"}
-        error: {type: string, description: Begins with the text of v1.0.0}
+        status: {description: "In the items of `outcomes`, the HTTP status that this proposal would have got alone"}
+        error: {type: string, description: "A message that begins with the error text of SWOOSH v1.0.0"}
         code: {$ref: "#/components/schemas/Code"}
         failing_guard: {type: [string, "null"]}
         reasons: {type: array, items: {type: string}}
-        state_hash: {type: string, description: The present state hash; empty if no state was read}
+        state_hash: {type: string, description: "The project's current state hash. It is empty if the request was refused before the state was read"}
         hlc_last: {type: string}
         quarantined: {type: boolean}
         retryable: {type: boolean, description: The same proposal may succeed later}
-        help: {type: string, description: What to do}
+        help: {type: string, description: "Advice on what to do next"}
         guard_outcomes: {type: array, items: {$ref: "#/components/schemas/GuardOutcome"}}
         guards_v1: {$ref: "#/components/schemas/GuardsV1"}
         record: {type: object, description: "With IDEM_KEY_REUSED: what the key was used for"}
         findings:
           type: array
-          description: "With QUARANTINED: what the policy found in this request. Without it, the project was already held"
+          description: "With QUARANTINED, what the policy found in this request. If the field is absent, the project was already quarantined"
           items: {$ref: "#/components/schemas/Finding"}
-        part_hash: {type: string, description: "With STALE_STATE: the hash of the region or entry that the transition concerns. Name it as `current_state_hash`, and other steps of the project do not matter"}
-        admitted: {type: boolean, description: See Unavailable}
+        part_hash: {type: string, description: "With STALE_STATE, the current hash of the region or entry that the transition concerns. If you send it as `current_state_hash`, changes to other parts of the project do not make the proposal stale"}
+        admitted: {type: boolean, description: "With 503. If false, the request was not applied and never will be"}
 
     Finding:
       type: object
@@ -2044,7 +2056,7 @@ components:
       type: object
       required: [index, node, leader, consistency]
       properties:
-        index: {type: integer, description: The last applied entry}
+        index: {type: integer, description: "The index of the last log entry that this response includes"}
         node: {type: string, description: The node that answered}
         leader: {type: [string, "null"]}
         consistency: {enum: [linearizable, local]}
@@ -2062,7 +2074,15 @@ components:
             age_ms: {type: integer, description: "With `local`: milliseconds since contact with a majority"}
             region_hashes: {type: object, additionalProperties: {type: string, pattern: "^[0-9a-f]{64}$"}}
             collections: {type: array, items: {type: string}, description: Paths whose entries are hashed as a tree}
-            projection: {type: object, description: "Regions by name; `Control` is a summary and not hashed"}
+            projection:
+              description: "The regions of the state, by name. `Control` is a summary of other regions, and is not hashed"
+              type: object
+              properties:
+                Identities:
+                  description: Only in the project `@cluster`
+                  type: object
+                  properties:
+                    Entries: {type: object, description: The identities by public key, additionalProperties: {$ref: "#/components/schemas/Identity"}}
 
     Changes:
       allOf:
@@ -2071,7 +2091,7 @@ components:
           required: [project, changes, next]
           properties:
             project: {type: string}
-            next: {type: [integer, "null"], description: "`from` of the next page"}
+            next: {type: [integer, "null"], description: "The value of `from` that gets the next page"}
             changes:
               type: array
               items:
@@ -2094,8 +2114,8 @@ components:
         - type: object
           required: [projects, next]
           properties:
-            next: {type: [string, "null"], description: "`after` of the next page"}
-            total: {type: integer, description: "All projects that match `search`, whatever the page; `@cluster` is none"}
+            next: {type: [string, "null"], description: "The value of `after` that gets the next page"}
+            total: {type: integer, description: "The number of projects that match `search`, on all pages. `@cluster` is not counted"}
             projects:
               type: array
               items:
@@ -2105,7 +2125,7 @@ components:
                   project: {type: string}
                   state_hash: {$ref: "#/components/schemas/Hash"}
                   seq: {type: integer}
-                  record_hash: {type: string, description: Of the newest WAL record; empty before the first}
+                  record_hash: {type: string, description: "The hash of the newest WAL record. It is empty if there is none"}
                   hlc_last: {$ref: "#/components/schemas/HLC"}
                   quarantined: {type: boolean}
                   phases: {type: object, additionalProperties: {type: string}}
@@ -2117,7 +2137,7 @@ components:
       properties:
         status: {enum: [healthy, degraded, cold, no_leader, diverged]}
         summary: {type: string, description: The reason in one line}
-        faults_left: {type: integer, description: Number of members that may still fail}
+        faults_left: {type: integer, description: "How many more nodes may fail before the cluster loses its majority"}
         node: {type: string}
         leader: {type: [string, "null"]}
         index: {type: integer}
@@ -2128,10 +2148,10 @@ components:
           description: Totals of this node since its start
           required: [at, applied, accepted, seconds]
           properties:
-            at: {type: number, description: "When they were read, in seconds on this node's clock"}
+            at: {type: number, description: "When these totals were read, in seconds on this node's clock"}
             applied: {type: integer, description: Transitions applied}
             accepted: {type: integer, description: Accepted proposals that this node received}
-            seconds: {type: number, description: How long these took together}
+            seconds: {type: number, description: "The total time that those proposals took"}
           additionalProperties: false
         checkpoint: {$ref: "#/components/schemas/Health/properties/checkpoint"}
         halted: {$ref: "#/components/schemas/Health/properties/halted"}
@@ -2144,7 +2164,7 @@ components:
               id: {type: string}
               reachable: {type: boolean}
               lag: {type: [integer, "null"], description: Committed entries that it has not applied; null if it sent no report}
-              agrees: {type: [boolean, "null"], description: Whether it has the state of most members at its index; null if it is alone there}
+              agrees: {type: [boolean, "null"], description: "Whether its state matches that of most nodes at the same index. It is null if no other node is at that index"}
               role: {enum: [follower, candidate, leader, unknown]}
               term: {type: integer}
               commit_index: {type: integer}
@@ -2152,7 +2172,7 @@ components:
               cluster_hash: {type: [string, "null"]}
               certificate_until: {type: [integer, "null"], description: Seconds since 1970}
               version: {type: string}
-              trouble: {type: [string, "null"], description: 'What is wrong with it, as it says itself; or why it does not answer'}
+              trouble: {type: [string, "null"], description: "The problem that the node reports, or why it does not respond"}
             additionalProperties: false
       additionalProperties: false
 
@@ -2165,14 +2185,14 @@ components:
             project: {type: string}
             seq: {type: integer}
             boxes:
-              description: The statechart; empty for `@cluster`
+              description: "The statechart's groups of regions, as the web page draws them. It is empty for `@cluster`"
               type: array
               items:
                 type: object
                 required: [name, is_hold, is_active, regions]
                 properties:
                   name: {type: string}
-                  is_hold: {type: boolean, description: It stands beside the lifecycle and may hold it up}
+                  is_hold: {type: boolean, description: "Whether these regions can put the project on hold, as a pause or a quarantine does"}
                   is_active: {type: boolean}
                   regions:
                     type: array
@@ -2183,7 +2203,7 @@ components:
                         name: {type: string}
                         title: {type: string}
                         phases: {type: array, items: {type: string}}
-                        phase: {type: [string, "null"], description: "null while the region rests"}
+                        phase: {type: [string, "null"], description: "The current phase. It is null while the region is not active"}
                         holds: {type: array, items: {type: string}, description: Phases that block other regions}
                       additionalProperties: false
                 additionalProperties: false
@@ -2193,7 +2213,7 @@ components:
               properties:
                 transition: {type: string}
                 region: {type: string}
-                source: {type: [string, "null"], description: "null if it may have begun in several phases"}
+                source: {type: [string, "null"], description: "The phase before the transition. It is null if there are several possibilities"}
                 target: {type: string}
                 signer: {type: string}
                 timestamp: {type: integer, description: Microseconds since 1970}
@@ -2210,7 +2230,7 @@ components:
                   targets: {type: array, items: {type: string}, description: The phases it may lead to}
                   by: {type: array, items: {type: string}, description: The roles that may sign it}
                   inputs: {type: array, items: {type: string}, description: The names of its inputs}
-                  is_open: {type: boolean, description: Nothing in the state is in its way}
+                  is_open: {type: boolean, description: "Whether the current state allows the transition"}
                   held: {type: array, items: {type: string}, description: Holds and phases that prevent it}
                   guards:
                     type: array
@@ -2219,7 +2239,7 @@ components:
                       required: [name, ok, reasons]
                       properties:
                         name: {type: string}
-                        ok: {type: [boolean, "null"], description: "null if it depends on the proposal"}
+                        ok: {type: [boolean, "null"], description: "Whether the guard passes. It is null if that depends on the proposal's inputs or signer"}
                         reasons: {type: array, items: {type: string}}
                       additionalProperties: false
                 additionalProperties: false
@@ -2233,12 +2253,20 @@ components:
             project: {type: string}
             version: {type: string, description: "The hash of the region Tasks, or `unused` before its first step"}
             hlc_last: {type: string}
-            rules: {type: object, description: "As `Tasks.Rules` in `/state`"}
+            rules:
+              description: "As `Tasks.Rules` in `/state`"
+              type: object
+              properties:
+                Delivery: {$ref: "#/components/schemas/Delivery"}
             queue: {type: object, description: "As `Tasks.Queue` in `/state`"}
             tasks:
-              description: "By id, as `Tasks.Entries` in `/state`. Null for a task that the caller's version has and this one lacks"
+              description: "The tasks by id, in the form of `Tasks.Entries` in `/state`. The value is null for a task that is in the caller's version but not in this one"
               type: object
-              additionalProperties: {type: [object, "null"]}
+              additionalProperties:
+                type: [object, "null"]
+                properties:
+                  PullRequest: {$ref: "#/components/schemas/PullRequest"}
+                  Handled: {$ref: "#/components/schemas/Handled"}
 
     BoardChanges:
       allOf:
@@ -2246,7 +2274,7 @@ components:
         - type: object
           required: [whole]
           properties:
-            whole: {type: boolean, description: "If true, this replaces what the caller has. If false, `tasks` has the changed ones, and `queue` is there only if it has changed"}
+            whole: {type: boolean, description: "If true, this is the whole board, and replaces the caller's copy. If false, `tasks` has only the changed tasks, and `queue` is present only if it has changed"}
 
     BoardExcerpt:
       allOf:
@@ -2254,8 +2282,8 @@ components:
         - type: object
           required: [shown, counts, finished, queue]
           properties:
-            shown: {type: array, items: {type: string}, description: "The tasks that were asked for. `tasks` also has those in their `After` and `FailsWith`, and if one has had a conflict, all unfinished tasks that have"}
-            counts: {type: object, additionalProperties: {type: integer}, description: "Of the whole board, by state"}
+            shown: {type: array, items: {type: string}, description: "The ids of the requested tasks. `tasks` also has the tasks named in their `After` and `FailsWith`. If a requested task has had a merge conflict, `tasks` also has every other unfinished task that has had one"}
+            counts: {type: object, additionalProperties: {type: integer}, description: "The number of tasks in each state, on the whole board"}
             finished: {type: integer, description: "How many tasks of the whole board are merged, dropped, or accepted without a commit"}
 
     Tasks:
@@ -2265,10 +2293,10 @@ components:
           required: [project, board, counts, tasks]
           properties:
             project: {type: string}
-            board: {type: boolean, description: "Whether agents take tasks from a board; else they belong to a locked plan"}
+            board: {type: boolean, description: "If true, the tasks are on the project's board. If false, they belong to the plan of its council"}
             counts: {type: object, additionalProperties: {type: integer}}
             tasks:
-              description: "Those first that need somebody. Tasks of a board come without their texts, and with what they wait for"
+              description: "Tasks that need attention come first. Tasks of a board are listed without their text, and with the tasks that they wait for in `WaitsFor`"
               type: array
               items:
                 type: object
@@ -2276,16 +2304,16 @@ components:
                 properties:
                   id: {type: string}
                   Title: {type: string}
-                  State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "STUCK waits for a person: the task has used up its tries, or an agent has asked a question"}
+                  State: {enum: [CLAIMED, OPEN, DONE, ACCEPTED, MERGED, STUCK, DROPPED], description: "A STUCK task waits for a person. It has used up its tries, or `Wait` gives another reason"}
                   Owner: {type: string}
                   WaitsFor: {type: array, items: {type: string}}
-                  CheckStatus: {enum: [checked, flaky, unchecked, merged at the forge], description: "Of a merged task. Flaky: the check failed, and then passed on the same tree"}
+                  CheckStatus: {enum: [checked, flaky, unchecked, merged at the forge], description: "Only for a merged task. `flaky` means that the check failed and then passed on the same files. `merged at the forge` means that a forge merged its pull request"}
                   Wait:
                     description: Why an open or stuck task waits, other than for its dependencies or because it failed
                     type: object
                     required: [Outcome, Reason, UntilMerges, UntilMs]
                     properties:
-                      Outcome: {type: string, description: "blocked, question, unavailable or conflict"}
+                      Outcome: {type: string, description: "blocked, question, unavailable, conflict, budget (it is spent), stopped (by a person) or declined (its pull request was closed)"}
                       Reason: {type: string, description: "The reason, or the question"}
                       UntilMerges: {type: integer, description: A blocked task is tried again once this many tasks are finished}
                       UntilMs: {type: integer, description: "When an unavailable agent expects to work again; 0 if it did not say"}
@@ -2294,13 +2322,54 @@ components:
                   Authors: {type: object, additionalProperties: {type: integer}, description: "Who may have written part of the work, each with the number of their first attempt"}
                   Holds: {type: array, items: {type: string}, description: Why only an operator may approve the submission}
                   Remarks: {type: array, items: {type: string}, description: What a reviewer should look at}
+                  PullRequest: {$ref: "#/components/schemas/PullRequest"}
+                  Handled: {$ref: "#/components/schemas/Handled"}
+
+    Delivery:
+      description: If the rules have this field, accepted work is delivered as pull requests, and only the forge merges it
+      type: object
+      required: [Forge, Reopens]
+      properties:
+        Forge: {type: string, description: "The forge's API: github, gitlab or gitea. Forgejo counts as gitea"}
+        Reopens: {type: boolean, description: "If true, closing a pull request reopens its task and costs a try. If false, the task waits for a person"}
+
+    PullRequest:
+      description: The task's latest pull request. The field is absent until the task has had one
+      type: object
+      required: [Number, Url, Commit, State]
+      properties:
+        Number: {type: integer, minimum: 1}
+        Url: {type: string}
+        Commit: {type: string, description: The submitted commit that was last delivered to the pull request}
+        State: {enum: [open, merged, closed]}
+
+    Handled:
+      description: The comments, reviews and other events at the forge that were acted on for the task. Each takes effect only once
+      type: object
+      required: [Latest, BeforeMs]
+      properties:
+        Latest: {type: object, additionalProperties: {type: integer}, description: "The latest 200 events by id, each with its time on the forge's clock, in milliseconds since 1970"}
+        BeforeMs: {type: integer, description: Every event from before this time also counts as handled}
+
+    Identity:
+      description: A registered key, or an invitation to register one (docs/teams.md)
+      type: object
+      required: [Name, Roles, Projects, Revoked]
+      properties:
+        Name: {type: string}
+        Roles: {type: array, items: {type: string}, description: "An invitation has the role `invitation`, and `grants:ROLE` for each role that it gives"}
+        Projects: {type: array, items: {type: string}, description: The projects in which the key may sign. An empty list means all}
+        Revoked: {type: boolean}
+        ExpiresMs: {type: integer, description: "Only for an invitation. When it expires, in milliseconds since 1970"}
+        UsedBy: {type: string, description: Only for an invitation that was used. The key that joined with it}
+        RegisteredBy: {type: string, description: "For an invited key, its invitation. For an agent of an invited key, that key"}
 
     Attempt:
       description: One finished run of one agent on one task. Later releases may add outcomes and causes
       type: object
       required: [Number, Role, Agent, Owner, Outcome, StartedMs, EndedMs, Cause, Reason, Base, Merges, Usage, Transcript]
       properties:
-        Number: {type: integer, description: "The claim it belongs to; a review has the number of the attempt it judged"}
+        Number: {type: integer, description: "Which claim of the task this was. A review has the number of the attempt that it reviewed"}
         Role: {type: string, description: work or review}
         Agent: {type: string}
         Owner: {type: string}
@@ -2309,23 +2378,23 @@ components:
         EndedMs: {type: integer}
         Cause: {type: string, description: "login, limit, outage, machine, unknown, stopped, sleep or lease; empty if there is none"}
         Reason: {type: string}
-        Base: {type: string, description: The commit on which it began}
-        Merges: {type: integer, description: How many tasks were finished then}
+        Base: {type: string, description: "The commit on which the attempt began"}
+        Merges: {type: integer, description: "How many tasks of the board were finished when the attempt began"}
         Usage:
-          description: "As the agent reports it; null is unknown. InputTokens includes CachedTokens"
+          description: "The usage that the agent reported, with null for unknown values. InputTokens includes CachedTokens"
           type: object
           properties:
             InputTokens: {type: [integer, "null"]}
             OutputTokens: {type: [integer, "null"]}
             CachedTokens: {type: [integer, "null"]}
             CostMicros: {type: [integer, "null"], description: Millionths of a US dollar}
-        Transcript: {type: string, description: "The hash of its output, which stays on the agent's machine"}
+        Transcript: {type: string, description: "The hash of the agent's output. The output itself stays on the agent's machine"}
 
     Rollout:
       type: object
       required: [replaces, routes, bypass_until_ms, halted, plan, lacks, comparison, calls, untold, age_s]
       properties:
-        replaces: {type: [string, "null"], description: The URL of the WHOOSH}
+        replaces: {type: [string, "null"], description: "The URL of the WHOOSH that this cluster replaces"}
         routes:
           type: object
           description: "For each part, who answers: `legacy` (WHOOSH), `shadow` (WHOOSH, compared) or `swoosh`"
@@ -2333,12 +2402,12 @@ components:
         bypass_until_ms: {type: integer, description: "Until when everything goes to WHOOSH, in milliseconds since 1970; 0: no bypass"}
         halted:
           type: [object, "null"]
-          description: The stop sign that was reached
+          description: "The limit of the rollout plan that was exceeded. It is null unless the rollout is halted"
           properties: {sign: {type: string}, value: {type: string}, source: {type: string}}
-        plan: {type: [object, "null"], description: The plan in force}
+        plan: {type: [object, "null"], description: "The current rollout plan"}
         lacks:
           type: object
-          description: "For each part, what it lacks before it may be switched"
+          description: "For each part, the conditions that are not yet met for a switch"
           additionalProperties: {type: array, items: {type: string}}
         comparison: {$ref: "#/components/schemas/Shadow"}
         calls:
@@ -2348,11 +2417,11 @@ components:
             answered: {type: integer}
             failed: {type: integer}
             p99_ms: {type: integer}
-            nodes: {type: array, items: {type: string}, description: The nodes that have a WHOOSH}
+            nodes: {type: array, items: {type: string}, description: "The nodes that have `whoosh.legacy_url`"}
             missing: {type: array, items: {type: string}, description: The nodes that did not answer}
-        untold: {type: integer, description: "Changes that WHOOSH did not take, by all nodes"}
-        left_to_whoosh: {type: integer, description: "Calls of switched parts that only WHOOSH could answer, by all nodes"}
-        age_s: {type: [number, "null"], description: How old this is; null while the node catches up}
+        untold: {type: integer, description: "How many changes could not be passed on to WHOOSH, summed over all nodes"}
+        left_to_whoosh: {type: integer, description: "How many calls of switched parts only WHOOSH could answer, summed over all nodes"}
+        age_s: {type: [number, "null"], description: "The age of this report in seconds. It is null while the node catches up"}
       additionalProperties: false
     Shadow:
       type: object
@@ -2424,7 +2493,7 @@ components:
           properties:
             project: {type: string}
             source: {enum: [backbeat, tidal, always_open]}
-            window_id: {type: [string, "null"], description: The present window; null if it is unknown or callers choose it}
+            window_id: {type: [string, "null"], description: "The current window. It is null if it is unknown, or if callers may choose any"}
             active_window_id: {type: string, description: "The window of the project's last work, or empty"}
             classes:
               type: object
@@ -2447,7 +2516,7 @@ components:
           properties:
             project: {type: string}
             records: {type: array, items: {type: object}}
-            next: {type: [integer, "null"], description: "`from` of the next page"}
+            next: {type: [integer, "null"], description: "The value of `from` that gets the next page"}
 
     Done:
       type: object
@@ -2463,11 +2532,11 @@ components:
       required: [backlog, oldest_s, delivered, failed, refused, blocked]
       properties: &backlog
         backlog: {type: integer, description: Records that the sink does not have yet}
-        oldest_s: {type: number, description: "Age of the oldest of them that may leave, or 0"}
+        oldest_s: {type: number, description: "The age in seconds of the oldest waiting record that is not blocked, or 0"}
         delivered: {type: integer, description: Records that the sink accepted since this node started}
         failed: {type: integer, description: Failed attempts since this node started}
         refused: {type: integer, description: Projects that wait because the sink refuses a record}
-        blocked: {type: integer, description: Projects whose records may not leave}
+        blocked: {type: integer, description: "Projects whose records may not be sent, usually because the license does not allow it"}
       additionalProperties: false
 
     Outboxes:
@@ -2478,29 +2547,29 @@ components:
         leader: {type: [string, "null"]}
         outboxes:
           type: [object, "null"]
-          description: "By name, `bubble` or `slurp`; null if this node does not lead"
+          description: "The outboxes by name, `bubble` or `slurp`. It is null if this node is not the leader"
           additionalProperties:
             type: object
             required: [sink, trouble, backlog, oldest_s, delivered, failed, refused, blocked, held, passed_over]
             properties:
               sink: {type: string, description: A URL or a path}
-              trouble: {type: [string, "null"], description: Problem with the sink or the way to it}
+              trouble: {type: [string, "null"], description: "A problem with the sink, or with the connection to it"}
               <<: *backlog
               held:
                 type: array
-                description: The first projects that wait
+                description: "The first few projects whose records are held back"
                 items:
                   type: object
                   required: [project, seq, why, reason]
                   properties:
                     project: {type: string}
-                    seq: {type: integer, description: The record for which it waits}
+                    seq: {type: integer, description: "The number of the record that holds the project back"}
                     why: {enum: [refused, blocked], description: "`refused` by the sink, or `blocked`, usually by the license"}
                     reason: {type: string}
                   additionalProperties: false
               passed_over:
                 type: array
-                description: The first records that were passed over
+                description: "The first few records that an admin has skipped"
                 items:
                   type: object
                   required: [outbox, project, seq, by, reason]
@@ -2508,7 +2577,7 @@ components:
                     outbox: {type: string}
                     project: {type: string}
                     seq: {type: integer}
-                    by: {type: string, description: The admin who did it}
+                    by: {type: string, description: "The admin who skipped the record"}
                     reason: {type: string, description: The sink's answer}
                   additionalProperties: false
             additionalProperties: false
@@ -2541,8 +2610,8 @@ components:
       required: [status, reason, missing, node, consensus, log, installs, lastSnapshotHLC, walLag, licensed, quarantined, degraded, recovering, hlc_last, state_hash, cluster_hash, checkpoint, halted, scrub, suspended, policy, outbound, breakers, providers, outboxes, cluster_id, version, chart_hash, charts, insecure, certificate_until]
       properties:
         status: {enum: [healthy, degraded, cold, no_leader, diverged]}
-        reason: {type: [string, "null"], description: "Problem of this node, such as a slow or full disk; null: none"}
-        missing: {type: array, items: {type: string}, description: What is missing until it is ready}
+        reason: {type: [string, "null"], description: "A problem of this node, such as a slow or full disk, or null"}
+        missing: {type: array, items: {type: string}, description: "What the node still needs to become ready"}
         node: {type: string}
         consensus:
           type: object
@@ -2554,9 +2623,9 @@ components:
             commit_index: {type: integer}
             last_applied: {type: integer}
             quorum: {type: boolean, description: The node is in contact with a majority}
-            faults_left: {type: integer, description: Number of members that may still fail}
+            faults_left: {type: integer, description: "How many more nodes may fail before the cluster loses its majority"}
             clock_ok: {type: boolean}
-            clock_trouble: {type: [string, "null"], description: Why time cannot be judged here}
+            clock_trouble: {type: [string, "null"], description: "Why this node does not trust its clock, or null"}
             clock_ms: {type: integer, description: "The node's clock, in milliseconds since 1970"}
             log_ahead_ms: {type: integer, description: How far the newest log entry is ahead of this clock}
             peers:
@@ -2570,14 +2639,14 @@ components:
                   match_index: {type: integer, description: As the leader sees it}
                   lag: {type: integer}
                   last_contact_ms: {type: [integer, "null"]}
-                  counts: {type: boolean, description: 'It is connected, with the accepted store of this member'}
+                  counts: {type: boolean, description: "Whether the peer counts towards a majority, because it is connected and its store is the accepted one"}
                   rejoining: {type: boolean, description: 'Its store is new and not accepted yet (MEMBER_REJOINED)'}
                   incarnation: {type: [string, "null"], description: 'Id of its store'}
                 additionalProperties: false
           additionalProperties: false
         log:
           type: object
-          description: First and last index of the node's log; snapshots cover what is before
+          description: "The first and last index of the node's Raft log. Snapshots cover the earlier entries"
           required: [first_index, last_index]
           properties: {first_index: {type: integer}, last_index: {type: integer}}
           additionalProperties: false
@@ -2600,7 +2669,7 @@ components:
               additionalProperties: false
             waited_for:
               type: object
-              description: "By peer that installs a snapshot: the index from which the log is kept for it"
+              description: "For each peer that is installing a snapshot, the index from which this node keeps the log for it"
               additionalProperties: {type: integer}
           additionalProperties: false
         lastSnapshotHLC: {type: [string, "null"]}
@@ -2622,9 +2691,9 @@ components:
             nodes: {type: array, items: {type: string}}
             age_s: {type: number}
           additionalProperties: false
-        halted: {type: [string, "null"], description: Set while no majority agrees on the state and nothing is accepted}
+        halted: {type: [string, "null"], description: "The reason, while no majority agrees on the state. The cluster then accepts no proposals"}
         scrub:
-          description: "The regular check of everything stored, since this node started"
+          description: "The progress of the background check of all stored data, since this node started"
           type: object
           required: [passes, steps, steps_last_pass, reading, age_s, period_s]
           properties:
@@ -2635,7 +2704,7 @@ components:
             age_s: {type: [number, "null"], description: Seconds since the last complete pass}
             period_s: {type: number}
           additionalProperties: false
-        suspended: {type: [string, "null"], description: Set if this node stores and votes but judges nothing}
+        suspended: {type: [string, "null"], description: "The reason, while this node stores entries and votes but decides no proposals"}
         policy:
           type: object
           description: The policy that this node applies to requests
@@ -2645,7 +2714,7 @@ components:
             hash: {type: string}
             leader:
               type: [object, "null"]
-              description: "The leader's policy, as recorded; null if none is"
+              description: "The leader's policy, as the log records it, or null"
               required: [version, hash]
               properties:
                 version: {type: string}
@@ -2653,23 +2722,23 @@ components:
               additionalProperties: false
             agrees: {type: boolean, description: False while this node's policy differs from the leader's}
           additionalProperties: false
-        outbound: {type: string, description: '"open", or why nothing may leave for outside systems'}
+        outbound: {type: string, description: "`open`, or the reason why calls to outside systems are not allowed"}
         breakers:
           type: object
-          description: Outside addresses that are not tried for a while after repeated failures
+          description: "Open circuit breakers, which are outside addresses that are not called for a while after repeated failures"
           additionalProperties: {type: string}
         providers:
           type: [object, "null"]
-          description: "On the leader: the problem of each outside system; null: none"
+          description: "Only on the leader. For each outside system, its current problem or null"
           additionalProperties: {type: [string, "null"]}
         outboxes:
           type: [object, "null"]
-          description: "On the leader: what waits in each outbox with a sink"
+          description: "Only on the leader. The backlog of each configured sink"
           additionalProperties: {$ref: "#/components/schemas/Backlog"}
         cluster_id: {type: string}
         version: {type: string}
-        chart_hash: {type: string, description: The statechart in force}
-        charts: {type: array, items: {$ref: "#/components/schemas/Hash"}, description: Every statechart this node has}
+        chart_hash: {type: string, description: "The hash of the active statechart"}
+        charts: {type: array, items: {$ref: "#/components/schemas/Hash"}, description: "The hashes of all statecharts that this node knows"}
         insecure: {type: boolean}
         certificate_until: {type: [integer, "null"], description: "When this node's certificate expires, in seconds since 1970"}
       additionalProperties: false

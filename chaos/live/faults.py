@@ -27,10 +27,12 @@ HEAD = """<!-- Written by `make faults`. Change the program, not this page. -->
 
 # Faults
 
-What `swoosh status` of another node shows in TROUBLE, or as its verdict, after a fault on one of three nodes; how soon;
-and how the cluster becomes healthy again. `make faults` measured it with real processes on two shared cores.
+This table helps operators recognise a fault. Each row is a fault that `make faults` caused in a cluster of three real
+nodes, on a machine with two shared cores. It shows what `swoosh status` reported when another node was asked, in the
+column TROUBLE or as its overall verdict. If the faulty node exited, the row also has its exit code. The last column
+links to the steps for recovery.
 
-| fault | `swoosh status` shows | after | healthy again | help |
+| fault | `swoosh status` shows | shown after | healthy again | what to do |
 |---|---|---|---|---|
 """
 DISK_MB = 400
@@ -55,12 +57,12 @@ STORES, LOST, DISKS = "a-store-is-damaged-or-too-old", "a-machine-is-lost", "a-d
 ROWS = (
     _row("a follower is killed", Do.KILL, "it is started again", STARTS),
     _row("the leader is killed", Do.KILL, "it is started again", STARTS, to=To.LEADER),
-    _row("a follower freezes", Do.PAUSE, "it goes on", "no-leader"),
-    _row("the leader freezes", Do.PAUSE, "it goes on", "no-leader", to=To.LEADER),
+    _row("a follower freezes", Do.PAUSE, "it resumes", "no-leader"),
+    _row("the leader freezes", Do.PAUSE, "it resumes", "no-leader", to=To.LEADER),
     _row("two nodes are killed", Do.KILL, "both are started again", "no-leader", to=To.MAJORITY),
-    _row("a node is cut off", Do.ISOLATE, "its links are mended", "no-leader"),
-    _row("a clock is an hour ahead", Do.CLOCK, "it is set right", CLOCKS, "clock of", offset_ms=HOUR_MS),
-    _row("all clocks jump an hour ahead", Do.CLOCK, "they are set right", CLOCKS, to=To.ALL, offset_ms=HOUR_MS),
+    _row("a node is cut off", Do.ISOLATE, "it is reconnected", "no-leader"),
+    _row("a clock is an hour ahead", Do.CLOCK, "it is corrected", CLOCKS, "clock of", offset_ms=HOUR_MS),
+    _row("all clocks jump an hour ahead", Do.CLOCK, "they are corrected", CLOCKS, to=To.ALL, offset_ms=HOUR_MS),
     _row("a disk is nearly full", Do.LOW_DISK, "it has space", DISKS, "low disk"),
     _row("a disk becomes read-only", Do.READ_ONLY, "it is mounted again", DISKS),
     _row("a certificate expires in 20 days", Do.CERTIFICATE, "it is renewed", CERTIFICATES, "expires"),
@@ -73,7 +75,7 @@ ROWS = (
         *("a certificate is another node's", Do.WRONG_CERTIFICATE, "it is renewed", STARTS),
         ends_with=("MISCONFIGURED",),
     ),
-    _row("another program has the port", Do.TAKE_PORT, "it has ended", STARTS, ends_with=("UNAVAILABLE",)),
+    _row("another program has the port", Do.TAKE_PORT, "it has exited", STARTS, ends_with=("UNAVAILABLE",)),
     _row("the broker of beats dies", Do.STOP_BROKER, "it is started again", "windows-stay-closed", to=To.LEADER),
     _row("the license is denied", Do.DENY_LICENSE, "it is active again", "the-license"),
 )
@@ -116,12 +118,12 @@ async def measured(nemesis: Nemesis, row: Row) -> str:
     after = time.monotonic() - fault.start
     if fault.wrong:
         said = f"{said}; {fault.wrong}"
-    ending = "".join(f"; it ends with {int(ExitCode[code])}" for code in fault.exits.values())
+    ending = "".join(f"; it exits with {int(ExitCode[code])}" for code in fault.exits.values())
     began = time.monotonic()
     await nemesis.end(fault)
     await cluster.wait_for("all to be well", lambda: is_well(cluster, fault))
     healed = time.monotonic() - began
-    place = f"[section](../troubleshooting.md#{row.help})"
+    place = f"[steps](../troubleshooting.md#{row.help})"
     return f"| {row.name} | {said}{ending} | {after:.0f} s | {healed:.0f} s after {row.ending} | {place} |"
 
 

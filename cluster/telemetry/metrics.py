@@ -134,13 +134,13 @@ class Metrics:
         self._gauges: Callable[[], Gauges] | None = None
         # The library appends `_total` to a counter's name.
         self._transitions = self._counter("swoosh_transition", "Transitions applied", "transition")
-        self._guard_fails = self._counter("swoosh_guard_fail", "Refusals by a guard", "guard")
+        self._guard_fails = self._counter("swoosh_guard_fail", "Proposals that a guard refused", "guard")
         self._quarantines = self._counter("swoosh_quarantine", "Projects that entered quarantine")
         self._elections = self._counter("swoosh_raft_elections", "Terms in which this node applied an entry")
         self._applied = self._counter("swoosh_applied_entries", "Log entries applied")
         self._latency = Histogram(
             "swoosh_state_advance_latency_seconds",
-            "From receipt of a proposal to its application",
+            "Time from receiving a proposal to applying it",
             ["region"],
             buckets=LATENCY_BUCKETS,
             registry=self._registry,
@@ -238,7 +238,7 @@ class Metrics:
         return Counter(name, meaning, labels, registry=self._registry)
 
     def _pull(self) -> Iterator[Metric]:
-        meaning = "Duplicates answered, and repeats of a refused key"
+        meaning = "Proposals that repeated the idempotency key of an accepted or refused one"
         retries = CounterMetricFamily("swoosh_retries", meaning, labels=["transition"])
         # Prometheus expects another name of a counter, but the brief gives this one.
         old_name = "Older name of `swoosh_retries_total`"
@@ -258,49 +258,51 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
 
     yield gauge("swoosh_wal_lag_records", "Committed entries not yet applied", now.commit_index - now.applied_index)
     if now.recovery_s is not None:
-        yield gauge("swoosh_recovery_time_seconds", "From the last start to ready", now.recovery_s)
+        yield gauge("swoosh_recovery_time_seconds", "Time from the last start until the node was ready", now.recovery_s)
     roles = {name: name == now.role for name in ROLES}
     yield _family("swoosh_raft_role", "1 for the role this node is in", ("role",), roles)
-    yield gauge("swoosh_raft_term", "Current term", now.term)
-    yield gauge("swoosh_raft_commit_index", "Newest entry known to be committed", now.commit_index)
-    yield gauge("swoosh_raft_applied_index", "Newest entry applied", now.applied_index)
-    yield gauge("swoosh_raft_log_first_index", "Where the log begins", now.first_index)
-    yield gauge("swoosh_raft_log_last_index", "Where the log ends", now.last_index)
+    yield gauge("swoosh_raft_term", "Current Raft term", now.term)
+    yield gauge("swoosh_raft_commit_index", "Index of the newest log entry known to be committed", now.commit_index)
+    yield gauge("swoosh_raft_applied_index", "Index of the newest applied log entry", now.applied_index)
+    yield gauge("swoosh_raft_log_first_index", "Index of the first entry in the Raft log", now.first_index)
+    yield gauge("swoosh_raft_log_last_index", "Index of the last entry in the Raft log", now.last_index)
     yield gauge("swoosh_installing", "1 while a snapshot is fetched from a peer", now.installing)
-    yield gauge("swoosh_raft_quorum", "1 while a majority is heard", now.quorum)
-    yield gauge("swoosh_raft_faults_left", "Members that may still fail", now.faults_left)
-    yield gauge("swoosh_clock_ok", "1 while time may be judged here", now.clock_ok)
-    yield gauge("swoosh_ready", "1 while this node may serve", now.ready)
+    yield gauge("swoosh_raft_quorum", "1 while this node is in contact with a majority", now.quorum)
+    yield gauge("swoosh_raft_faults_left", "Nodes that may still fail before the majority is lost", now.faults_left)
+    yield gauge("swoosh_clock_ok", "1 while this node trusts its clock", now.clock_ok)
+    yield gauge("swoosh_ready", "1 while this node is ready to serve requests", now.ready)
     yield gauge("swoosh_checkpoint_index", "Newest entry at which a majority agreed on the state", now.checkpoint_index)
     yield gauge("swoosh_halted", "1 while no majority agrees on the state", now.halted)
-    yield gauge("swoosh_scrub_passes", "Times everything stored was read since the start", now.scrub_passes)
-    yield gauge("swoosh_scrub_steps", "Rows and records read in the pass under way", now.scrub_steps)
-    yield gauge("swoosh_disk_stalled_seconds", "How long a sync has been waited for, 0 if none is", now.disk_stalled_s)
-    yield gauge("swoosh_disk_free_bytes", "What may still be written to the store's file system", now.disk_free_bytes)
+    yield gauge("swoosh_scrub_passes", "Complete checks of all stored data since the start", now.scrub_passes)
+    yield gauge("swoosh_scrub_steps", "Rows and records read in the current check of stored data", now.scrub_steps)
+    yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)
+    yield gauge("swoosh_disk_free_bytes", "Free space on the store's file system", now.disk_free_bytes)
     yield gauge("swoosh_http_watchers", "Open event streams", now.watchers)
     reachable, lag = now.peers_reachable, {peer: now.peers_lag.get(peer, 0) for peer in now.peers_reachable}
-    yield _family("swoosh_raft_peer_reachable", "1 while the link to the peer stands", ("peer",), reachable)
-    yield _family("swoosh_raft_peer_lag", "Entries the peer lacks, as the leader sees it", ("peer",), lag)
+    yield _family("swoosh_raft_peer_reachable", "1 while the peer is connected", ("peer",), reachable)
+    yield _family("swoosh_raft_peer_lag", "Log entries that the peer lacks, on the leader", ("peer",), lag)
     findings = {verdict: now.findings.get(verdict, 0) for verdict in Verdict}
-    yield _count("swoosh_policy_findings", "Findings in requests sent here", ("verdict",), findings)
-    yield gauge("swoosh_policy_agrees", "1 while this node's policy is the one in force", now.policy_agrees)
-    yield gauge("swoosh_outbound_open", "1 while the license lets traffic leave for outside systems", now.outbound_open)
+    yield _count("swoosh_policy_findings", "Policy findings in requests to this node", ("verdict",), findings)
+    yield gauge("swoosh_policy_agrees", "1 while this node has the same policy as the leader", now.policy_agrees)
+    yield gauge("swoosh_outbound_open", "1 while the license allows calls to outside systems", now.outbound_open)
     left = now.outbound_seconds_left
-    yield gauge("swoosh_outbound_left_seconds", "Until the license's grace is over, if nothing more is heard", left)
-    yield _count("swoosh_log_writes_dropped", "Times the log could not be written", (), {(): now.log_writes_dropped})
-    yield gauge("swoosh_backup_age_seconds", "Since a backup was read here, or since the start", now.backup_age_s)
-    checking = "How long the check of a snapshot has been running, 0 if none is"
+    yield gauge("swoosh_outbound_left_seconds", "Time until outbound calls stop, unless the license is renewed", left)
+    yield _count("swoosh_log_writes_dropped", "Failed writes of log messages", (), {(): now.log_writes_dropped})
+    yield gauge("swoosh_backup_age_seconds", "Time since this node's last backup, or its start", now.backup_age_s)
+    checking = "How long the current check of a snapshot has been running, or 0"
     yield gauge("swoosh_snapshot_check_running_seconds", checking, now.snapshot_check_running_s)
     if now.certificate_seconds_left is not None:
         until = now.certificate_seconds_left
-        yield gauge("swoosh_certificate_left_seconds", "Until this node's certificate expires", until)
-    yield gauge("swoosh_outbound_breakers_open", "Addresses left alone because they kept failing", now.breakers_open)
+        yield gauge("swoosh_certificate_left_seconds", "Time until this node's certificate expires", until)
+    yield gauge("swoosh_outbound_breakers_open", "Outside addresses paused after repeated failures", now.breakers_open)
     systems = sorted({*SYSTEMS, *(system for system, _ in now.outbound_calls)})
     calls = {each: now.outbound_calls.get(each, 0) for each in product(systems, RESULTS)}
     yield _count("swoosh_outbound_calls", "Calls to outside systems", ("system", "result"), calls)
-    yield _family("swoosh_provider_ok", "1 while a provider of the leader is well", ("provider",), now.providers_well)
+    yield _family(
+        "swoosh_provider_ok", "1 while this integration works, on the leader", ("provider",), now.providers_well
+    )
     seen = {(name, what): count for name, counts in now.providers_counts.items() for what, count in counts.items()}
-    yield _count("swoosh_provider_seen", "What a provider saw since start", ("provider", "what"), seen)
+    yield _count("swoosh_provider_seen", "Events that each integration has seen, by kind", ("provider", "what"), seen)
     yield from _outboxes(now.outboxes)
 
 
@@ -310,13 +312,13 @@ def _outboxes(found: Mapping[str, Mapping[str, float]]) -> Iterator[Metric]:
     def of(member: str) -> dict[str, float]:
         return {sink: numbers[member] for sink, numbers in found.items()}
 
-    oldest = "Since the oldest of them that may leave was decided"
+    oldest = "Age of the oldest undelivered record that is not blocked"
     held = {(sink, why): numbers[why] for sink, numbers in found.items() for why in HELD_BY}
-    yield _family("swoosh_outbox_backlog", "Records that the sink has not got", ("sink",), of("backlog"))
+    yield _family("swoosh_outbox_backlog", "Records not yet delivered to the sink", ("sink",), of("backlog"))
     yield _family("swoosh_outbox_oldest_seconds", oldest, ("sink",), of("oldest_s"))
-    yield _family("swoosh_outbox_held", "Projects that cannot go on", ("sink", "why"), held)
-    yield _count("swoosh_outbox_delivered", "Records that the sink took", ("sink",), of("delivered"))
-    yield _count("swoosh_outbox_failed", "Attempts that failed", ("sink",), of("failed"))
+    yield _family("swoosh_outbox_held", "Projects whose records are refused or blocked", ("sink", "why"), held)
+    yield _count("swoosh_outbox_delivered", "Records that the sink accepted", ("sink",), of("delivered"))
+    yield _count("swoosh_outbox_failed", "Failed attempts to deliver a record", ("sink",), of("failed"))
 
 
 def _boards(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
@@ -387,7 +389,9 @@ def _boards(boards: Mapping[str, BoardGauges]) -> Iterator[Metric]:
     yield of("swoosh_tasks", "Tasks on the board, by state", lambda board: board.counts, "state")
     yield of("swoosh_merge_queue_length", "Accepted tasks that are not merged yet", lambda board: board.queue_length)
     yield of("swoosh_check_running", "1 while a check runs", lambda board: board.check_running)
-    yield of("swoosh_target_broken", "1 while the target fails the check by itself", lambda board: board.target_broken)
+    yield of(
+        "swoosh_target_broken", "1 while the target branch itself fails the check", lambda board: board.target_broken
+    )
 
 
 def _family(
