@@ -2,11 +2,13 @@
 
 A complete request to one of `ROUTES` is given to the application's own middleware and handler, so its answer, limits
 and checks are those of any other request. Three things differ: parsed heads are cached, the handler starts at once
-instead of in a new task, and a plain response is written directly. Every other request goes through aiohttp as usual.
+instead of in a new task (cluster/runtime/eager.py), and a plain response is written directly. Every other request goes
+through aiohttp as usual.
 
-Why there are two paths: a read of a state costs the node about 45 µs here and 85 µs through aiohttp, not counting
-system calls and consensus, and aiohttp takes 30 µs of that for an empty handler. Also, request_admission.py can limit
-the time spent on a flood only if the work starts when the request is admitted.
+Why there are two paths: through aiohttp, the same handler takes almost twice the processor time for a read of a state,
+and half as much again for a proposal, not counting signatures, system calls and consensus. Even an empty handler there
+costs two thirds of a whole read here. Also, request_admission.py can limit the time spent on a flood only if the work
+starts when the request is admitted.
 
 The middleware of plugins and that of shared_answers.py do not run here, so `ROUTES` must have no route that a plugin
 handles. tests/http/test_both_paths.py checks that both paths give the same answers.
@@ -16,9 +18,8 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Coroutine
 from email.utils import formatdate
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import structlog
@@ -134,20 +135,3 @@ class FastPath:
 @lru_cache(maxsize=1)
 def _date(seconds: int) -> str:
     return formatdate(seconds, usegmt=True)
-
-
-def run_eagerly(coroutine: Coroutine[Any, Any, None], _resumed_by: object = None) -> None:
-    """Run a coroutine up to its first wait now, and on from there whenever what it waits for is done.
-
-    Unlike a task, it starts within the caller's time slice (request_admission.py). It cannot be cancelled, and must not
-    raise or use `asyncio.current_task`.
-    """
-    try:
-        future = coroutine.send(None)
-    except StopIteration:
-        return
-    if future is None:  # sleep(0)
-        asyncio.get_running_loop().call_soon(run_eagerly, coroutine)
-    else:
-        future._asyncio_future_blocking = False  # as a task does, so that others can await it too
-        future.add_done_callback(partial(run_eagerly, coroutine))

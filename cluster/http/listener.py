@@ -18,12 +18,13 @@ from aiohttp.abc import AbstractAccessLogger
 
 from cluster.http import responses
 from cluster.http.connections import Handler, handlers
-from cluster.http.fast_path import FastPath, Head, parse_head, run_eagerly
+from cluster.http.fast_path import FastPath, Head, parse_head
 from cluster.http.request import Limits
 from cluster.http.request_admission import RequestAdmission
 from cluster.network.closing import close_port
 from cluster.network.opening import open_port
 from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.eager import run_eagerly
 
 HEAD_LINE_BYTES = 8_190
 HEAD_LINES = 64

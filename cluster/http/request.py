@@ -144,9 +144,9 @@ def check_media(request: web.Request, *media: str) -> None:
     Raises:
         Malformed: UNSUPPORTED_MEDIA.
     """
-    is_named = "Content-Type" in request.headers or "Origin" in request.headers
-    if is_named and (request.content_type not in media or not _is_utf8(request.charset or "utf-8")):
-        sent = request.headers.get("Content-Type", "none")
+    sent = request.headers.get("Content-Type", "none")
+    needs_parsing = sent not in media and ("Content-Type" in request.headers or "Origin" in request.headers)
+    if needs_parsing and (request.content_type not in media or not _is_utf8(request.charset or "utf-8")):
         raise Malformed(f"Content-Type is {sent[:80]!r}; this route takes {' or '.join(media)}", Code.UNSUPPORTED_MEDIA)
     if request.headers.get("Content-Encoding", "identity") != "identity":
         raise Malformed("a compressed body is not accepted", Code.UNSUPPORTED_MEDIA)
@@ -166,6 +166,9 @@ async def whole_body(request: web.Request, largest: int, clock: Clock, seconds: 
     Raises:
         Malformed: TOO_LARGE or TOO_SLOW, or the body broke off.
     """
+    known: bytes = request.get(BODY, b"")
+    if request.content.at_eof() and len(known) <= largest:
+        return known
     body = bytearray()
 
     def keep(piece: bytes) -> None:

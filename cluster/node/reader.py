@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from cluster.integrity.checkpoints import Checkpoints
 from cluster.node.wait_limit import TooManyWaiting, WaitLimit
 from cluster.proposals.disk_check import Disk
@@ -51,23 +49,3 @@ class Reader:
                 return not_admitted(Code.DISK_SLOW, self._disk.trouble or str(error))
             return not_admitted(code, f"{error}; this node has applied index {self._raft.applied_index}")
         return None
-
-    def read_quickly(self, deadline: float, told: Callable[[bool], None]) -> bool:
-        """A linearizable ``read`` without a task. False if this node cannot take it now.
-
-        ``told`` is called once, perhaps from within a tick of consensus: it must not raise. It gets False if the state
-        is not recent enough yet; ``read`` then waits for it.
-        """
-        if self._checkpoints.halted is not None:
-            return False
-        try:
-            self._reads.take()
-        except TooManyWaiting:
-            return False
-
-        def answered(outcome: object) -> None:
-            self._reads.give_back()
-            told(isinstance(outcome, int) and outcome <= self._raft.applied_index)
-
-        self._raft.reads.ask(answered, deadline)
-        return True

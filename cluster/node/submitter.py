@@ -7,7 +7,7 @@ The leader puts proposals into its own queue (proposals/queue.py). Any other nod
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from itertools import islice
 
@@ -73,21 +73,6 @@ class Submitter:
             return self._proposals.overload(caller)
         return None if leader in (None, self._raft.me) else self._forwarder.overload(leader, caller)
 
-    def submit_quickly(self, item: Item, deadline: float, told: Callable[[Answer], None]) -> bool:
-        """``submit`` for one proposal, without a task. False if this node cannot take it now, which says nothing about
-        the others.
-
-        ``told`` is called once, from within a tick of consensus: it must not raise. If it gets Unavailable, pass that
-        to ``submit``, which asks the next leader where that may help.
-        """
-
-        def tell(answers: Sequence[Answer]) -> None:
-            if not isinstance(answers[0], Unavailable):
-                self._refusals.add_all([item], answers)
-            told(answers[0])
-
-        return self._refusal_as_leader() is None and self._proposals.put([item], deadline, [tell]) is None
-
     async def submit(
         self,
         items: Sequence[Item],
@@ -95,20 +80,18 @@ class Submitter:
         *,
         dry_run: bool = False,
         in_turn: bool = False,
-        first: list[Answer] | None = None,
     ) -> list[Answer]:
         """Submit items on any node and wait for their answers, one per proposal or fact, batches flattened.
 
         ``deadline`` is in monotonic seconds. Without a leader the items are held up to ``forward_wait``, so that a
         client behind a load balancer sees a slow answer rather than an error. If a leader fails before it answers, they
         are sent to the next one; their keys prevent that they are applied twice. ``in_turn`` is for single proposals;
-        see proposals/turns.py. ``first`` are the answers of an attempt that was made already.
+        see proposals/turns.py.
         """
         held_until = min(deadline, self._clock.monotonic() + self._forward_wait)
         in_doubt = False
         while True:
-            answers = first or await self._submit_once(items, deadline, dry_run, in_turn)
-            first = None
+            answers = await self._submit_once(items, deadline, dry_run, in_turn)
             if in_doubt:
                 answers = of_repeat(answers)
             undecided = all(isinstance(answer, Unavailable) and answer.code in _LEADER_LOST for answer in answers)

@@ -28,18 +28,10 @@ class WaitLimit:
         Raises:
             TooManyWaiting: the limit is reached.
         """
-        self.take()
-        try:
-            yield
-        finally:
-            self.give_back()
-
-    def take(self) -> None:
-        """Count a caller as waiting until ``give_back``. Raises TooManyWaiting as ``taken`` does."""
         if self._taken >= self._most:
             raise TooManyWaiting(f"{self._most} {self._what} wait on this node already")
         self._taken += 1
-
-    def give_back(self) -> None:
-        """The caller waits no more."""
-        self._taken -= 1
+        try:
+            yield
+        finally:
+            self._taken -= 1

@@ -22,7 +22,6 @@ kept short while there are light callers.
 
 from __future__ import annotations
 
-import asyncio
 import heapq
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Sequence
@@ -37,6 +36,7 @@ from cluster.proposals.ranks import Ranks, caller
 from cluster.proposals.wait_estimate import WaitEstimate
 from cluster.raft.driver import Fate, NoQuorum, NotLeader, Raft
 from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.eager import EagerFuture
 from swoosh import entry as log_entry
 from swoosh import limits, log_time, state
 from swoosh.entry import Item, LogEntry, Note, ProposalItem, answer_count
@@ -157,7 +157,7 @@ class Proposals:
 
     async def submit(self, items: Sequence[Item], deadline: float, *, dry_run: bool) -> list[Answer]:
         """Queue items and wait until ``deadline`` (monotonic seconds) for one answer per proposal or fact."""
-        answers: list[asyncio.Future[Sequence[Answer]]] = [asyncio.get_running_loop().create_future() for _ in items]
+        answers: list[EagerFuture[Sequence[Answer]]] = [EagerFuture() for _ in items]
         refusal = self.put(items, deadline, [partial(_set, each) for each in answers], dry_run=dry_run)
         if refusal is not None:
             return [refusal] * sum(map(answer_count, items))
@@ -401,8 +401,12 @@ def _settle(included: list[Ticket], verdicts: list[Verdict], fate: Fate, applied
     _release(verdicts, fate is Fate.COMMITTED)
 
 
-def _set(answers: asyncio.Future[Sequence[Answer]], found: Sequence[Answer]) -> None:
-    if not answers.done():  # the caller has left
+def _set(answers: EagerFuture[Sequence[Answer]], found: Sequence[Answer]) -> None:
+    if answers.done():  # the caller has left
+        return
+    if isinstance(found[0], Accepted) and not found[0].duplicate:
+        answers.set_result_and_resume(found)
+    else:  # other answers may be given while the queue is being changed, so their callers must not run now
         answers.set_result(found)
 
 

@@ -160,17 +160,8 @@ class Desk:
     async def read(self, consistency: str, deadline: float, *, min_index: int = 0) -> Unavailable | None:
         return self.unreadable
 
-    def read_quickly(self, deadline: float, told: Callable[[bool], None]) -> bool:
-        asyncio.get_running_loop().call_soon(told, self.unreadable is None)
-        return True
-
     def overload(self, caller: str) -> Unavailable | None:
         return self.crowded
-
-    def submit_quickly(self, item: Item, deadline: float, told: Callable[[Answer], None]) -> bool:
-        if self.instead is None:
-            asyncio.get_running_loop().call_soon(lambda: told(*self._judge(item, False)))
-        return self.instead is None
 
     async def submit(
         self,
@@ -179,7 +170,6 @@ class Desk:
         *,
         dry_run: bool = False,
         in_turn: bool = False,
-        first: list[Answer] | None = None,
     ) -> list[Answer]:
         await asyncio.sleep(0)
         if self.instead is not None:

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 
 from cluster.http import listener, rate, state
-from cluster.http.fast_path import HEAD_BYTES_MAX, HEADERS_MAX, parse_head, run_eagerly
+from cluster.http.fast_path import HEAD_BYTES_MAX, HEADERS_MAX, parse_head
 from cluster.http.listener import BODY_WAIT_SECONDS, GuardedConnection
 from cluster.http.request import Limits
 from cluster.runtime.clock import ManualClock
+from cluster.runtime.eager import run_eagerly
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical, limits
 from swoosh.outcome import Code, not_admitted

@@ -11,6 +11,7 @@ import pytest
 from chaos.workload.solo import next_build, next_chart
 from cluster.node.reader import INDEX_WAITERS_MAX, READS_WAITING_MAX
 from cluster.providers.hmmm_votes import Polled
+from cluster.runtime.eager import run_eagerly
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import Batch, Family
 from swoosh.hashing import digest
@@ -34,28 +35,32 @@ def test_a_fault_in_regular_work_stops_the_node(monkeypatch: pytest.MonkeyPatch)
 def test_a_caller_is_answered_before_the_leader_has_stored_the_new_state(group: Group, leader: NodeHost) -> None:
     told: list[tuple[Answer, int]] = []
 
-    async def submit(host: NodeHost) -> bool:
-        deadline = host.clock.monotonic() + 5
-        store = host.node.store
-        return host.node.submitter.submit_quickly(
-            item, deadline, lambda answer: told.append((answer, store.position().index))
-        )
+    async def submit() -> None:
+        [answer] = await leader.node.submitter.submit([item], leader.clock.monotonic() + 5)
+        told.append((answer, leader.node.store.position().index))
+
+    async def as_the_fast_path_does() -> None:
+        run_eagerly(submit())
 
     item = group.create("atlas")
-    asked = [group.call(host, submit(host)) for host in (group.others(leader)[0], leader)]
+    _ = group.call(leader, as_the_fast_path_does())
     group.run_until(lambda: bool(told))
-    assert [each.result() for each in asked] == [False, True]
     group.converge()
     [(answer, stored)] = told
     assert accepted(answer).index == stored + 1
 
 
-def test_doubts_of_a_first_attempt_last(group: Group, leader: NodeHost) -> None:
+def test_doubts_of_a_first_attempt_last(group: Group, leader: NodeHost, monkeypatch: pytest.MonkeyPatch) -> None:
     accepted(group.propose(leader.name, group.create("atlas")))
     too_early = group.people.item(group.people.document("CONTROL_PAUSED", {"reason": "a story"}, project="later"))
     assert isinstance(group.propose(leader.name, too_early), Refused)
-    first: list[Answer] = [unknown("leadership was lost while it was on its way")]
-    again = leader.node.submitter.submit([too_early], leader.clock.monotonic() + 5, first=first)
+
+    async def first_attempt(*_: object) -> list[Answer]:
+        monkeypatch.undo()
+        return [unknown("leadership was lost while it was on its way")]
+
+    monkeypatch.setattr(leader.node.submitter, "_submit_once", first_attempt)
+    again = leader.node.submitter.submit([too_early], leader.clock.monotonic() + 5)
     [answer] = group.answers(group.call(leader, again))
     assert isinstance(answer, Unavailable) and answer.code is Code.OUTCOME_UNKNOWN
 

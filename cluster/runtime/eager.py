@@ -1,0 +1,47 @@
+"""Runs a coroutine without a task, for work that must not wait for the next iteration of the event loop.
+
+The HTTP fast path uses it. A request then starts within the time slice that admitted it, and its answer leaves as soon
+as its log entry is applied, before the leader stores the new state and makes the next entry.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+class EagerFuture(asyncio.Future[T]):
+    """A future that can resume a coroutine of `run_eagerly` at once. For a task it is an ordinary future."""
+
+    resume: Callable[[object], None] | None = None
+
+    def set_result_and_resume(self, result: T) -> None:
+        """As ``set_result``, but a waiting coroutine of `run_eagerly` goes on inside this call."""
+        if self.resume is not None:
+            self.remove_done_callback(self.resume)
+        self.set_result(result)
+        if self.resume is not None:
+            self.resume(self)
+
+
+def run_eagerly(coroutine: Coroutine[Any, Any, None], _done: object = None) -> None:
+    """Run a coroutine up to its first wait now, and on from there whenever what it waits for is done.
+
+    It cannot be cancelled, and must neither raise nor use `asyncio.current_task`.
+    """
+    try:
+        future = coroutine.send(None)
+    except StopIteration:
+        return
+    if future is None:  # sleep(0)
+        asyncio.get_running_loop().call_soon(run_eagerly, coroutine)
+        return
+    future._asyncio_future_blocking = False  # as a task does, so that others can await it too
+    resume = partial(run_eagerly, coroutine)
+    future.add_done_callback(resume)
+    if isinstance(future, EagerFuture):
+        future.resume = resume
