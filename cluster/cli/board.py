@@ -14,6 +14,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import listen_file
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.cli.completion import task_ids
+from cluster.cli.forge_options import use_known_forge
 from cluster.cli.shared import Connection, chart_in_force, fail, key_option
 from cluster.network.ports import is_unserved
 from cluster.runtime.clock import SystemClock
@@ -87,6 +88,7 @@ def users_home(command: str) -> Home:
         refuse_agents(home, command)
     except PermissionError as error:
         fail(str(error))
+    asyncio.run(use_known_forge(home))
     return home
 
 

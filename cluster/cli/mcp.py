@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from cluster.cli.agent import label_option
+from cluster.cli.forge_options import use_known_forge
 from cluster.cli.shared import fail, run, say
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import until_stopped
@@ -55,16 +56,11 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
 
 
 async def _use_forge() -> None:
-    """Where `swoosh up` uses a forge, let git push with its token, and keep that from setup commands and hooks."""
     from cluster.agents.git.command import GitError
     from cluster.agents.home import home_of
-    from cluster.agents.local.files import forge_file
 
     with suppress(GitError):  # outside a repository, the tools say what is wrong
-        if forge_file(home := await home_of(Path.cwd())).exists():
-            from cluster.agents.local.forge_use import use_in_command
-
-            await use_in_command(home, SystemClock())
+        await use_known_forge(await home_of(Path.cwd()))
 
 
 async def _over_stdio(name: str, labels: tuple[str, ...]) -> None:

@@ -11,6 +11,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import SHORT
 from cluster.cli.board import ask, home_here, task_argument
+from cluster.cli.forge_options import use_known_forge
 from cluster.cli.shared import Connection, connected, fail, print_json, project_option, run, say
 from swoosh.client import Board
 
@@ -76,6 +77,7 @@ def diff(
     home = home_here()
     if home is None:
         fail("`swoosh task diff` needs the project's git repository; run it there")
+    run(use_known_forge(home))
     board = ask(connection, lambda client: Board(client, project).excerpt(task)).board
     found = board.tasks.get(task)
     if found is None:

@@ -121,6 +121,7 @@ def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, 
     (ada.home / "token").write_text(gitea.new_token("ada"))
     atlas.open_issue("grace", "Test it", labels=["swoosh"])
     until("the third pull request", lambda: "/pulls/5" in ada.log(), ada)
+    assert "+Test it" in ada.sh("swoosh task diff issue-4"), "other commands fetch with the token too"
     ada.sh("swoosh stop")
     assert len(atlas.comments(first)) == 1 and len(atlas.pulls()) == 3
 

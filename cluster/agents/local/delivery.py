@@ -20,7 +20,6 @@ from cluster.agents.local.forge_use import ForgeUse, is_of_forge_option
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.merger import Merger
-from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.forge.polling import poll_seconds
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
@@ -58,7 +57,7 @@ class Deliverer:
         while True:
             forge = self._forge(rule)
             merger = self._merger = Merger(
-                self._board, self._repository, self._clock, self._say_for_merger, forge=forge
+                self._board, self._repository, self._clock, self._say_for_merger, forge=forge, tells_news=False
             )
             self._issues = IssueSync(self._board, forge, self._clock, self._say, label=LABEL) if forge else None
             if compare_first and self._issues:
@@ -109,11 +108,6 @@ async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -
         await project.store_delivery(board, rule)
         if rule is None:
             say(_after_last_request(before))
-        elif stored is None and before.rules.base and (left := await takeover(use.home, before.rules)).commits:
-            say(
-                f"{before.rules.target} has {left.commits} commits that get no pull request. To keep them, type "
-                f"`{left.command}` and push them."
-            )
     if not is_of_forge_option(rule) and (use.options.token_file or use.options.api):
         say("--forge-token-file and --forge-api are ignored, because this project was not started with --forge.")
     if use.options.wanted is False:
