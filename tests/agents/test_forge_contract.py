@@ -160,6 +160,9 @@ async def test_a_pull_request_from_opening_to_merging(place):
     assert [each.text for each in said.comments] == ["Dropped"]
     assert await forge.open_pulls() == []
 
+    earlier, head = head, place.commit("ada", BRANCH, "b.txt")
+    assert (await forge.pull(first.number)).head == earlier
+
     second = await forge.open_pull(BRANCH, "main", "Once more", "")
     merged = place.merge("grace", second.number, "squash", delete_branch=True)
     found = await forge.find_pull(BRANCH, "main")

@@ -152,6 +152,9 @@ class Run:
             assert team.objects.contains(merged.head, task.commit)
             assert not any(each.is_open for each in requests)
             assert self.owed[name] <= set(_WORD.findall("".join(team.prompts)))
+        for request in self.forge.pulls():
+            own = [text for _, text in self.forge.comments(request.number) if text.startswith("<!--")]
+            assert len(own) == len(set(own))
         assert all(team.objects.contains(request.head, commit) for commit, request in self.pushed.items())
         told = Counter(word for _, inputs in team.world.steps for word in set(_WORD.findall(json.dumps(inputs))))
         assert max(told.values(), default=1) == 1, told

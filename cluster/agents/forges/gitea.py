@@ -145,6 +145,14 @@ class Gitea(GitHubStyleClient):
 
     # --- pull requests ------------------------------------------------------------------------------------------------
 
+    async def pull(self, number: int) -> Pull:
+        """Other than in lists, Gitea gives a request that has ended the present tip of its branch as its head."""
+        pull = await super().pull(number)
+        if pull.state is PullState.OPEN:
+            return pull
+        refs = (await self._http.find(f"/git/refs/pull/{number}/head")).objects
+        return replace(pull, head=next((each["object"]["sha"].commit for each in refs), pull.head))
+
     async def changed_pulls(self, since_ms: int) -> list[Pull]:
         latest = await self._latest_pulls(_FEW)
         recent = self._recent(latest, since_ms)

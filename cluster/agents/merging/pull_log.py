@@ -11,6 +11,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.merging.log import OVERTAKEN, NotRecorded
 from cluster.agents.policy.forge.comments import person
 from cluster.agents.policy.forge.pulls import Decline, Record, Reopen, RequestChanges, Steer
@@ -41,6 +42,7 @@ class PullLog:
 
     def __init__(self, board: Board, clock: Clock, wanted: Delivery | None, *, may_record: bool) -> None:
         self._board, self._clock, self._wanted, self._may_record = board, clock, wanted, may_record
+        self._claims = CommentClaims(board, "swoosh", clock)
         self._too_old_until: float | None = None
         """Is set while the cluster's statechart has no rule of delivery."""
         self._memory: dict[str, tuple[int, PullRequest]] = {}
@@ -111,6 +113,10 @@ class PullLog:
             case Steer(action, by, said):
                 send = partial(board.steer, name, action, by=person(forge, by), events=said.events, state=task.state)
         return _taken(await with_text(send, step.said.text))
+
+    async def may_post(self, name: str, task: BoardTask, marker: str) -> bool:
+        """Whether this helper is the one to post a missing comment. If not, ask again later."""
+        return await self._claims.claim(name, task, marker)
 
     async def _request_changes(
         self, name: str, task: BoardTask, by: str, events: dict[str, int], comments: Sequence[LineComment], text: str

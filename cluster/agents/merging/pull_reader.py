@@ -99,20 +99,26 @@ class PullReader:
         return number in self._pulls
 
     async def read(self, name: str, task: BoardTask, *, fresh: bool, with_feedback: bool) -> Request:
-        """A task's recorded request. Unless it must be ``fresh``, the last poll says whether it has changed."""
+        """A task's recorded request. Unless it must be ``fresh``, the last poll says whether it has changed.
+
+        A forge may show a new comment before it counts the request as changed.
+        """
         record = task.pull_request
         assert record, "only a recorded request is read"
-        if (fresh or record.number not in self._pulls) and not await self.fresh(record.number):
+        known = self._known.get(record.number)
+        is_outdated = record.number not in self._pulls or (known and known.commit != record.commit)
+        if (fresh or is_outdated) and not await self.fresh(record.number):
             self._pulls[record.number] = _deleted(name, record)
-        pull, known = self._pulls[record.number], self._known.get(record.number)
+        pull = self._pulls[record.number]
         if not with_feedback or pull.state == PullState.MERGED:
+            self._known.pop(record.number, None)
             return Request(pull, Discussion())
         now = self._clock.monotonic()
         is_in_turn, refusals = record.number == self._in_turn, self._refusals
         if is_in_turn:
             self._in_turn = None
         is_current = known and (known.commit, _version(known.request.pull)) == (record.commit, _version(pull))
-        if known and is_current and (known.is_whole or not is_in_turn):
+        if known and is_current and not fresh and (known.is_whole or not is_in_turn):
             if is_in_turn or now >= (known.checks_due_at or float("inf")):
                 known.checks_read_at = now
                 discussion = await self._with_checks(known.request.discussion, pull, task)

@@ -179,7 +179,7 @@ class Deliveries:
         part = description.part(name, task, await self._messages.evidence(passed.batch[0], passed.check, target))
         if pull is None:
             pull = await self._forge.open_pull(task_branch(name), target.rules.base, description.title(task), part)
-        elif not await self._update(pull.number, task, part):
+        elif not await self._update(name, task, pull.number, part):
             return Progress.NOTHING
         progress = await self._record(name, task, pull)
         if task.branch == rework_branch(name):
@@ -199,8 +199,11 @@ class Deliveries:
             raise RepositoryError(f"{task_branch(name)} is checked out in {repository.place}, and cannot move")
         return False
 
-    async def _update(self, number: int, task: BoardTask, part: str) -> bool:
-        """Describe the new submission. Returns False if the request has ended, perhaps just before the push."""
+    async def _update(self, name: str, task: BoardTask, number: int, part: str) -> bool:
+        """Describe the new submission.
+
+        Returns False if another helper is doing that, or if the request has ended, perhaps just before the push.
+        """
         pull = await self._forge.pull(number)
         if pull.state != PullState.OPEN:
             return False
@@ -211,6 +214,8 @@ class Deliveries:
             with suppress(Forbidden):  # a token for an earlier release needed no right to comment
                 comments = (await self._forge.pull_conversation(number)).comments
                 if not any([await self._forge.has_rights(x.by) for x in comments if marker_of(x) == notice.marker]):
+                    if not await self._pulls.may_post(name, task, notice.marker):
+                        return False
                     await self._forge.comment_on_pull(number, marked(*notice))
         return True
 

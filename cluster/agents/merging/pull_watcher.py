@@ -186,6 +186,8 @@ class PullWatcher:
             case ReportMerge():
                 return await self._report_merge(name, task, pull)
             case Post(marker, text):
+                if not await self._log.may_post(name, task, marker):
+                    return False
                 try:
                     await self._forge.comment_on_pull(pull.number, marked(marker, text))
                 except Forbidden as error:
