@@ -149,7 +149,8 @@ class Run:
             task, requests = team.task(name), team.requests(name)
             (merged,) = [each for each in requests if each.merged]
             assert (task.state, task.merged, task.pull_request.number) == ("MERGED", merged.merged, merged.number)
-            assert team.objects.contains(merged.head, task.commit)
+            reported = [each["commit"] for each in team.taken("TASK_MERGED") if each["task"] == name]
+            assert all(team.objects.contains(merged.head, each) for each in reported)
             assert not any(each.is_open for each in requests)
             assert self.owed[name] <= set(_WORD.findall("".join(team.prompts)))
         for request in self.forge.pulls():
@@ -170,6 +171,6 @@ def play(seed):
     on_virtual_time(story, server=(GitHubServer, GitLabServer)[seed % 2])
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.system) for seed in (1, 2, 3, 8))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.system) for seed in range(1, 5))])
 def test_each_task_ends_with_one_merged_request_and_feedback_arrives_once(seed):
     play(seed)

@@ -217,6 +217,8 @@ def _open(task: BoardTask, record: PullRequest, request: Request) -> Action | No
         return Close() if request.has(notice) else notice
     if task.is_finished or task.state == TaskState.DONE:  # no agent reads anything until the review has ended
         return None
+    if task.state == TaskState.ACCEPTED and record.commit != task.commit == request.pull.head:
+        return None  # its delivery is under way, and must be recorded first
     said = remarks(task, request.discussion)
     if task.state != TaskState.ACCEPTED or task.commit == record.commit:  # else they are about an earlier submission
         said += failures(task, request.discussion)
