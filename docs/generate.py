@@ -67,6 +67,7 @@ def pages() -> dict[str, str]:
         PICTURE: to_dot(chart),
         "configuration.md": configuration_page(),
         "../cluster/http/openapi.json": openapi(),
+        "../llms.txt": llms_txt(),
         "reference/settings.md": settings_page(),
         "reference/refusal-codes.md": codes_page(),
         "reference/facts.md": facts_page(),
@@ -90,6 +91,27 @@ def openapi() -> str:
     """The description of the HTTP interface as a node serves it, which reads no YAML that it did not need to decide."""
     document = yaml.safe_load((DOCS / "openapi.yaml").read_text(encoding="utf-8"))
     return json.dumps(document, indent=1, ensure_ascii=False) + "\n"
+
+
+_LLMS_HEAD = """\
+# SWOOSH
+
+> SWOOSH puts AI coding agents to work on a git repository: one agent does a task, another reviews it, and a merge queue
+> runs the tests. Underneath is a deterministic orchestrator, replicated with Raft, which also replaces WHOOSH.
+
+Each page is Markdown. A node serves this list as `/llms.txt`, the pages below `/docs/`, and its HTTP API as
+`/openapi.json`. A refusal always says what to do next. After a timeout the outcome is unknown: repeat the request with
+the same `idem_key`.
+"""
+
+
+def llms_txt() -> str:
+    """The contents of the manual for programs: the headings of docs/README.md, and the pages that it lists."""
+    contents = (DOCS / "README.md").read_text(encoding="utf-8")
+    lines = re.findall(r"^## .+|^- \[.+?\]\(\S+\.md\): .+", contents, re.MULTILINE)
+    return _LLMS_HEAD + "".join(
+        f"\n{line}\n\n" if line.startswith("#") else line.replace("](", "](docs/", 1) + "\n" for line in lines
+    )
 
 
 # --- the statechart ---------------------------------------------------------------------------------------------------

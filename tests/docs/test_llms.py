@@ -1,4 +1,4 @@
-"""llms.txt leads programs that read to every page."""
+"""The contents of the manual, and llms.txt which is made from them, lead to every page."""
 
 import re
 
@@ -11,7 +11,8 @@ LISTED = re.findall(r"^- \[[^]]+\]\(([^)]+)\): .+$", (ROOT / "llms.txt").read_te
 
 def test_every_page_is_listed_once() -> None:
     pages = [*DOCS.glob("*.md"), *(DOCS / "reference").glob("*.md"), DOCS / "decisions" / "README.md"]
-    assert sorted(LISTED) == sorted(str(path.relative_to(ROOT)) for path in pages), "give each page a line in llms.txt"
+    names = [str(path.relative_to(ROOT)) for path in pages if path != DOCS / "README.md"]
+    assert sorted(LISTED) == sorted(names), "give each page a line in docs/README.md, and run `make docs`"
 
 
 def test_a_node_serves_what_is_listed() -> None:

@@ -24,12 +24,17 @@ _FINISH = f"import json, sys; print(json.dumps(dict({_RESULT!r}, result=sys.stdi
 def install(folder: Path, *, work: str = WORK, review: str = REVIEW) -> None:
     """Write `claude` into a folder for PATH. What ``work`` or ``review`` prints becomes its final message.
 
+    It tells `swoosh doctor` that it is logged in.
     A stand-in for `systemd-inhibit` goes there too, so that no test changes when this machine sleeps.
     """
     events = (_INIT, {"type": "assistant", "message": {"role": "assistant", "content": [_TOOL_USE]}})
     script(
         folder / "claude",
         f"""exec < /dev/null
+case "$*" in
+--version) echo '2.0.0 (scripted)'; exit;;
+'auth status') echo '{{"loggedIn": true}}'; exit;;
+esac
 printf '%s\\n' {shlex.join(map(json.dumps, events))}
 if test "$SWOOSH_ROLE" = review; then
 {review}

@@ -1,0 +1,46 @@
+"""The README repeats a few things from other files, and must keep saying the same."""
+
+import re
+import tomllib
+
+import pytest
+
+from docs.generate import anchor
+from tests.docs.pages import DOCS
+from tests.test_tidy import ROOT
+
+README = (ROOT / "README.md").read_text(encoding="utf-8")
+FIGURES = README.partition("\n## Figures\n")[2].partition("\n## ")[0]
+SOURCES = {
+    "tasks merged an hour": r"^\| 20 \| ([\d,]+) \|",
+    "the same, if each task is tested on its own": r"^\| 20 \| [\d,]+ \| ([\d,]+) \|",
+    "peak rate of three nodes": r"^\| peak \| (.+?) \|",
+    "write rate relative to etcd's": r"^\| own projects, 32 callers \|.* ([\d.]+) \|$",
+    "pause when the leader is killed": r"^\| from a kill of the leader to the next acknowledged step \| ([\d.]+ s)",
+}
+"""For each row of the README's table, a pattern that finds its figure in the linked section of the benchmarks."""
+ROWS = re.findall(r"^\| \[(.+?)\]\(docs/benchmarks\.md#(.+?)\).* \| (.+) \|$", FIGURES, re.MULTILINE)
+
+
+def test_every_figure_links_to_the_benchmarks() -> None:
+    assert [name for name, _, _ in ROWS] == list(SOURCES)
+    assert FIGURES.count("\n| ") == len(ROWS) + 1
+
+
+@pytest.mark.parametrize(("name", "heading", "figure"), ROWS, ids=[name for name, _, _ in ROWS])
+def test_a_figure_equals_that_of_the_benchmarks(name: str, heading: str, figure: str) -> None:
+    sections = (DOCS / "benchmarks.md").read_text(encoding="utf-8").split("\n## ")
+    [section] = [each for each in sections if anchor(each.partition("\n")[0]) == heading]
+    assert re.findall(SOURCES[name], section, re.MULTILINE) == [figure]
+
+
+def test_the_package_and_the_first_paragraph_name_both_uses() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    opening = " ".join(README.split("\n\n")[1].split())
+    for words in ("coding agents", "git repository", "deterministic orchestrator", "Raft", "replacement for WHOOSH"):
+        assert words in opening and words in project["description"]
+
+
+def test_the_readme_speaks_of_every_keyword() -> None:
+    keywords = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["keywords"]
+    assert not [word for keyword in keywords for word in keyword.split("-") if word not in README.lower()]

@@ -1,0 +1,125 @@
+"""Types the README's commands word for word, after installing from a fresh clone and from a wheel.
+
+Only the coding agent and the browser are scripts. `make test` is not typed here, because CI runs it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from chaos.live import Program, free_base_port
+from tests.docs.pages import blocks
+from tests.helpers import scripted_claude
+from tests.helpers.gits import Repository
+from tests.helpers.loopback import own_loopback
+from tests.helpers.needs import needs
+
+ROOT = Path(__file__).parents[2]
+UV = Path(sys.executable).parent / "uv"
+FIRST_SCREEN, SECOND_TERMINAL, CLUSTER = blocks(ROOT / "README.md", "sh")
+INSTALL, UP = FIRST_SCREEN.split("\n", 1)
+TASK = "add-a-version-option"
+DEADLINE = 150.0
+
+Terminal = Callable[[str], Program]
+
+
+def run(*command: str | Path, cwd: Path = ROOT) -> str:
+    return subprocess.check_output(command, cwd=cwd, text=True, timeout=DEADLINE)
+
+
+@pytest.fixture
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The home folder of a newcomer, who has uv, a coding agent and a browser, but no SWOOSH."""
+    home, locked = tmp_path / "home", tmp_path / "locked.txt"
+    programs = home / ".local" / "bin"
+    scripted_claude.install(programs)
+    scripted_claude.script(programs / "browser", 'echo "$1" > ~/opened')
+    (programs / "uv").symlink_to(UV)
+    # With the versions of uv.lock, a new release of a library cannot change the result.
+    locked.write_text(run(UV, "export", "--quiet", "--locked", "--no-emit-project", "--no-hashes"))
+    monkeypatch.setenv("UV_CACHE_DIR", run(UV, "cache", "dir").strip())
+    monkeypatch.setenv("UV_CONSTRAINT", str(locked))
+    monkeypatch.setenv("UV_PYTHON", sys.executable)
+    for name in [
+        name for name in os.environ if name.startswith(("SWOOSH_", "XDG_", "MAKE", "PYTHON", "SSH_", "UV_TOOL"))
+    ]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(home))
+    monkeypatch.setenv("BROWSER", str(programs / "browser"))
+    monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
+    return home
+
+
+@pytest.fixture
+def terminal(home: Path) -> Iterator[Terminal]:
+    """Types commands in a new terminal, in a network where the README's ports are free."""
+    with own_loopback("readme") as network, ExitStack() as terminals:
+
+        def typed(commands: str) -> Program:
+            if network is None:
+                commands = re.sub(r"\b830(?=\d\b)", str(free_base_port(3) // 10), commands)
+            log = home / f"terminal-{len(list(home.glob('terminal-*')))}"
+            shell = Program(log, *(network or []), "sh", "-euc", commands, cwd=home)
+            shell.start()
+            terminals.callback(shell.stop)
+            return shell
+
+        yield typed
+
+
+def output(shell: Program) -> str:
+    """What a terminal shows once all its commands have succeeded."""
+    assert shell.wait(DEADLINE) == 0, shell.said()
+    return shell.said()
+
+
+def install_from_a_clone(folder: Path) -> None:
+    """The clone has what is committed, so only the wheel shows the effect of uncommitted changes."""
+    run("git", "clone", "--quiet", ROOT, folder)
+    run("sh", "-euc", INSTALL, cwd=folder)
+
+
+def install_from_a_wheel(folder: Path) -> None:
+    run(UV, "build", "--quiet", "--wheel", "--out-dir", folder)
+    [wheel] = folder.glob("*.whl")
+    run("sh", "-euc", INSTALL.removesuffix(".") + wheel.name, cwd=folder)
+
+
+@needs("make")
+@pytest.mark.timeout(4 * DEADLINE)
+@pytest.mark.parametrize("install", [install_from_a_clone, install_from_a_wheel], ids=["clone", "wheel"])
+def test_the_commands_lead_to_merged_work_and_a_cluster(
+    install: Callable[[Path], None], home: Path, terminal: Terminal
+) -> None:
+    install(home / "source")
+    shutil.rmtree(home / "source")
+    assert shutil.which("swoosh") == str(home / ".local" / "bin" / "swoosh")
+    repository = Repository(home / "your-repository")
+    before = repository.commit({"Makefile": f"check:\n\t@ls > {home}/checked\n"})
+    assert re.search(r"^claude +ok ", output(terminal("cd ~/your-repository; swoosh doctor")), re.MULTILINE)
+
+    up = terminal(UP)
+    up.until_said(f"{TASK} is merged as", DEADLINE)
+    assert repository.git("rev-parse", "HEAD") == before, "the person's branch waits for their merge"
+    assert f"{TASK}.txt" in (home / "checked").read_text().split(), "the check ran on the agent's work"
+
+    said = output(terminal(SECOND_TERMINAL))
+    assert (home / "opened").exists() and "Tasks: 1 merged." in said and "1 merge verified" in said
+    assert re.search(r"written by +claude-\d.*\n +approved by +claude-review-1\n +check +`make check` passed", said), (
+        said
+    )
+    assert (repository.path / f"{TASK}.txt").read_text() == "Add a --version option\n"
+
+    said = output(terminal(CLUSTER))  # beside `swoosh up`, as a reader may do
+    assert re.search(r"^PROJECT_CREATED +yes ", said, re.MULTILINE), said
+    assert len(re.findall(r"^node-\d +(?:leader|follower) ", said, re.MULTILINE)) == 3, said
