@@ -1,6 +1,7 @@
 """Types docs/start.md exactly as it stands, in a repository with the page's own list, until agents have done its tasks.
 
-Only the coding agent is another program: a script named `claude`, which does what it is told without a model.
+Only the coding agent is another program: a script named `claude`, which does what it is told without a model. The
+page installs as the README does, which test_readme.py types. So this test installs with `make install` instead.
 """
 
 from __future__ import annotations
@@ -21,9 +22,19 @@ from tests.helpers.needs import needs
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "start.md").read_text(encoding="utf-8")
-INSTALL, UP, REPORT, MERGE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+INSTALL, DOCTOR, UP, REPORT, MERGE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 (LIST,) = re.findall(r"```markdown\n(.*?)```", PAGE, re.DOTALL)
+UP_SHOWS, REPORT_SHOWS = re.findall(r"```text\n(.*?)```", PAGE, re.DOTALL)
 DEADLINE = 150.0
+
+
+def missing(shown: str, output: str) -> list[str]:
+    """The lines that the page shows and the output lacks. `…` stands for any text."""
+    return [line for line in shown.splitlines() if not re.search(".*".join(map(re.escape, line.split("…"))), output)]
+
+
+def test_the_page_installs_as_the_readme_does() -> None:
+    assert f"```sh\n{INSTALL}" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 
 @needs("make")
@@ -36,7 +47,7 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
     kept = {name: text for name, text in os.environ.items() if not name.startswith(("SWOOSH_", "XDG_", "MAKE"))}
     variables = {**kept, "HOME": str(tmp_path), "PATH": f"{binary}:{os.environ['PATH']}"}
     here = {**variables, "HOME": os.environ.get("HOME", ""), "PREFIX": str(tmp_path / ".local")}
-    subprocess.run(["sh", "-euc", INSTALL], cwd=ROOT, env=here, check=True)
+    subprocess.run(["make", "install"], cwd=ROOT, env=here, check=True)
     with own_loopback("start") as network, ExitStack() as terminals:
 
         def typed(text: str) -> Program:
@@ -47,12 +58,13 @@ def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:
             terminals.callback(shell.interrupt)
             return shell
 
+        subprocess.run([*(network or []), "sh", "-euc", DOCTOR], env=variables, check=True)
         up = typed(UP)
-        up.until_said("after `make test`", DEADLINE)
         for task in ("version", "readme", "add-a-license"):
             up.until_said(rf"{task} is merged as", DEADLINE)
         report = subprocess.check_output([*(network or []), "sh", "-euc", REPORT], env=variables, text=True)
-        assert "Tasks: 3 merged." in report and f"Take over: {MERGE.splitlines()[-1]}" in report
+        assert not missing(UP_SHOWS, up.said()), up.said()
+        assert not missing(REPORT_SHOWS, report), report
     before = atlas.git("log", "--format=%s", "-1")
     assert (before, atlas.git("status", "--porcelain")) == ("a story", ""), "nothing changes under a person's hands"
     subprocess.run(["sh", "-euc", MERGE], env=variables, check=True)
