@@ -162,11 +162,13 @@ def set_delivery(c: Context) -> Mapping[str, Any]:
 
 @guard
 def pull_request_current(c: Context) -> Verdict:
-    """Reads the task; refuses a commit that is neither its submission nor the one recorded, and a merged request."""
+    """Reads the task; refuses a merged request, a second open one, and a commit that is not the task's."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(sent.task)
     held = task.pull_request
+    if held and held.state == PullState.OPEN and held.number != sent.number:
+        return refused(f"task {sent.task} has the open pull request {held.number}; read the board again")
     if held and (held.number, held.state) == (sent.number, PullState.MERGED):
         return refused(f"pull request {sent.number} of task {sent.task} is merged; new work needs a new request")
     if sent.commit != task.commit and not (held and (held.number, held.commit) == (sent.number, sent.commit)):
@@ -213,7 +215,7 @@ def decline_task(c: Context) -> Mapping[str, Any]:
     task = tasks._task(c)
     return attempts.amended(
         c,
-        steering.stopped(c, WaitCause.DECLINED),
+        steering.stopped(c, WaitCause.DECLINED, "its pull request was closed"),
         authors=attempts.with_owner(task) or UNSET,
         reasons=tasks._opened(task, c.inputs.reason)["reasons"],
         pull_request=_ended(task, PullState.CLOSED),

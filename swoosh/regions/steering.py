@@ -190,13 +190,13 @@ def task_stoppable(c: Context) -> Verdict:
 @effect
 def stop_task(c: Context) -> Mapping[str, Any]:
     """End the attempt, if there is one, and let the task wait for a person. That costs no try."""
-    return stopped(c, WaitCause.STOPPED)
+    return stopped(c, WaitCause.STOPPED, c.inputs.reason)
 
 
-def stopped(c: Context, cause: WaitCause) -> Mapping[str, Any]:
+def stopped(c: Context, cause: WaitCause, attempt_reason: str) -> Mapping[str, Any]:
     """The board after the task has lost its agent, if it had one, and waits for a person."""
     stuck = tasks._changed(c, state="STUCK", owner="", agent="", expires_ms=0, note="")
-    return attempts.cut_short(c, attempts.amended(c, stuck, wait=Wait(cause.value, c.inputs.reason)), c.inputs.reason)
+    return attempts.cut_short(c, attempts.amended(c, stuck, wait=Wait(cause.value, c.inputs.reason)), attempt_reason)
 
 
 @effect

@@ -46,6 +46,11 @@ def test_a_new_submission_is_not_delivered_until_it_is_recorded(story):
     assert not story.tasks["parser"].is_delivered
 
 
+def test_of_two_requests_that_were_opened_at_once_the_first_recorded_one_stays(story):
+    second = story.tries("pam", "TASK_DELIVERED", number=5, url="https://forge.example/pulls/5", commit=FIRST)
+    assert second.failing_guard == "pull_request_current"
+
+
 def test_closing_a_request_ends_the_attempt_that_works_on_its_comments(story):
     request_changes(story)
     story.claims("carol")
