@@ -101,7 +101,8 @@ def test_each_issue_ends_with_one_merged_pull_request_whatever_is_killed(machine
     atlas.review("grace", before[parse]["number"], "request_changes", "Too vague.", [line])
     atlas.set_status(before[count]["head"]["sha"], "failure", "unit tests", "expected 3, got 2")
     until("the end of the nodes", lambda: not any(str(ada.top) in each.folder for each in system.processes()), ada)
-    ada.starts(up).until_said("Ctrl-C stops")
+    ada.store_login(atlas.remote_of("ada"))
+    ada.starts(up).until_said("(?s)there is no token for.*Ctrl-C stops")
     helping = "swoosh helper --forge --project atlas"
     helper = ada.starts(helping, GITEA_TOKEN=token, XDG_CACHE_HOME=str(tmp_path / "helper"))
     until("feedback", lambda: "Say what it parses" in (shared / f"prompts-issue-{parse}").read_text(), *both)

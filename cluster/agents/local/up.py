@@ -340,7 +340,7 @@ class _Run:
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
             while not self.merger_has_spoken and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)
-        elif self.rights.may_merge:
+        if self.rights.may_merge and not self.request.plan_only:
             await deliverer.has_compared.wait()
 
         def observe(status: AgentStatus) -> None:
