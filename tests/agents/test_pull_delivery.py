@@ -99,6 +99,23 @@ async def test_a_closed_request_waits_until_it_is_reopened(team):
 
 
 @story
+async def test_the_comment_of_a_request_that_is_closed_during_rework_reaches_the_next_agent(team):
+    await team.begin("parser")
+    team.helper()
+    request = await team.deliver("parser")
+    team.forge.comment("ada", request.number, "/swoosh add a test")
+    await team.until_state("parser", "OPEN")
+    assert await team.claim("parser")
+    team.forge.comment("grace", request.number, "Wrong approach")
+    team.forge.close("grace", request.number)
+    await team.until_state("parser", "STUCK")
+    team.forge.comment("grace", request.number, "/swoosh retry")
+    await team.until_state("parser", "OPEN")
+    assert await team.deliver("parser") is not request
+    assert "> Wrong approach" in team.prompts[-1]
+
+
+@story
 async def test_with_the_released_option_closing_reopens_the_task_and_the_agent_gets_the_comment(team):
     await team.begin("parser")
     team.helper(reopens=True)
@@ -294,14 +311,17 @@ async def test_a_forge_that_is_down_is_reported_once_and_work_goes_on_afterwards
 async def test_one_request_that_cannot_be_read_holds_up_no_other(team):
     await team.begin("odd", "other")
     helper = team.helper()
-    odd, other = await team.deliver("odd"), await team.deliver("other")
-    broken = reply_of(422, {"message": "Unprocessable"})
+    other, odd = await team.deliver("other"), await team.deliver("odd")
+    broken = reply_of(500, {"message": "Internal Server Error"})
     team.forge.interfere = lambda request: broken if f"/{odd.number}/reviews" in request.url else None
     for each in (odd, other):
         team.forge.review("grace", each.number, "request_changes", "Use tabs")
-    await team.clock.sleep(300)
+    await team.clock.sleep(600)
     assert [team.task(name).state for name in ("odd", "other")] == ["ACCEPTED", "OPEN"]
     assert sum("cannot be followed" in each for each in helper.said) == 1
+    helper.calls.clear()
+    await team.clock.sleep(600)
+    assert helper.calls["forge"] < 80
     team.forge.interfere = lambda request: None
     await team.until_state("odd", "OPEN")
 

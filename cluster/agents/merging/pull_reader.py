@@ -70,10 +70,9 @@ class PullReader:
         """The open requests from this repository's task branches, as they were last listed."""
         return [each for each in self._pulls.values() if each.state == PullState.OPEN]
 
-    @property
-    def checks_due_at(self) -> float | None:
-        """When the checks of a new commit should next be read."""
-        return min(filter(None, (each.checks_due_at for each in self._known.values())), default=None)
+    def checks_due_after(self, time: float) -> list[float]:
+        """When the checks of new commits should be read. One that was due before could not be, and is in no hurry."""
+        return [due for each in self._known.values() if (due := each.checks_due_at) and due > time]
 
     async def poll(self, followed: Collection[int]) -> bool:
         """Ask which requests have changed. Returns whether one from a task's branch has."""

@@ -75,9 +75,7 @@ class PullWatcher:
                 on_recovery()
             ended = clock.monotonic()
             await clock.sleep(polling.SECONDS_MIN)
-            due = min(
-                ended + polling.poll_seconds(ended - self._changed_at), self._reader.checks_due_at or float("inf")
-            )
+            due = min([ended + polling.poll_seconds(ended - self._changed_at), *self._reader.checks_due_after(began)])
             if self._changed_at <= began and due > clock.monotonic():
                 await self._bell.rest(clock, due - clock.monotonic())
 
