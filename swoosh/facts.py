@@ -37,8 +37,8 @@ class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class License(Body, frozen=True):
-    """What KACHING says about this cluster. Subject: the cluster id. ``denied`` is a signed no, not a missing
-    answer."""
+    """The cluster's license, from the license server KACHING or from a file. Subject: the cluster id. ``denied`` means
+    that the server has refused the license, not that it failed to answer."""
 
     license_id: Text
     status: Text  # active | grace | suspended | expired | denied
@@ -50,7 +50,8 @@ class License(Body, frozen=True):
 
 
 class Beat(Body, frozen=True):
-    """A BACKBEAT frame (INT-A). Subject: ``backbeat``. ``tempo_mbpm`` is thousandths of a beat per minute."""
+    """One beat of BACKBEAT, whose phase decides which windows are open. Subject: ``backbeat``. ``tempo_mbpm`` is in
+    thousandths of a beat per minute."""
 
     cluster_id: Text
     beat_index: int
@@ -62,7 +63,7 @@ class Beat(Body, frozen=True):
 
 
 class BarReport(Body, frozen=True):
-    """The newest BACKBEAT bar report (INT-C). Subject: ``backbeat``; a subject per bar would fill the board."""
+    """BACKBEAT's report on the latest bar, a group of beats. Subject: ``backbeat``, so that only one report is kept."""
 
     window_id: Text
     from_beat: int
@@ -75,14 +76,14 @@ class BarReport(Body, frozen=True):
 
 
 class PolicyFile(Body, frozen=True):
-    """The policy in force. Subject: ``policy``."""
+    """The version and hash of the leader's policy. Subject: ``policy``."""
 
     version: Text
     policy_hash: Text
 
 
 class Finding(Body, frozen=True):
-    """What a scan of one content found. Subject: the content hash."""
+    """What a scanner found in one version of a project's content. Subject: the content hash."""
 
     rule: Text
     severity: Text  # low | medium | high | critical | quarantine
@@ -92,19 +93,19 @@ class Finding(Body, frozen=True):
 
 
 class Tool(Body, frozen=True):
-    """The result of probing an MCP server. Subject: the tool's name. ``reachable``: its answers stayed the same for the
-    dwell time."""
+    """The result of probing an MCP server. Subject: the tool's name. ``reachable`` is true once its answers have
+    stayed the same for the setting ``tool_dwell_ms``."""
 
     reachable: bool
     version: Text
     tools_hash: Text = ""
-    name: Text = ""  # as the server calls itself
+    name: Text = ""  # the name that the server reports
     protocol_version: Text = ""
     detail: Text = ""  # why it does not count as reachable
 
 
 class Capacity(Body, frozen=True):
-    """What an environment pool can still give. Subject: the pool's name (``default``)."""
+    """How many units are free for the assets of environments. Subject: the pool's name (``default``)."""
 
     units_free: int
 
@@ -123,9 +124,9 @@ class Agent(Body, frozen=True):
     capabilities: Annotated[tuple[Name, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)] = ()
     endpoint: Address = ""  # base URL of its HTTP server
     multiaddrs: Annotated[tuple[Address, ...], Meta(max_length=limits.AGENT_ADDRESSES_MAX)] = ()  # best first
-    transport: Name = ""  # that it prefers
+    transport: Name = ""  # the transport that it prefers
     certificate_hash: Name = ""
-    status: Name = ""  # as it calls it
+    status: Name = ""  # the status that it reports, in its own words
 
 
 KINDS: dict[str, type[Body]] = {
@@ -142,7 +143,7 @@ KINDS: dict[str, type[Body]] = {
 
 
 class Fact(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The JSON object of ``POST /admin/facts``. ``gathered_term`` is set by providers that act on the leader only."""
+    """The JSON object of ``POST /admin/facts``. Only the leader sets ``gathered_term``, to its Raft term."""
 
     kind: str
     subject: str

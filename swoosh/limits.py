@@ -6,24 +6,24 @@ Numbers that an operator may change at run time are settings (settings.py).
 
 from __future__ import annotations
 
-# Canonical domain (RFC 8785 without floats).
-INTEGER_MAX = 2**53 - 1
-INTEGER_DIGITS_MAX = 17  # digits and sign of -(2^53 - 1), with one to spare
-DEPTH_MAX = 32
-MEMBERS_MAX = 1_000
+# Signed JSON (RFC 8785 without floats).
+INTEGER_MAX = 2**53 - 1  # the largest integer
+INTEGER_DIGITS_MAX = 17  # characters in an integer, including its sign
+DEPTH_MAX = 32  # levels of nested objects and arrays
+MEMBERS_MAX = 1_000  # fields and list items in a proposal
 
-# Requests, bytes.
-BODY_BYTES_MAX = 256 * 1024
-BATCH_BODY_BYTES_MAX = 4 * 1024 * 1024
+# Size of requests.
+BODY_BYTES_MAX = 256 * 1024  # the body of a request
+BATCH_BODY_BYTES_MAX = 4 * 1024 * 1024  # the body of a request with several proposals
 
 # Entries of the replicated log.
-ENTRY_PROPOSALS_MAX = 512
-ENTRY_BYTES_MAX = 480 * 1024  # below the 512 KiB PySyncObj may carry in one piece, envelope included
+ENTRY_PROPOSALS_MAX = 512  # proposals in one entry, and so in one signed batch
+ENTRY_BYTES_MAX = 480 * 1024  # leaves room for the envelope within the 512 KiB that PySyncObj sends at once
 
-# From one checkpoint to the next, in log entries. The reducer does not use it, but it must be equal on all nodes.
-CHECKPOINT_EVERY = 1_000
+# Checkpoints.
+CHECKPOINT_EVERY = 1_000  # log entries between two comparisons of the nodes' states; must be equal on all nodes
 
-# Values.
+# Fields of a proposal.
 IDEM_KEY_CHARS_MAX = 200
 PROJECT_ID_CHARS_MAX = 64
 WINDOW_ID_CHARS_MAX = 128
@@ -32,57 +32,57 @@ NAME_CHARS_MAX = 128
 TEXT_CHARS_MAX = 4_096
 BRIEF_CHARS_MAX = 65_536
 ADDRESS_CHARS_MAX = 512
-EVIDENCE_MAX = 64
-COUNT_MAX = 2**31 - 1  # beats, units, elections: added to a time or a beat index they stay within INTEGER_MAX
-DURATION_MS_MAX = 366 * 24 * 3600 * 1000
+EVIDENCE_MAX = 64  # addresses in a proposal's evidence
+COUNT_MAX = 2**31 - 1  # counts of beats, units or elections; small enough to add to a time or a beat index
+DURATION_MS_MAX = 366 * 24 * 3600 * 1000  # 366 days
 HLC_COUNTER_MAX = 2**31 - 1
-HLC_MS_MAX = 253_402_300_799_999  # 9999-12-31T23:59:59.999Z, the last instant the text form can write
+HLC_MS_MAX = 253_402_300_799_999  # 9999-12-31T23:59:59.999Z, the last time that RFC 3339 can express
 
 # Collections of a project.
-SOURCES_MAX = 256
-VERSIONS_KEPT = 32
+SOURCES_MAX = 256  # sources of the content
+VERSIONS_KEPT = 32  # versions of the content
 VALIDATIONS_MAX = 128
-ROLES_MAX = 64
+ROLES_MAX = 64  # roles of a council
 ELECTORS_MAX = 64
 TOOLS_MAX = 64
 ASSETS_MAX = 1_000
-TASKS_MAX = 10_000
+TASKS_MAX = 10_000  # tasks of a plan, or unfinished tasks of a board
 FINDINGS_MAX = 64
 RELEASES_KEPT = 256
 REMOVALS_KEPT = 64
 POLICY_RULES_MAX = 256
 REJECTIONS_KEPT = 16
-ATTEMPTS_KEPT = 16
-ANSWERS_KEPT = 16
-MESSAGES_KEPT = 16
-VERDICTS_KEPT = 6
-COMMENTS_MAX = 50
-FORGE_EVENTS_KEPT = 200
-DAYS_KEPT = 31
-DEPENDENCIES_MAX = 800  # of one task; with its other members, they fit into one proposal
-LABELS_MAX = 8
-FILE_HINTS_MAX = 32
-PROPOSED_TASKS_MAX = 50
-POOLS_KEPT = 64
+ATTEMPTS_KEPT = 16  # per task
+ANSWERS_KEPT = 16  # per task
+MESSAGES_KEPT = 16  # per task
+VERDICTS_KEPT = 6  # past verdicts per task
+COMMENTS_MAX = 50  # line comments in one review
+FORGE_EVENTS_KEPT = 200  # handled comments, reviews and checks at a forge, per task
+DAYS_KEPT = 31  # days with usage figures
+DEPENDENCIES_MAX = 800  # per task, so that a task still fits into one proposal
+LABELS_MAX = 8  # per task
+FILE_HINTS_MAX = 32  # per task
+PROPOSED_TASKS_MAX = 50  # tasks in the plan for a goal
+POOLS_KEPT = 64  # pools of agents
 PROTECTED_PATHS_MAX = 64
 CACHES_MAX = 16
-MERGE_BATCH_MAX = 64
-CHECKS_KEPT = 48
-TASK_CHECKS_KEPT = 3
+MERGE_BATCH_MAX = 64  # tasks that are checked together
+CHECKS_KEPT = 48  # checks in the merge queue
+TASK_CHECKS_KEPT = 3  # checks per task
 CONFLICTS_KEPT = 16
 TARGET_COMMITS_KEPT = 16
 SUBMISSIONS_KEPT = 64
 HISTORY_KEPT = 64
 
-# The registry.
+# Identities, facts and other data that all projects share.
 IDENTITY_ROLES_MAX = 32
 IDENTITY_PROJECTS_MAX = 256
 IDENTITIES_MAX = 100_000
-INVITATION_MS_MAX = 30 * 24 * 3600 * 1000
+INVITATION_MS_MAX = 30 * 24 * 3600 * 1000  # an invitation is valid for at most 30 days
 INVITED_NAME_CHARS_MAX = 40
-INVITED_AGENTS_MAX = 500  # that one invited key may ever register
+INVITED_AGENTS_MAX = 500  # agents that one invited key may ever register
 HORIZONS_MAX = 10_000
-STOP_SIGNS_MAX = 32
+STOP_SIGNS_MAX = 32  # limits in a rollout plan
 FACTS_MAX = 20_000
 AGENT_CAPABILITIES_MAX = 64
 AGENT_ADDRESSES_MAX = 16
