@@ -131,8 +131,8 @@ def test_the_unit_does_not_restart_after_permanent_errors() -> None:
 def test_the_manual_says_how_a_node_starts_again_after_too_many_failures() -> None:
     assert {"StartLimitIntervalSec=5min", "StartLimitBurst=5"} <= set(UNIT.read_text().splitlines())
     page = " ".join((ROOT / "docs" / "operations.md").read_text().split())
-    assert "ended five times in five minutes stays down until `systemctl reset-failed swoosh@node-1`" in page
-    assert "below `/root`: add `PYTHON=/usr/bin/python3`" in page
+    assert "exited five times in five minutes stays down until `systemctl reset-failed swoosh@node-1`" in page
+    assert "below `/root`, add `PYTHON=/usr/bin/python3`" in page
 
 
 # --- containers -------------------------------------------------------------------------------------------------------

@@ -1,6 +1,6 @@
-"""The most needed runbooks of docs/troubleshooting.md, on real nodes.
+"""The most needed runbooks of docs/troubleshooting.md and docs/backup.md, on real nodes.
 
-The fault is caused, `swoosh status` says what the page says, and the commands of the page mend it.
+The fault is caused, `swoosh status` says what the page says, and the commands of the page repair it.
 """
 
 from __future__ import annotations
@@ -23,21 +23,27 @@ from tests.docs.pages import section
 
 
 class Runbook:
-    """One section of the page."""
+    """One section of a page."""
 
-    def __init__(self, title: str, cluster: LiveCluster, fault: Fault) -> None:
-        self._text, self._cluster = section("troubleshooting.md", title), cluster
+    def __init__(self, title: str, cluster: LiveCluster, fault: Fault, page: str = "troubleshooting.md") -> None:
+        self._text, self._cluster = section(page, title), cluster
         endpoints, (victim, *_) = " --endpoint ".join(cluster.endpoints), fault.nodes
-        self._names = {"…": endpoints, "URL": endpoints, "NODE": victim, "node-1": str(cluster.home(victim))}
-        self._names |= {"admin.pem": str(cluster.keys / "admin.pem"), "DIRECTORY": str(cluster.directory)}
+        self._names = {"…": endpoints, "URL": endpoints, "node-2": victim, "node-1": str(cluster.home(victim))}
+        self._names |= dict.fromkeys(("admin.pem", "my-cluster/keys/admin.pem"), str(cluster.keys / "admin.pem"))
+        self._names["DIRECTORY"] = str(cluster.directory)
 
     def quotes(self, *texts: str) -> None:
         """The page has these texts as code."""
         assert [text for text in texts if f"`{text}" not in self._text] == []
 
-    async def run(self, command: str, answer: str = "") -> CompletedProcess[str]:
-        """Run the command of the page that begins with this, with the names of this cluster."""
-        written = max(re.findall(rf"{command}[^`]*", self._text), key=len)
+    def shows(self, *texts: str) -> None:
+        """The page has these texts in a block of output."""
+        output = " ".join(re.findall("```text(.*?)```", self._text))
+        assert [text for text in texts if text not in output] == []
+
+    async def run(self, command: str, answer: str = "", options: str = "") -> CompletedProcess[str]:
+        """Run the command of the page that begins with this, with the names of this cluster and further options."""
+        written = max(re.findall(rf"{command}[^`]*", self._text), key=len) + f" {options}"
         words = [word for each in shlex.split(written) for word in self._names.get(each, each).split()]
         done = await asyncio.to_thread(self._cluster.swoosh, *words[1:], answer=answer)
         assert done.returncode == 0, done.stderr
@@ -90,17 +96,17 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
     cluster = nemesis.cluster
     fault = await nemesis.cause(Step(do=Do.FLIP, to=To.FOLLOWER, file=File.CURRENT, ends_with=("DAMAGED",)))
     damaged = Runbook("A store is damaged or too old", cluster, fault)
-    lost, (victim,) = Runbook("A machine is lost", cluster, fault), fault.nodes
+    lost, (victim,) = Runbook("One node is lost", cluster, fault, "backup.md"), fault.nodes
     assert not fault.wrong and last_reason(cluster, fault) == "the store cannot be opened"
     damaged.quotes("the store cannot be opened", "swoosh serve --config …/swoosh.toml --rejoin")
     cluster.start(victim, options=["--rejoin"])
     await says(cluster, "its new store is not accepted yet")
-    lost.quotes("its new store is not accepted yet", "Accept store … in its place?")
-    listed = await lost.run("swoosh member list")
+    lost.shows("its new store is not accepted yet", "Accept store … in its place?")
+    listed = await lost.run("swoosh member list", options="--endpoint URL")
     assert re.search(rf"{victim} .* [0-9a-f]{{32}}", listed.stdout)
-    replaced = await lost.run("swoosh member replace", answer="y\n")
+    replaced = await lost.run("swoosh member replace", answer="y\n", options="--endpoint URL")
     assert "in its place? [y/N]" in replaced.stderr
-    lost.quotes("faults left: 1")
+    lost.shows("faults left: 1")
     await says(cluster, "faults left: 1")
 
 
