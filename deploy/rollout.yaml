@@ -1,14 +1,14 @@
-# When a part of WHOOSH may be switched to SWOOSH, and what halts the rollout (docs/whoosh.md).
-# An admin signs it: swoosh rollout resume rollout.yaml --key admin.pem
+# A rollout plan: when each part of WHOOSH may be switched to SWOOSH, and what halts the rollout (docs/whoosh.md).
+# An admin signs and activates it with: swoosh rollout resume rollout.yaml --key admin.pem
 
-number: 1               # a halted rollout goes on with a new plan, which has a higher number
-clean_seconds: 604800   # 7 days without a difference or a gap, counted from the signature at the earliest
-events: 1000            # compared for each part
-period_seconds: 300     # calls are judged by this; no data in two periods halts the rollout, too
+number: 1               # to resume a halted rollout, sign a plan with a higher number
+clean_seconds: 604800   # a part needs 7 days without a difference or gap, all after the plan was signed
+events: 1000            # and at least this many compared events
+period_seconds: 300     # the period for error rate and latency; two periods without data halt the rollout
 
-# A source above its limit halts the rollout.
+# The rollout halts when one of these measurements exceeds its limit.
 stop:
-  difference: {source: differing_parts, limit: 0}      # parts that differed since the signature
-  error rate: {source: failed_percent, limit: 1}       # calls that ended with 5xx, of 100 in the last period
-  latency: {source: p99_ms, limit: 1000}               # 99 of 100 calls in the last period took at most this
-  quarantine: {source: quarantined_projects, limit: 0} # projects quarantined meanwhile
+  difference: {source: differing_parts, limit: 0}      # parts that have differed since the plan was signed
+  error rate: {source: failed_percent, limit: 1}       # percentage of 5xx responses in the last period
+  latency: {source: p99_ms, limit: 1000}               # 99th percentile of the last period
+  quarantine: {source: quarantined_projects, limit: 0} # projects quarantined during the rollout

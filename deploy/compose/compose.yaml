@@ -1,10 +1,11 @@
-# The service `swoosh` of the v1.0.0 guide, as a load balancer in front of three nodes: callers change nothing.
+# Three SWOOSH nodes behind HAProxy, on one machine. Clients call the service `swoosh`, as they do with the single
+# container of v1.0.0, so they need no change. To start, type this in the directory of this file:
 #
-#   swoosh init cluster --at swoosh-1:8080 --at swoosh-2:8080 --at swoosh-3:8080    # once, here, beside this file
+#   swoosh init cluster --at swoosh-1:8080 --at swoosh-2:8080 --at swoosh-3:8080    # only the first time
 #   sudo chown -R 10001:10001 cluster/node-*                                        # the user in the containers
 #   docker compose up -d --build
 #
-# What must leave this machine (cluster/offline.key, cluster/ca.key) and what else to know: docs/operations.md.
+# Then move cluster/offline.key and cluster/ca.key to a safe place off this machine. See docs/operations.md#containers.
 
 name: swoosh
 
@@ -13,10 +14,10 @@ x-node: &node
   build:
     context: ../..
     dockerfile: deploy/container/Containerfile
-  command: [serve, --config, /app/data/swoosh.toml] # never another node if this one is missing
+  command: [serve, --config, /app/data/swoosh.toml] # fails if the file is missing, instead of making a new cluster
   environment:
     SWOOSH_LISTEN_ADDR: :8080
-    SWOOSH_WAL_DIR: /app/data # where `swoosh init` put the store; another directory would need a store made there
+    SWOOSH_WAL_DIR: /app/data # must be where `swoosh init` has put the store
     SWOOSH_SNAPSHOT_DIR: /app/data/snapshots
   healthcheck: &healthcheck
     test: [CMD, curl, -f, http://localhost:8080/health]
@@ -25,7 +26,7 @@ x-node: &node
     retries: 3
     start_period: 40s
   restart: unless-stopped
-  stop_grace_period: 30s # it hands over, and answers who still waits
+  stop_grace_period: 30s # time to hand the leadership over and finish open requests
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
@@ -89,7 +90,7 @@ services:
       - *genesis
       - *license
 
-  # How CHORUS is told, as the guide has it: the one variable. `docker compose --profile chorus up` starts it here, too.
+  # An example of a client: CHORUS only needs SWOOSH's address. `docker compose --profile chorus up` starts it too.
   chorus:
     profiles: [chorus]
     image: ${CHORUS_IMAGE:-anthonyrawlins/chorus:0.5.48}

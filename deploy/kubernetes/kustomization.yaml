@@ -1,13 +1,13 @@
-# Three nodes in a Kubernetes cluster (1.29 or newer). Each keeps its name and its disk, wherever it runs.
+# Three SWOOSH nodes on Kubernetes 1.29 or newer, as a StatefulSet. Set your image below, and type in this directory:
 #
 #   swoosh init cluster --at swoosh-1.swoosh-members:8080 --at swoosh-2.swoosh-members:8080 --at swoosh-3.swoosh-members:8080
 #   for n in 1 2 3; do tar -czf first-start/swoosh-$n.tgz --exclude age.key -C cluster/node-$n .; done
 #   kubectl apply -k first-start
-#   kubectl apply -k .                 # again for a new license or image
+#   kubectl apply -k .                 # repeat this line for a new license or image
 #   kubectl rollout status statefulset/swoosh
-#   kubectl delete -k first-start      # so that a lost disk is never replaced by an old one
+#   kubectl delete -k first-start      # so that a node that loses its disk cannot start from its first store
 #
-# docs/operations.md says more.
+# Keep the directory cluster/ in a safe place; it has all private keys. See docs/operations.md#kubernetes.
 
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -16,18 +16,18 @@ resources: [nodes.yaml, network.yaml]
 
 images:
   - name: swoosh
-    newName: swoosh # the registry and name that you gave the image of deploy/container/Containerfile
+    newName: swoosh # your registry's name for the image built from deploy/container/Containerfile
     newTag: latest
 
 generatorOptions:
-  disableNameSuffixHash: true # a renewed license reaches running nodes
+  disableNameSuffixHash: true # so that running nodes see a renewed license
 
 configMapGenerator:
   - name: swoosh-cluster
     files: [cluster/genesis.json, cluster/license.json]
 
 secretGenerator:
-  - name: swoosh-identities # each pod sees its own only
+  - name: swoosh-identities # each pod mounts only its own key
     files:
       - swoosh-1=cluster/node-1/age.key
       - swoosh-2=cluster/node-2/age.key

@@ -1,4 +1,4 @@
-# Callers use the service `swoosh`, which leads to every node that is ready.
+# Clients use the service `swoosh`, which sends each connection to a node that is ready.
 apiVersion: v1
 kind: Service
 metadata: {name: swoosh}
@@ -6,7 +6,7 @@ spec:
   selector: {app.kubernetes.io/name: swoosh}
   ports: [{name: http, port: 8080, targetPort: http}]
 ---
-# Gives each member the name by which the others find it, also before it is ready.
+# Gives each node the DNS name by which the other nodes reach it, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata: {name: swoosh-members}
@@ -25,11 +25,11 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: swoosh}}
   policyTypes: [Ingress, Egress]
   ingress:
-    - ports: [{port: http}] # anybody; name your callers here
+    - ports: [{port: http}] # open to everybody; add `from` to allow only your clients
     - from: &members [{podSelector: {matchLabels: {app.kubernetes.io/name: swoosh}}}]
       ports: [{port: members}]
   egress:
     - to: *members
       ports: [{port: members}]
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
-    # Add every outside system that swoosh.toml names, and the collector of traces.
+    # Add a rule for every outside system that swoosh.toml names, including a collector of traces.

@@ -5,7 +5,7 @@ metadata:
   labels: &labels {app.kubernetes.io/name: swoosh}
 spec:
   serviceName: swoosh-members
-  replicas: 3 # as `swoosh init` made it; changing this number does not change the cluster
+  replicas: 3 # must match `swoosh init`; changing this number does not resize the cluster
   ordinals: {start: 1}
   podManagementPolicy: Parallel # a node is ready only once a majority runs
   updateStrategy: {type: RollingUpdate} # one at a time, each after the last one is ready
@@ -22,7 +22,7 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "8080"}
     spec:
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 60 # a node hands over, and answers who still waits
+      terminationGracePeriodSeconds: 60 # time to hand the leadership over and finish open requests
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -42,13 +42,13 @@ spec:
       initContainers:
         - name: first-start
           image: swoosh
-          # An empty disk gets what `swoosh init` made. Once that secret is deleted, a node without its disk stays down.
+          # Fills an empty disk from the secret swoosh-first-start. Without that secret, such a node stays down.
           command:
             - sh
             - -euc
             - |
               cd /disk
-              if test -e node; then rm -f node/restored; exit; fi  # restore.yaml works again
+              if test -e node; then rm -f node/restored; exit; fi  # removes the marker that restore.yaml has left
               rm -rf new
               mkdir new
               tar -xzf "/first-start/$POD.tgz" -C new
@@ -80,7 +80,7 @@ spec:
             - {name: data, mountPath: /app/data, subPath: node}
             - {name: cluster, mountPath: /cluster, readOnly: true}
             - {name: identities, mountPath: /identity/age.key, subPathExpr: $(POD), readOnly: true}
-          # Restarting a node gives no cluster a leader, so only a process that does not answer is restarted.
+          # Restart only a process that does not respond. Restarting a node does not help a cluster without a leader.
           startupProbe:
             httpGet: {path: /health/live, port: http}
             periodSeconds: 2

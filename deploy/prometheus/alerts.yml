@@ -1,4 +1,4 @@
-# What an operator has to know. Each alert names the section of docs/troubleshooting.md that helps.
+# Prometheus alerts for a SWOOSH cluster. Each alert's `runbook` names the section of the manual that says what to do.
 # Every node counts what it applies, so the expressions take the maximum over the nodes, never the sum.
 groups:
   - name: swoosh
@@ -44,7 +44,7 @@ groups:
           summary: No majority agrees on the state, so the cluster accepts nothing.
           runbook: docs/troubleshooting.md#nodes-disagree
       - alert: SwooshNodeBehind
-        # A new leader does not know yet what an unreachable node has, and shows the whole log as its lag.
+        # Only reachable nodes count: a new leader reports its whole log as the lag of a node that is down.
         expr: max by (job, peer) (swoosh_raft_peer_lag * swoosh_raft_peer_reachable) > 10000
         for: 2m
         labels: {severity: warning}
@@ -52,7 +52,7 @@ groups:
           summary: "{{ $labels.peer }} lacks {{ $value }} log entries."
           runbook: docs/troubleshooting.md#a-node-is-behind
       - alert: SwooshDiskSlow
-        # A sync that hangs, or several that ended between two scrapes.
+        # Fires for one sync that is stuck, or for several slow ones that finished between scrapes.
         expr: >-
           max_over_time(swoosh_disk_stalled_seconds[5m]) > 0.5 or
           increase(swoosh_sync_seconds_bucket{le="+Inf"}[5m])
@@ -90,8 +90,8 @@ groups:
           summary: The clock of {{ $labels.instance }} is not the cluster's.
           runbook: docs/troubleshooting.md#a-clock-is-wrong
       - alert: SwooshLicenseEnds
-        # An hour after the license has ended, if its grace is a day. Its end is announced before. With a shorter grace
-        # (license_grace_ms) little time is left also while all is well, so something must keep it from being renewed.
+        # Fires an hour into the usual grace period of a day. With a shorter grace period (license_grace_ms), less than
+        # 23 hours are left even when all is well, so the renewal must also be failing, or the time must have run out.
         expr: >-
           max by (job) (swoosh_outbound_left_seconds) < 82800
           and (min by (job) (swoosh_provider_ok{provider=~"kaching|license"}) == 0 or max by (job) (swoosh_outbound_left_seconds) == 0)
@@ -111,7 +111,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has another policy than the one in force."
+          summary: "{{ $labels.instance }} has a policy file that differs from the cluster's active policy."
           runbook: docs/reference/policy.md#write-a-policy
       - alert: SwooshBackupOld
         expr: min by (job) (swoosh_backup_age_seconds) > 172800
@@ -133,8 +133,9 @@ groups:
           summary: "The provider {{ $labels.provider }} has a problem; /health of the leader names it."
           runbook: docs/troubleshooting.md
 
-  # What callers may count on: docs/operations.md#monitoring. An alert means that a month's allowance is used up within two
-  # days, or within five. In a quiet night a single step is a large part, so there must be ten of them.
+  # Service level objectives: docs/operations.md#monitoring. The alerts fire if a month's error budget would be gone
+  # within two days (measured over an hour) or five days (over six hours). The alerts about steps also need more than ten
+  # bad steps, because with little traffic a single one is a large share.
   - name: swoosh-promises
     rules:
       - record: swoosh:unavailable:rate5m
@@ -158,7 +159,7 @@ groups:
           - sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="1.0"}[5m]))
       - record: swoosh:very_slow:ratio5m
         expr: swoosh:very_slow:rate5m / (sum by (job) (rate(swoosh_state_advance_latency_seconds_bucket{le="+Inf"}[5m])) > 0)
-      # Dead nodes count no refusals, so outages are counted by time: since when has no leader been ready?
+      # A node that is down counts no refusals, so outages are measured as the time since a leader was last ready.
       - record: swoosh:served:timestamp
         expr: >-
           max by (job) (swoosh_raft_role{role="leader"} == 1 and on (job, instance) swoosh_ready == 1) * time()
@@ -173,7 +174,7 @@ groups:
           or (sum_over_time(swoosh:outage:ratio5m[6h:5m]) / 72 > 0.006 and avg_over_time(swoosh:outage:ratio5m[30m]) > 0.006)
         labels: {severity: warning}
         annotations:
-          summary: No leader was ready for {{ $value | humanizePercentage }} of the time of late.
+          summary: No leader was ready for {{ $value | humanizePercentage }} of the recent time.
           runbook: docs/troubleshooting.md#no-leader
       - alert: SwooshUnavailable
         expr: >-
@@ -183,7 +184,7 @@ groups:
           and avg_over_time(swoosh:unavailable:rate5m[6h]) * 21600 > 10)
         labels: {severity: critical}
         annotations:
-          summary: Too many steps cannot be taken, {{ $value | humanizePercentage }} of late.
+          summary: The cluster has recently failed to decide {{ $value | humanizePercentage }} of the steps.
           runbook: docs/troubleshooting.md#no-leader
       - alert: SwooshSlow
         expr: >-
@@ -193,7 +194,7 @@ groups:
           and avg_over_time(swoosh:slow:rate5m[6h]) * 21600 > 10)
         labels: {severity: warning}
         annotations:
-          summary: Too many steps take longer than 250 ms, {{ $value | humanizePercentage }} of late.
+          summary: Recently, {{ $value | humanizePercentage }} of the steps took longer than 250 ms.
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
       - alert: SwooshVerySlow
         expr: >-
@@ -203,5 +204,5 @@ groups:
           and avg_over_time(swoosh:very_slow:rate5m[6h]) * 21600 > 10)
         labels: {severity: warning}
         annotations:
-          summary: Too many steps take longer than a second, {{ $value | humanizePercentage }} of late.
+          summary: Recently, {{ $value | humanizePercentage }} of the steps took longer than a second.
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full

@@ -1,4 +1,4 @@
-# A Prometheus for one cluster. Put in the addresses of its nodes; the alerts expect the job's name.
+# Prometheus configuration for one cluster. Fill in the nodes' addresses, and keep the job name: alerts.yml uses it.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

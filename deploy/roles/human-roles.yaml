@@ -1,8 +1,8 @@
-# Roles of a council, as agents see them: an example (docs/councils.md#describe-the-roles).
+# An example of a file that describes the roles of a council to agents (docs/councils.md#describe-the-roles).
 #
-# A role's name is what is claimed and what the state keeps; everything else is told to agents and may change at any
-# time. `core` roles make up a council where a request names none; the others may be filled and may stay open.
-# `capabilities` are what an agent should be able to do. prompt_pack and prompt_key name a persona that agents load.
+# The cluster stores only the name of each role. Everything else is information for agents, and may change at any time.
+# If a request names no roles, the council consists of the `core` roles. The other roles are optional.
+# `capabilities` lists what an agent should be able to do. prompt_pack and prompt_key name a persona that agents load.
 
 roles:
   tech-lead:

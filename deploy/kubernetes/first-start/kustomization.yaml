@@ -1,5 +1,6 @@
-# What `swoosh init` made for each node; sealed, except for its store. Apart from the rest, because it is deleted after
-# the first start, and no later `kubectl apply` may bring it back. The head of ../kustomization.yaml has the commands.
+# A secret with each node's directory as `swoosh init` made it. The keys in it are encrypted; the store is not.
+# It is separate from the other resources because you delete it after the first start, and a later `kubectl apply -k .`
+# must not bring it back. The commands are at the top of ../kustomization.yaml.
 
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
