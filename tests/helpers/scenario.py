@@ -5,6 +5,7 @@ and the output, which is compared to the letter; each file begins on a fresh clu
 
     cluster [nodes=1] [insecure] [SETTING=VALUE]   begin anew with these settings
     project NAME                                   create a project and mean it from now on; `use NAME` only means it
+    keys NAME …                                    make keys that the cluster does not know yet
     drive REGION=PHASE [seats=1]                   honest callers lead the project there (chaos/workload/steer.py)
     propose NAME [OPTION=VALUE] [why] [{inputs}]   one proposal; options: signer head key hlc window behalf in evidence
                                                    votes=a,b forged=c (electors, and electors others signed for)
@@ -32,8 +33,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from chaos.workload import steer
-from chaos.workload.solo import TERM, Solo
-from swoosh import canonical, quorum, signing, state
+from chaos.workload.solo import TERM, Solo, key_of
+from swoosh import canonical, principal, quorum, signing, state
 from swoosh.chart import Chart
 from swoosh.entry import ProposalItem
 from swoosh.hlc import HLC
@@ -99,6 +100,7 @@ class Scenario:
             "cluster": self._cluster,
             "project": self._project,
             "use": self._use,
+            "keys": self._keys,
             "drive": self._drive,
             "propose": self._propose,
             "raw": self._raw,
@@ -141,6 +143,13 @@ class Scenario:
 
     def _use(self, line: Line) -> str:
         (self._solo.project,) = line.words
+        return ""
+
+    def _keys(self, line: Line) -> str:
+        for name in line.words:
+            self._solo.keys[name] = key_of(name)
+            self._solo.principals[name] = principal.name_of(key_of(name).public_key().public_bytes_raw())
+            self._solo.names[self._solo.principals[name]] = name
         return ""
 
     def _drive(self, line: Line) -> str:
@@ -317,7 +326,7 @@ class Scenario:
 
     def _named(self, text: str) -> str:
         """Keys and hashes by the names the story gives them."""
-        for principal, name in self._solo.names.items():
-            text = text.replace(principal, f"@{name}")
+        for key, name in self._solo.names.items():
+            text = text.replace(key, f"@{name}")
         text = text.replace(self._solo.machine.cluster_id, "$cluster").replace(self._chart.hash, "$chart")
         return HASH.sub(lambda match: f"#{name}" if (name := self._solo.hashes.get(match[0])) else "sha256-…", text)
