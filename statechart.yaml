@@ -1,24 +1,29 @@
-# THE machine. Every region, phase, transition, gate and time class of SWOOSH is written here and nowhere else; guards,
-# effects and inputs are named here and defined in swoosh/regions/<region>.py (or swoosh/guards.py where regions share
-# them). `bind` refuses to start when this file and the code disagree in either direction.
+# The statechart. Every region, phase, transition, gate and time class of SWOOSH is declared here and nowhere else.
+# Guards, effects and inputs are named here and defined in swoosh/regions/ (or in swoosh/guards.py if regions share
+# them). `bind` refuses to start if this file and the code disagree.
 #
-# A transition:
-#   region   where the rule lives and whose epoch it advances         from   phases it may leave
-#   to       the phase it enters                                      also   other regions it moves
-#   asks     phases other regions must be in                          guards judged in this order, all of them
-#   inputs   the type of its inputs                                   effect what it changes beside the phase
-#   entry    COLLECTION.INPUT if it concerns only the entries that this input names; else it concerns its region
-#   unseen   true if the guards check all that a caller would look at there, so that it need not have seen the state
-#   logged   inputs that its WAL record shows, never free text; LIST.MEMBER for that member of each item
-#   by       roles that may sign it (default: proposer, operator; `proposer` = proposer:<region> or proposer:*)
-#   window   its time class, which implies the guard window_open      aliases other spellings callers use
-#   creates  true for the one transition that may meet a project nobody created yet
-#   why      one sentence for the operator
+# The keys of a transition:
+#   region   the region that it belongs to, and whose epoch it advances
+#   from     the phases in which it is allowed
+#   to       the phase that it enters
+#   also     the phases that other regions enter
+#   asks     the phases that other regions must be in
+#   guards   the conditions that must hold; all are evaluated, in this order
+#   inputs   the type of its inputs
+#   effect   the function that changes the state, apart from the phase
+#   entry    COLLECTION.INPUT, if it concerns only the entries that this input names and not its whole region
+#   unseen   true if its guards check all that matters, so that the caller need not have read the current state
+#   logged   the inputs that its record shows, never free text; LIST.MEMBER means that member of each item
+#   by       the roles that may sign it (default: proposer, operator; `proposer` = proposer:<region> or proposer:*)
+#   window   its time class, which adds the guard window_open
+#   aliases  other names by which callers may propose it
+#   creates  true for the one transition that is allowed for a project which does not exist yet
+#   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
 version: "5"
 
-# The statechart as the brief draws it. Nodes with `region` rest in that region's phases.
+# How the statechart is drawn. A box with `region` contains that region's phases.
 tree:
   BOOT: {region: boot}
   PROJECT_LIFECYCLE:
@@ -38,7 +43,7 @@ tree:
   POLICY: {region: policy}
   TERMINATED: {final: true}
 
-# Judged in this order, before phase and guards. A gate is closed while any listed region is in a listed phase.
+# Checked in this order, before phases and guards. A gate is closed while any listed region is in a listed phase.
 gates:
   - name: terminated
     closed_while: {lifecycle: [TERMINATED]}
@@ -90,7 +95,7 @@ project:
       by: [proposer:any, operator, node]
       inputs: ProjectBrief
       effect: create_project
-      why: A project begins with a brief, a repository and the roles it will need.
+      why: Creates a project, with its brief (what it is for), its repository and the roles that it needs.
     PROJECT_CLOSED:
       region: lifecycle
       from: [BOOT, PROJECT_LIFECYCLE, EXECUTION]
@@ -99,7 +104,7 @@ project:
       guards: [not_default, sagas_at_rest]
       inputs: Reason
       effect: close_project
-      why: An operator ends a project. Its assets stay, so run `swoosh worker provision --teardown` first.
+      why: An operator ends a project for good. Its resources are not removed, so run `swoosh worker provision --teardown` first.
 
     BOOT_CONFIGURED:
       region: boot
@@ -110,7 +115,7 @@ project:
       inputs: Configuration
       effect: configure
       aliases: [CONFIG_OK]
-      why: The configuration names the very chart this cluster runs.
+      why: Configures the project for the statechart that this cluster runs. The license check comes next.
     BOOT_LICENSE_GRANTED:
       region: boot
       from: [LICENSE_CHECK]
@@ -121,7 +126,7 @@ project:
       inputs: Nothing
       effect: grant_license
       aliases: [LICENSE_GRANTED, LICENSED]
-      why: The hard gate. Nothing but the license authority opens it.
+      why: The license authority has reported an active license, so the project may begin. No other step leads from BOOT to work.
     BOOT_LICENSE_FAILED:
       region: lifecycle
       from: [BOOT]
@@ -132,7 +137,7 @@ project:
       inputs: Reason
       effect: close_project
       aliases: [LICENSE_FAILED]
-      why: A signed denial, confirmed by an operator, ends a project that never ran; a lapsed invoice alone ends nothing.
+      why: An operator ends a project that never ran, because its license was denied. A denial alone does not end a project.
 
     LICENSE_RENEWED:
       region: license
@@ -142,7 +147,7 @@ project:
       guards: [license_active, license_newer]
       inputs: Nothing
       effect: renew_license
-      why: A newer active license is in force; every phase stays where it was.
+      why: A newer active license replaces the current one. All other regions keep their phases.
     LICENSE_GRACE:
       region: license
       from: [ACTIVE]
@@ -151,7 +156,7 @@ project:
       guards: [license_unavailable]
       inputs: Nothing
       effect: begin_grace
-      why: The authority cannot be reached or throttles us; work goes on for a bounded time.
+      why: The license authority cannot be reached, or limits our requests. Work continues for a grace period.
     LICENSE_EXPIRED:
       region: license
       from: [ACTIVE, GRACE]
@@ -160,7 +165,7 @@ project:
       guards: [grace_over_or_denied]
       inputs: Nothing
       effect: expire_license
-      why: Grace is over or the license was denied; outbound traffic stops, phases stay.
+      why: The grace period is over, or the license was denied. Work and outbound traffic stop, and other regions keep their phases.
 
     INGESTION_SOURCES_RESOLVED:
       region: ingestion
@@ -169,7 +174,7 @@ project:
       inputs: Sources
       effect: resolve_sources
       aliases: [SOURCES_RESOLVED]
-      why: It is known what will be fetched.
+      why: Records the sources from which the project's content will be fetched.
     INGESTION_FETCHED:
       region: ingestion
       from: [FETCH]
@@ -177,7 +182,7 @@ project:
       inputs: Content
       effect: record_candidate
       aliases: [BYTES_OK]
-      why: The bytes are here and have one hash.
+      why: The content has been fetched. Its hash is recorded as the candidate for the next version.
     INGESTION_VALIDATED:
       region: ingestion
       from: [VALIDATE]
@@ -186,7 +191,7 @@ project:
       inputs: Validation
       effect: record_validation
       aliases: [SCHEMA_OK]
-      why: The content is well formed and no policy finding stands against it.
+      why: The fetched content is well formed, and does not violate the policy.
     INGESTION_REJECTED:
       region: policy
       from: [CLEAR]
@@ -197,7 +202,7 @@ project:
       inputs: Breach
       effect: quarantine
       aliases: [POLICY_VIOLATION]
-      why: Validation found what policy forbids; ingestion stays where it is until policy speaks.
+      why: Validation found something that the policy forbids. The project is quarantined, and ingestion keeps its phase.
     INGESTION_INDEXED:
       region: ingestion
       from: [INDEX]
@@ -206,14 +211,14 @@ project:
       inputs: Content
       effect: pin_version
       aliases: [CORPUS_BUILT]
-      why: The index of exactly the fetched content is the new pinned version.
+      why: The fetched content has been indexed, and becomes the pinned version, which the project works on.
     INGESTION_FAILED:
       region: ingestion
       from: [FETCH, VALIDATE, INDEX]
       to: DISCOVER
       inputs: Reason
       effect: record_failure
-      why: A step failed; ingestion begins again with the error on record.
+      why: Fetching, validating or indexing failed. The error is recorded, and ingestion starts again.
     INGESTION_REINDEX_REQUESTED:
       region: ingestion
       from: [READY]
@@ -221,7 +226,7 @@ project:
       asks: {execution: [IDLE, PLAN]}
       inputs: Reindex
       effect: request_reindex
-      why: A new version is built beside the pinned one, never under a running plan.
+      why: Starts to build a new version of the content, while the pinned one stays readable. Not allowed while a plan is running.
     INGESTION_INDEX_ROLLED_BACK:
       region: ingestion
       from: [DISCOVER, FETCH, VALIDATE, INDEX, READY]
@@ -231,7 +236,7 @@ project:
       inputs: Reason
       effect: roll_back_index
       aliases: [ROLLBACK_INDEX]
-      why: "Compensation: back to the version before, or to the pinned one when a build was under way."
+      why: Returns to the previous version of the content. If a new version is being built, cancels that and keeps the pinned one.
 
     COUNCIL_PROFILES_LOADED:
       region: council
@@ -242,7 +247,7 @@ project:
       inputs: Profiles
       effect: begin_election
       aliases: [PROFILES_LOADED]
-      why: Roles, electorate and threshold are fixed before anyone claims or votes.
+      why: Begins an election by fixing the roles to fill, the electors, and the number of votes needed.
     COUNCIL_ROLE_CLAIMED:
       region: council
       from: [ELECT]
@@ -253,7 +258,7 @@ project:
       entry: claims.role
       unseen: true
       effect: claim_role
-      why: An agent asks for one open role.
+      why: An agent claims one open role in the council.
     COUNCIL_ROLE_RELEASED:
       region: council
       from: [ELECT]
@@ -264,7 +269,7 @@ project:
       entry: claims.role
       unseen: true
       effect: free_role
-      why: The claimant or an operator opens the role again.
+      why: The agent that claimed a role, or an operator, makes the role open again.
     COUNCIL_QUORUM_CERT:
       region: council
       from: [ELECT]
@@ -274,7 +279,7 @@ project:
       inputs: QuorumCertificate
       effect: seat_members
       aliases: [QUORUM_CERT, COUNCIL_ELECT_COMPLETE]
-      why: The council exists only once a quorum has signed this exact member set.
+      why: A quorum of the electors has voted for exactly these members, who now form the council.
     COUNCIL_TOOLING_SYNCED:
       region: council
       from: [TOOLING_SYNC, READY]
@@ -283,7 +288,7 @@ project:
       inputs: Tools
       effect: pin_tools
       aliases: [MCP_GREEN]
-      why: Every tool that the council uses answers with the pinned version, for the content named.
+      why: Every tool that the council uses is reachable and has its pinned version. The council is ready for the named content.
     COUNCIL_MEMBER_EJECTED:
       region: council
       from: [TOOLING_SYNC, READY]
@@ -292,7 +297,7 @@ project:
       inputs: Ejection
       effect: unseat_member
       aliases: [EJECT]
-      why: "Compensation: one seat is vacated and filled by a new election."
+      why: Removes one member from the council. A new election fills that role.
     COUNCIL_REELECTION_CALLED:
       region: council
       from: [ELECT, TOOLING_SYNC, READY]
@@ -301,7 +306,7 @@ project:
       inputs: Reelection
       effect: clear_council
       aliases: [RE_ELECT]
-      why: "Compensation: the whole council is elected anew."
+      why: Removes all members from the council, and begins a new election.
 
     ENVIRONMENT_CAPACITY_ALLOCATED:
       region: environment
@@ -311,7 +316,7 @@ project:
       inputs: Allocation
       effect: allocate
       aliases: [CAPACITY_OK]
-      why: What is needed is within quota and free.
+      why: Reserves the capacity that the project needs, if that much is free and within its quota.
     ENVIRONMENT_EFFECT_REQUESTED:
       region: environment
       from: [PROVISION]
@@ -321,7 +326,7 @@ project:
       entry: assets.asset
       unseen: true
       effect: saga_step
-      why: "The saga's next step is written down before anything happens outside."
+      why: Records the request to create an asset (a resource in an outside system), before that system is asked for it.
     ENVIRONMENT_EFFECT_CONFIRMED:
       region: environment
       from: [PROVISION]
@@ -332,7 +337,7 @@ project:
       entry: assets.asset
       unseen: true
       effect: saga_step
-      why: The receiver's receipt for the requested effect.
+      why: Records the outside system's confirmation that it has created the requested asset.
     ENVIRONMENT_EFFECT_REVERT_REQUESTED:
       region: environment
       from: [PROVISION, DEGRADED]
@@ -342,7 +347,7 @@ project:
       entry: assets.asset
       unseen: true
       effect: saga_step
-      why: An asset is taken back; also one whose confirmation never came.
+      why: Records the request to remove an asset. This is also allowed if its creation was never confirmed.
     ENVIRONMENT_EFFECT_REVERTED:
       region: environment
       from: [PROVISION, DEGRADED]
@@ -353,7 +358,7 @@ project:
       entry: assets.asset
       unseen: true
       effect: saga_step
-      why: "The receiver's receipt that the asset is gone."
+      why: Records the outside system's confirmation that it has removed the asset.
     ENVIRONMENT_PROVISIONED:
       region: environment
       from: [PROVISION]
@@ -362,7 +367,7 @@ project:
       inputs: EnvironmentBuilt
       effect: record_environment
       aliases: [INSTALLED]
-      why: Every allocated asset is confirmed.
+      why: All allocated assets have been created. The health check comes next.
     ENVIRONMENT_HEALTHY:
       region: environment
       from: [ALLOCATE, HEALTHCHECK, DEGRADED, READY]
@@ -372,7 +377,7 @@ project:
       inputs: Content
       effect: return_to_service
       aliases: [GREEN]
-      why: The environment is green for the content named, and no operator holds it out of service.
+      why: The environment is healthy, and ready for the named content. If an operator took it out of service, an operator must sign.
     ENVIRONMENT_DEGRADED:
       region: environment
       from: [HEALTHCHECK, READY, DEGRADED]
@@ -382,7 +387,7 @@ project:
       inputs: Reason
       effect: take_out_of_service
       aliases: [AMBER]
-      why: The environment is not green, or an operator takes it out of service until an operator puts it back.
+      why: The environment is unhealthy, or an operator takes it out of service. In the second case, only an operator can put it back.
     ENVIRONMENT_DEPROVISIONED:
       region: environment
       from: [PROVISION, DEGRADED]
@@ -392,7 +397,7 @@ project:
       inputs: Reason
       effect: remove_environment
       aliases: [DEPROVISION]
-      why: "Compensation: everything was taken back; allocation begins again."
+      why: All assets have been removed, so allocation can start again.
 
     EXECUTION_BEGUN:
       region: lifecycle
@@ -404,7 +409,7 @@ project:
       effect: begin_execution
       window: plan
       aliases: [ALL_READY]
-      why: All three lifecycle regions are ready for one and the same content.
+      why: Ingestion, council and environment are all READY for the same version of the content, so planning begins.
     EXECUTION_PLAN_LOCKED:
       region: execution
       from: [PLAN]
@@ -414,7 +419,7 @@ project:
       effect: lock_plan
       window: plan
       aliases: [PLAN_LOCKED]
-      why: The plan is pinned to the hashes it was made on.
+      why: Fixes the plan and starts the work. The plan is valid only for the current content, council members and environment.
     EXECUTION_PLAN_CHANGED:
       region: execution
       from: [WORK, REVIEW, REVERB]
@@ -422,7 +427,7 @@ project:
       by: [operator]
       inputs: Reason
       effect: drop_plan
-      why: The way out when pins no longer hold; an operator decides.
+      why: An operator discards the plan and returns to planning, for example because the council or the environment has changed.
     EXECUTION_TASK_CLAIMED:
       region: execution
       from: [WORK]
@@ -434,7 +439,7 @@ project:
       unseen: true
       effect: claim_task
       window: work
-      why: A council member takes one open task, for as long as the plan grants.
+      why: A council member claims one open task of the plan, for the time that the plan allows.
     EXECUTION_TASK_COMPLETED:
       region: execution
       from: [WORK]
@@ -447,7 +452,7 @@ project:
       effect: complete_task
       window: work
       aliases: [EXECUTION_TASK_COMPLETE]
-      why: The owner points to the evidence of what was done.
+      why: The task's owner reports that it is done, and says where the evidence is.
     EXECUTION_TASK_RELEASED:
       region: execution
       from: [WORK]
@@ -458,7 +463,7 @@ project:
       entry: tasks.task
       unseen: true
       effect: release_task
-      why: The owner gives the task back, its claim ran out, or an operator frees it.
+      why: Makes a claimed task open again, because its owner gives it back, the claim has expired, or an operator says so.
     EXECUTION_REVIEW_OPENED:
       region: execution
       from: [WORK]
@@ -468,7 +473,7 @@ project:
       effect: open_review
       window: review
       aliases: [BEAT_REVIEW_GATE]
-      why: The work is done or its time is over, and the beat allows review.
+      why: Begins the review, once all tasks are done or the plan's deadline has passed.
     EXECUTION_APPROVAL_RECORDED:
       region: execution
       from: [REVIEW]
@@ -479,7 +484,7 @@ project:
       entry: tasks.tasks
       effect: record_approval
       window: review
-      why: "A member's verdict on named tasks; the last word counts."
+      why: A council member approves or rejects the named tasks. A later verdict replaces that member's earlier one.
     EXECUTION_REVIEW_REJECTED:
       region: execution
       from: [REVIEW]
@@ -489,7 +494,7 @@ project:
       inputs: Nothing
       effect: reopen_rejected_v2
       window: review
-      why: Enough members rejected; those tasks are open again with the reasons kept.
+      why: Enough members have rejected some tasks. Those tasks are open again, and the reasons are kept.
     EXECUTION_APPROVED:
       region: execution
       from: [REVIEW]
@@ -499,7 +504,7 @@ project:
       effect: accept_work
       window: reverb
       aliases: [APPROVALS_THRESHOLD]
-      why: Every task has its approvals and the window has ended.
+      why: Every task has enough approvals, so the work is accepted and its results can be submitted.
     EXECUTION_SUBMITTED:
       region: execution
       from: [REVERB]
@@ -509,7 +514,7 @@ project:
       inputs: Artifacts
       effect: record_submission
       window: reverb
-      why: What was made leaves for curation, named by hash.
+      why: Submits the plan's results for curation. Each artifact is identified by its hash.
     EXECUTION_NEXT_WINDOW:
       region: execution
       from: [REVERB]
@@ -518,7 +523,7 @@ project:
       inputs: Nothing
       effect: next_window
       aliases: [NEXT_WINDOW]
-      why: The loop closes; planning begins in a window that was not worked in.
+      why: Ends the cycle. The next one begins with planning, in a new time window.
 
     TASKS_ADDED:
       region: tasks
@@ -530,7 +535,7 @@ project:
       unseen: true
       logged: [tasks.id]
       effect: add_tasks_v2
-      why: New tasks are on the board; agents may take them at once.
+      why: Adds tasks to the board. Agents may claim each one as soon as the tasks that it depends on are finished.
     TASK_EDITED:
       region: tasks
       from: [OPEN]
@@ -542,7 +547,7 @@ project:
       unseen: true
       logged: [task]
       effect: edit_task
-      why: The task is described anew, while nobody has it.
+      why: Changes the description of a task that nobody is working on or has done.
     TASKS_REVISED:
       region: tasks
       from: [OPEN]
@@ -553,7 +558,7 @@ project:
       unseen: true
       logged: [tasks.id]
       effect: revise_tasks
-      why: Tasks follow their plan. Work that has begun is neither reworded nor dropped.
+      why: Updates tasks to match a changed plan. Tasks on which work has begun are neither reworded nor dropped.
     TASKS_CONFIGURED:
       region: tasks
       from: [OPEN]
@@ -562,7 +567,7 @@ project:
       inputs: BoardRules
       unseen: true
       effect: set_task_rules_v2
-      why: An operator says where accepted work goes, what checks it, and how many must approve.
+      why: An operator sets the branch for accepted work, the check that it must pass, and the number of approvals that it needs.
     TASK_RULES_CHANGED:
       region: tasks
       from: [OPEN]
@@ -583,7 +588,7 @@ project:
       unseen: true
       logged: [task, agent]
       effect: take_task_v2
-      why: One agent takes one open task; nobody else has it. The agents are not paused, and no budget is spent.
+      why: An agent claims an open task, which no other agent can then claim. Refused while agents are paused or a budget is spent.
     TASK_RENEWED:
       region: tasks
       from: [OPEN]
@@ -595,7 +600,7 @@ project:
       unseen: true
       logged: [task]
       effect: extend_claim_v2
-      why: The agent is still at work, and says what it has used so far.
+      why: The agent's heartbeat. It extends the claim, and reports the usage so far.
     TASK_DONE:
       region: tasks
       from: [OPEN]
@@ -607,7 +612,7 @@ project:
       unseen: true
       logged: [task, commit]
       effect: finish_task_v2
-      why: The work exists as a commit, or has an address.
+      why: The agent hands in its work, as a commit or as a link to the result.
     TASK_RETURNED:
       region: tasks
       from: [OPEN]
@@ -619,7 +624,7 @@ project:
       unseen: true
       logged: [task, outcome, cause, failed]
       effect: return_task_v2
-      why: An attempt has ended without a submission, or its claim has ended. Only a failure costs the task a try.
+      why: An attempt has ended without a submission, or its claim has expired. Only a failure costs the task a try.
     TASK_ATTEMPT_RECORDED:
       region: tasks
       from: [OPEN]
@@ -655,7 +660,7 @@ project:
       unseen: true
       logged: [task, verdict]
       effect: judge_task_v3
-      why: Somebody who wrote no part of the work has looked at it.
+      why: A reviewer approves or rejects the submission. Except for operators, nobody may judge work that they wrote part of.
     TASK_DELAYED:
       region: tasks
       from: [OPEN]
@@ -665,7 +670,7 @@ project:
       inputs: TaskDelay
       logged: [task]
       effect: delay_merge
-      why: Accepted work has to wait for its merge, and everybody can see why.
+      why: Records why an accepted task cannot be merged yet, so that everybody can see the reason.
     TASK_MERGED:
       region: tasks
       from: [OPEN]
@@ -677,7 +682,7 @@ project:
       unseen: true
       logged: [task, merged, check]
       effect: record_merge_v2
-      why: The accepted commit is part of the target branch. It counts as checked if a check that it passed is named.
+      why: The accepted commit has been merged into the target branch. It counts as checked if the step names a check that it passed.
     TASK_REOPENED:
       region: tasks
       from: [OPEN]
@@ -689,7 +694,7 @@ project:
       unseen: true
       logged: [task, failed, conflict, fails_with]
       effect: reopen_task_v2
-      why: The merge or its check failed, or a person wants it done again.
+      why: Makes a task open again, because its merge or check failed, or because a person wants it done again.
     TASK_DROPPED:
       region: tasks
       from: [OPEN]
@@ -701,7 +706,7 @@ project:
       unseen: true
       logged: [task]
       effect: drop_task_v2
-      why: The task is not wanted any more.
+      why: Drops a task that is no longer wanted.
     TASK_STOPPED:
       region: tasks
       from: [OPEN]
@@ -713,7 +718,7 @@ project:
       unseen: true
       logged: [task]
       effect: stop_task
-      why: A person takes the task from its agent. It waits until they open it again, and that costs no try.
+      why: A person stops the work on a task. The task waits until somebody retries it, and that costs no try.
     TASK_MESSAGED:
       region: tasks
       from: [OPEN]
@@ -725,7 +730,7 @@ project:
       unseen: true
       logged: [task]
       effect: add_message
-      why: A person tells something to the agent that works on the task, and to every later one.
+      why: A person sends a message to the agent that works on the task. Later attempts get the message too.
     TASK_REQUEST_MADE:
       region: tasks
       from: [OPEN]
@@ -758,7 +763,7 @@ project:
       inputs: BudgetChanges
       unseen: true
       effect: set_budgets
-      why: An operator says how many tokens, or how much money, each task and each day may use.
+      why: An operator limits the tokens or the money that each task, and each day, may use.
     AGENTS_PAUSED:
       region: tasks
       from: [OPEN]
@@ -768,7 +773,7 @@ project:
       unseen: true
       logged: [now]
       effect: pause_agents
-      why: No attempt begins until the agents are resumed. Verdicts and merges go on.
+      why: No new attempt begins until the agents are resumed. Verdicts and merges continue.
     AGENTS_RESUMED:
       region: tasks
       from: [OPEN]
@@ -777,7 +782,7 @@ project:
       inputs: Nothing
       unseen: true
       effect: resume_agents
-      why: Agents may take tasks again.
+      why: Ends the pause, so that agents may claim tasks again.
     AGENTS_PRESENT:
       region: tasks
       from: [OPEN]
@@ -787,7 +792,7 @@ project:
       unseen: true
       logged: [kind, role, size]
       effect: record_presence
-      why: A pool of agents says that it is there, or leaves. Others can then leave a task to it.
+      why: A pool of agents announces that it is running, or that it stops. Other pools can then leave suitable tasks to it.
     CHECK_STARTED:
       region: tasks
       from: [OPEN]
@@ -797,7 +802,7 @@ project:
       unseen: true
       logged: [purpose, tasks]
       effect: start_check
-      why: A merger begins a check, and everybody can see what the merge queue waits for.
+      why: A merger has started a check. This shows everybody what the merge queue is waiting for.
     CHECK_FINISHED:
       region: tasks
       from: [OPEN]
@@ -808,7 +813,7 @@ project:
       unseen: true
       logged: [purpose, submissions.task, outcome, duration_ms, output]
       effect: record_check
-      why: The project's check has passed or failed on a tree.
+      why: Records whether the project's check passed or failed, and on which git tree.
     TARGET_MOVED:
       region: tasks
       from: [OPEN]
@@ -819,7 +824,7 @@ project:
       unseen: true
       logged: [branch, commit, foreign]
       effect: record_target
-      why: The target branch has a new commit. If it later loses merged work, a merger restores it.
+      why: Records the new commit of the target branch. If the branch later loses merged work, a merger restores that work.
     TARGET_RESET:
       region: tasks
       from: [OPEN]
@@ -830,7 +835,7 @@ project:
       unseen: true
       logged: [branch, commit, discarded, tasks, drop]
       effect: reset_target
-      why: A person moves the target back. The merged tasks that it loses are opened again or dropped.
+      why: A person moves the target branch back. The merged tasks that it loses are opened again or dropped.
     TASK_DELIVERY_SET:
       region: tasks
       from: [OPEN]
@@ -841,7 +846,7 @@ project:
       unseen: true
       logged: [forge, reopens]
       effect: set_delivery
-      why: Accepted work is delivered as pull requests from now on, or merged by SWOOSH again. Every merger obeys this.
+      why: Sets whether accepted work is delivered as pull requests or merged by SWOOSH. The setting applies to every merger.
     TASK_DELIVERED:
       region: tasks
       from: [OPEN]
@@ -853,7 +858,7 @@ project:
       unseen: true
       logged: [task, number, commit, closed]
       effect: record_pull_request
-      why: A pull request has the task's submission, or has been closed. The task keeps its state.
+      why: Records the pull request that contains the task's submission, or that it was closed. The task keeps its state.
     TASK_CHANGES_REQUESTED:
       region: tasks
       from: [OPEN]
@@ -865,7 +870,7 @@ project:
       unseen: true
       logged: [task, by]
       effect: request_changes
-      why: A review or a failed check at the forge rejects the submission. The next attempt gets what was said.
+      why: A review or a failed check at the forge rejects the submission. The next attempt gets that feedback.
     TASK_DECLINED:
       region: tasks
       from: [OPEN]
@@ -913,7 +918,7 @@ project:
       inputs: Nothing
       effect: enter_recovery
       aliases: [QUORUM_LOST]
-      why: Too few members of an elected council are present to decide anything; execution holds its phase.
+      why: Fewer than a majority of an elected council's members are present. Execution is put on hold, and keeps its phase.
     CONTROL_RECOVERED:
       region: recovery
       from: [RECOVERY]
@@ -922,7 +927,7 @@ project:
       guards: [quorate_or_formed]
       inputs: Nothing
       effect: leave_recovery
-      why: A majority of the seated members is present again.
+      why: A majority of the council's members is present again, so execution continues.
     CONTROL_PAUSED:
       region: pause
       from: [RUNNING]
@@ -930,7 +935,7 @@ project:
       by: [operator]
       inputs: Reason
       effect: record_pause
-      why: "An operator's hold; every phase stays."
+      why: An operator puts the whole project on hold. All other regions keep their phases.
     CONTROL_RESUMED:
       region: pause
       from: [PAUSED]
@@ -938,7 +943,7 @@ project:
       by: [operator]
       inputs: Reason
       effect: record_pause
-      why: The hold is lifted.
+      why: An operator ends the pause, and the project continues where it was.
 
     POLICY_BREACHED:
       region: policy
@@ -948,7 +953,7 @@ project:
       guards: [breach_grave]
       inputs: Breach
       effect: quarantine
-      why: A scan found what policy forbids, in a request or in content.
+      why: A scan found something that the policy forbids, in a request or in content. The project is quarantined.
     POLICY_QUARANTINE_RELEASED:
       region: policy
       from: [QUARANTINED]
@@ -958,7 +963,7 @@ project:
       inputs: Release
       effect: release_findings
       aliases: [TRANSITION_QUARANTINE_RELEASE]
-      why: A person with the policy key has looked at every finding and names them.
+      why: A person with the role `policy` lifts the quarantine. They must list every finding, to show that they have seen them all.
     POLICY_UPDATED:
       region: policy
       from: [CLEAR, QUARANTINED]
@@ -967,7 +972,7 @@ project:
       inputs: PolicyUpdate
       unseen: true
       effect: apply_policy_v2
-      why: A new policy decides anew about the findings on record.
+      why: Judges the recorded findings again under a new policy. The quarantine ends if that policy allows them all.
     POLICY_BLOCK_CONFIRMED:
       region: lifecycle
       from: [BOOT, PROJECT_LIFECYCLE, EXECUTION]
@@ -978,7 +983,7 @@ project:
       inputs: Reason
       effect: close_project
       aliases: [CONFIRMED_BLOCK]
-      why: The breach is real; the project ends.
+      why: A person with the role `policy` confirms the violation, which ends the project for good.
 
 # Commands: proposals on the reserved project @cluster, under the same rules.
 cluster:
@@ -1000,7 +1005,7 @@ cluster:
       guards: [identity_sound, admin_remains]
       inputs: NewIdentity
       effect: add_identity
-      why: An admin lets a key sign.
+      why: An admin registers a public key, with its name and roles.
     IDENTITY_REVOKED:
       region: identities
       from: [OPEN]
@@ -1009,7 +1014,7 @@ cluster:
       guards: [identity_known, admin_remains]
       inputs: IdentityName
       effect: revoke_identity_v2
-      why: A key loses every right at this log position, as do an invited key's agents; their facts, claims and votes count in no later decision.
+      why: An admin revokes a key, and if it joined by invitation, the keys of its agents. Their facts, claims and votes no longer count.
     INVITATION_ISSUED:
       region: identities
       from: [OPEN]
@@ -1020,7 +1025,7 @@ cluster:
       unseen: true
       logged: [name, roles, project]
       effect: issue_invitation
-      why: An admin lets whoever has the invitation register one key, with these roles in one project.
+      why: An admin creates an invitation. Whoever has it can register one key, with the given roles in one project.
     INVITATION_ACCEPTED:
       region: identities
       from: [OPEN]
@@ -1031,7 +1036,7 @@ cluster:
       unseen: true
       logged: [principal]
       effect: accept_invitation
-      why: Whoever was invited registers a key of their own, and the invitation is used up.
+      why: The invited person or machine registers a key of their own, which uses up the invitation.
     AGENT_REGISTERED:
       region: identities
       from: [OPEN]
@@ -1042,7 +1047,7 @@ cluster:
       unseen: true
       logged: [name]
       effect: register_agent
-      why: An invited key lets one of its agents sign in its project.
+      why: A key that joined by invitation registers the key of one of its agents, for the same project.
     FLAG_SET:
       region: flags
       from: [OPEN]
@@ -1051,7 +1056,7 @@ cluster:
       guards: [flag_sound, rollout_goes_on]
       inputs: FlagValue
       effect: set_flag
-      why: A route or a bypass changes at one log position on every node.
+      why: An admin sets a flag of the rollout from WHOOSH (a route or the bypass). All nodes apply it at the same log entry.
     CLOCK_ACCEPTED:
       region: flags
       from: [OPEN]
@@ -1060,7 +1065,7 @@ cluster:
       guards: [clocks_meet_later]
       inputs: ClockAcceptance
       effect: accept_clocks
-      why: After all clocks were wrong, an admin lets the log's time run slower until real time has caught up.
+      why: An admin accepts that all clocks were ahead. The log's time then runs slower until real time has caught up.
     SETTING_SET:
       region: settings
       from: [OPEN]
@@ -1069,7 +1074,7 @@ cluster:
       guards: [setting_sound]
       inputs: SettingValue
       effect: set_setting
-      why: A number the reducer judges by changes at one log position on every node.
+      why: An admin changes a setting of the whole cluster. All nodes apply it at the same log entry.
     MEMBER_REJOINED:
       region: members
       from: [OPEN]
@@ -1078,7 +1083,7 @@ cluster:
       guards: [member_may_rejoin]
       inputs: Rejoin
       effect: rejoin_member
-      why: A replaced or wiped node is accepted with its new incarnation.
+      why: Accepts a node back into the cluster with a new store, after its disk was replaced or wiped.
     CHART_ACTIVATED:
       region: chart
       from: [OPEN]
@@ -1087,7 +1092,7 @@ cluster:
       guards: [chart_supported]
       inputs: Activation
       effect: activate_chart
-      why: From the next entry on, another chart judges.
+      why: An admin switches the cluster to another version of the statechart, which applies from the next log entry on.
     LEDGER_PRUNED:
       region: ledgers
       from: [OPEN]
@@ -1096,7 +1101,7 @@ cluster:
       guards: [horizon_sound]
       inputs: Pruning
       effect: prune_ledger
-      why: "An admin gives up exactly-once answers for a project's oldest keys."
+      why: An admin makes a project forget its oldest idempotency keys. A retry with one of them no longer gets its earlier result.
     ROLLOUT_HALTED:
       region: rollout
       from: [OPEN]
@@ -1104,7 +1109,7 @@ cluster:
       by: [admin, node]
       inputs: StopSign
       effect: halt_rollout
-      why: A stop sign was seen; the rollout freezes and never resumes by itself.
+      why: Halts the rollout from WHOOSH, because a stop sign (one of its conditions for halting) was seen. It never resumes by itself.
     ROLLOUT_PLANNED:
       region: rollout
       from: [OPEN]
@@ -1113,4 +1118,4 @@ cluster:
       guards: [plan_is_new]
       inputs: RolloutPlan
       effect: follow_plan
-      why: An admin signs when parts may be switched and what halts the rollout; only a new plan ends a halt.
+      why: An admin sets the plan of the rollout, which says when parts may be switched and what halts it. Only a new plan ends a halt.

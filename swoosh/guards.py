@@ -32,7 +32,7 @@ _NEVER_WITH_POLICY = ("node", "provider:")
 
 @guard
 def authorised(c: Context) -> Verdict:
-    """Reads the signer's roles in the project; refuses a signer who holds none that the chart lists."""
+    """Reads the signer's roles in the project; refuses a signer who has none of the roles that may sign the step."""
     lacking = may_sign(c.transition, c.roles, on_behalf=c.principal != c.signer)
     if lacking is not None:
         return refused(lacking)
@@ -105,7 +105,7 @@ def is_revoked(c: Context, principal: str) -> bool:
 
 @guard
 def window_open(c: Context) -> Verdict:
-    """Reads window_id, the active window, and frames, bar reports or the tide; refuses outside the time class."""
+    """Reads the proposal's window_id and the current time window; refuses a step outside a window of its time class."""
     window_class, active = c.transition.window or "", c.regions.execution.active_window_id
     opening = windows.verdict(window_class, c.window_id, active, c.registry, c.now_ms)
     return Verdict(opening.ok, (opening.reason,), opening.facts)
@@ -116,7 +116,7 @@ def window_open(c: Context) -> Verdict:
 
 @guard
 def not_default(c: Context) -> Verdict:
-    """Reads the project's name; refuses to end the project default, which always exists."""
+    """Reads the project's name; refuses to end the project named "default", which always exists."""
     if c.project == DEFAULT_PROJECT:
         return refused(f"the project {DEFAULT_PROJECT} cannot be ended; pause it instead")
     return passed(f"{c.project} may end")
@@ -124,7 +124,8 @@ def not_default(c: Context) -> Verdict:
 
 @guard
 def regions_ready(c: Context) -> Verdict:
-    """Reads ingestion, council, environment; refuses unless all are READY and no asset awaits an answer."""
+    """Reads ingestion, council and environment; refuses unless all three are READY and no asset awaits a
+    confirmation."""
     r = c.regions
     phases = {"ingestion": r.ingestion.phase, "council": r.council.phase, "environment": r.environment.phase}
     waiting = [f"{region} is in phase {phase}, not yet READY" for region, phase in phases.items() if phase != "READY"]
@@ -136,7 +137,8 @@ def regions_ready(c: Context) -> Verdict:
 
 @guard
 def hashes_match(c: Context) -> Verdict:
-    """Reads the inputs' hashes, ingestion's pin, bases and hashes of council and environment; refuses a difference."""
+    """Reads the hashes of content, council members and environment in the inputs; refuses unless they are the current
+    ones, and council and environment are ready for that content."""
     r, named = c.regions, c.inputs
     faults = [
         f"{what} is {held or 'not set'}, but the inputs name {wanted}"

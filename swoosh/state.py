@@ -64,7 +64,7 @@ class Formation(Item, frozen=True):
 
 
 class Meta(Region, frozen=True):
-    """The project's chart and purpose. ``formation`` is None if the cluster does not form the council."""
+    """What the project is for, and its statechart. ``formation`` is set if the cluster forms the council itself."""
 
     phase: str = "ABSENT"
     version: str = ""
@@ -79,7 +79,7 @@ class Meta(Region, frozen=True):
 
 
 class Lifecycle(Region, frozen=True):
-    """The top level of the chart."""
+    """The stage that the project as a whole is in."""
 
     phase: str = "BOOT"
     reason: str = ""
@@ -87,7 +87,8 @@ class Lifecycle(Region, frozen=True):
 
 
 class Boot(Region, frozen=True):
-    """Brief §4 BOOT. ``node_id`` is the cluster id, the same on every node; ``license_expiry`` is RFC 3339 or empty."""
+    """Brief §4 BOOT. The license check at the project's start. ``node_id`` is the cluster's id, the same on every node.
+    ``license_expiry`` is an RFC 3339 time, or empty."""
 
     phase: str = "UNINITIALIZED"
     licensed: bool = False
@@ -104,7 +105,8 @@ class Version(Item, frozen=True):
 
 
 class Ingestion(Region, frozen=True):
-    """Brief §7 ingestion. ``content_hash`` is the pinned version and stays readable while ``candidate`` is built."""
+    """Brief §7 ingestion. The versions of the project's content. ``content_hash`` is the pinned version, which stays
+    readable while the next one, ``candidate``, is built."""
 
     phase: str = "DISCOVER"
     source_set: tuple[str, ...] = ()
@@ -150,8 +152,8 @@ class Certificate(Item, frozen=True):
 
 
 class Council(Region, frozen=True):
-    """Brief §7 council. ``basis`` is the content hash it was made ready for; ``election`` counts elections; ``removed``
-    are the agents that people took a role from, newest last."""
+    """Brief §7 council. The roles, claims and members of the council. ``basis`` is the hash of the content that it is
+    ready for. ``election`` counts elections. ``removed`` lists the agents that people took a role from, newest last."""
 
     phase: str = "PLAN_ROLES"
     planned_roles: tuple[str, ...] = ()
@@ -185,8 +187,8 @@ class Asset(Item, frozen=True):
 
 
 class Environment(Region, frozen=True):
-    """Brief §7 environment. ``basis`` is the content hash it was found healthy for; ``withdrawn_by`` is the operator
-    who took it out of service, until an operator puts it back."""
+    """Brief §7 environment. The project's resources in outside systems, called assets. ``basis`` is the hash of the
+    content that it was found healthy for. ``withdrawn_by`` is the operator who took it out of service, if any."""
 
     phase: str = "ALLOCATE"
     assets: MerkleMap[Asset] = field(default_factory=MerkleMap)
@@ -247,7 +249,8 @@ class Submission(Item, frozen=True):
 
 
 class Execution(Region, frozen=True):
-    """Brief §7 execution. ``active_window_id`` is the window of the project's last accepted execution transition."""
+    """Brief §7 execution. The council's plan, tasks and verdicts. ``active_window_id`` is the time window of the last
+    accepted transition of this region."""
 
     phase: str = "IDLE"
     plan: Plan | None = None
@@ -887,7 +890,8 @@ def _is_unfinished(task: BoardTask) -> bool:
 
 
 class License(Region, frozen=True):
-    """Whether outbound traffic may flow. ``grace_until`` in milliseconds since 1970."""
+    """Whether the project is licensed to work and send outbound traffic. ``grace_until`` is the end of the grace
+    period, in milliseconds since 1970."""
 
     phase: str = "NONE"
     fact_digest: str = ""
@@ -895,7 +899,7 @@ class License(Region, frozen=True):
 
 
 class Pause(Region, frozen=True):
-    """An operator's hold."""
+    """Whether an operator has paused the project."""
 
     phase: str = "RUNNING"
     reason: str = ""
@@ -904,7 +908,7 @@ class Pause(Region, frozen=True):
 
 
 class Recovery(Region, frozen=True):
-    """The hold that a lost council quorum puts on execution."""
+    """Whether execution is on hold because too few members of the council are present."""
 
     phase: str = "STEADY"
     reason: str = ""
@@ -922,8 +926,9 @@ class PolicyFinding(Item, frozen=True):
 
 
 class Policy(Region, frozen=True):
-    """Brief §4 policy: a quarantine lasts until a policy signer releases it, confirms the block, or updates the policy.
-    ``released`` are the findings that ended so, newest last; ``allowed`` those that only a policy lets through."""
+    """Brief §4 policy: Whether the project is quarantined, and for which findings. A person with the role policy ends a
+    quarantine by releasing it, confirming the block, or updating the policy. ``released`` lists the findings whose
+    quarantine has ended, newest last. ``allowed`` lists those that pass only because a policy allows them."""
 
     phase: str = "CLEAR"
     quarantined: bool = False

@@ -338,7 +338,7 @@ def extend_claim_v2(c: Context) -> Mapping[str, Any]:
 
 @guard
 def attempt_current(c: Context) -> Verdict:
-    """Reads the claim; refuses a report about an earlier attempt, or about that of somebody else."""
+    """Reads the claim; refuses a report about an earlier attempt, or about another agent's attempt."""
     report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
     if report is not None and task is not None and (report.number, c.principal) != (task.claims, task.owner):
         return refused(
@@ -424,7 +424,7 @@ def depends_on(board: Mapping[str, BoardTask], name: str, other: str) -> bool:
 
 @guard
 def attempt_past(c: Context) -> Verdict:
-    """Reads the task; refuses an attempt that still has its claim, that never began, or that was somebody else's."""
+    """Reads the task; refuses an attempt that still has its claim, that never began, or that was another agent's."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(sent.task)
@@ -473,7 +473,7 @@ def _correction(old: Attempt, new: Attempt) -> UsageTotal:
 
 @guard
 def question_asked(c: Context) -> Verdict:
-    """Reads the task; refuses one that waits for no answer."""
+    """Reads the task; refuses unless it is waiting for an answer."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(name)
@@ -505,7 +505,7 @@ def answered(c: Context, answer: str) -> Mapping[str, Any]:
 
 @guard
 def judged_by_no_author(c: Context) -> Verdict:
-    """Reads the task's authors; refuses a verdict from one who made an earlier attempt, except from an operator."""
+    """Reads the task's authors; refuses a verdict from the agent of an earlier attempt, unless an operator signs."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is not None and task.owner != c.principal and task.is_written_by(c.principal) and not signed_by_operator(c):
         return refused(f"you wrote part of the work on task {c.inputs.task}; another agent or a person must judge it")

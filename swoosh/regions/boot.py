@@ -30,7 +30,7 @@ class Configuration(Inputs, frozen=True):
 
 @guard
 def chart_matches(c: Context) -> Verdict:
-    """Reads the inputs' chart hash; refuses one that is not the chart in force."""
+    """Reads the statechart's hash in the inputs; refuses unless it is that of the active statechart."""
     if c.inputs.chart_hash != c.chart_hash:
         return refused(f"the inputs name chart {c.inputs.chart_hash}, but {c.chart_hash} is in force")
     return passed(f"chart {c.chart_hash} is in force")

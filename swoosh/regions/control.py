@@ -18,7 +18,7 @@ from swoosh.guards import is_revoked
 
 @guard
 def council_below_quorum(c: Context) -> Verdict:
-    """Reads the members and their agent facts; refuses while a majority is present, or if there are no members."""
+    """Reads the members and their presence; refuses while a majority is present, or if there are no members."""
     seated, present, cited = _presence(c)
     if seated == 0:
         return refused("the project has no council yet, so it cannot lose its quorum")
@@ -29,7 +29,7 @@ def council_below_quorum(c: Context) -> Verdict:
 
 @guard
 def council_quorate(c: Context) -> Verdict:
-    """Reads the members and their agent facts; refuses until a majority of the members is present."""
+    """Reads the members and their presence; refuses until a majority of the members is present."""
     seated, present, cited = _presence(c)
     if seated == 0:
         return refused("the project has no council; elect one first")
@@ -40,7 +40,8 @@ def council_quorate(c: Context) -> Verdict:
 
 @guard
 def elected_council_below_quorum(c: Context) -> Verdict:
-    """Reads what `council_below_quorum` reads; refuses also for a council that the cluster formed: its work waits."""
+    """Reads how the council came about; refuses if the cluster formed it without an election, and otherwise decides as
+    `council_below_quorum` does."""
     if c.regions.council.formation is not None:
         return refused("the cluster formed this council from whoever was there; its work waits until somebody is")
     return council_below_quorum(c)
@@ -48,7 +49,8 @@ def elected_council_below_quorum(c: Context) -> Verdict:
 
 @guard
 def quorate_or_formed(c: Context) -> Verdict:
-    """Reads what `council_quorate` reads; refuses an elected council until a majority of it is present."""
+    """Reads how the council came about; refuses an elected council as `council_quorate` does, and never one that the
+    cluster formed without an election."""
     if c.regions.council.formation is not None:
         return passed("the cluster formed this council, which needs no majority to go on")
     return council_quorate(c)

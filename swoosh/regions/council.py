@@ -161,7 +161,8 @@ class Tools(Tooling, frozen=True):
 
 @guard
 def electorate_valid(c: Context) -> Verdict:
-    """Reads identities and cluster members; refuses too few electors, a missing role, or a threshold below half."""
+    """Reads the identities and the cluster's size; refuses too few electors, one without the role elector, and a
+    threshold that is not a majority of them."""
     electors = tuple(map(normalise, c.inputs.electorate))
     count, threshold = len(electors), c.inputs.threshold
     needed = 1 if len(c.registry.cluster.members.nodes) == 1 else ELECTORS_MIN
@@ -206,7 +207,8 @@ def agent_eligible(c: Context) -> Verdict:
 
 @guard
 def agent_welcome(c: Context) -> Verdict:
-    """Reads what `agent_eligible` reads, and removals; refuses also a role that people took from the claimant."""
+    """Reads the members that were removed; refuses a role that was taken from this agent in a council that the cluster
+    formed, and otherwise decides as `agent_eligible` does."""
     council, claimed = c.regions.council, (c.inputs.role, c.principal)
     if council.formation is not None and claimed in [(each.role, each.principal) for each in council.removed or ()]:
         return refused(f"{c.inputs.role} was taken from {c.principal}; claim another role, or wait for a re-election")
@@ -317,7 +319,8 @@ def seat_members(c: Context) -> Mapping[str, Any]:
 
 @guard
 def tools_green(c: Context) -> Verdict:
-    """Reads each pinned tool's fact, beats for its age; refuses one that is stale, unreachable or not as pinned."""
+    """Reads the newest fact about each pinned tool; refuses if a fact is too old, or a tool is unreachable or differs
+    from its pin."""
     faults, cited = [], []
     limit_ms = windows.age_limit_ms(c.registry, "tool", c.now_ms)
     for tool, pin in sorted(c.inputs.pins.items()):
@@ -354,7 +357,8 @@ def tools_green_or_unused(c: Context) -> Verdict:
 
 @guard
 def tools_green_or_unused_v2(c: Context) -> Verdict:
-    """Reads tools' facts, signer; refuses tools not as pinned, and none where some are known, but for an operator."""
+    """Reads the facts about tools, and the signer; refuses if a tool does not match its pin. Unless an operator signs,
+    it also refuses to pin no tool at all if one was reported within the last day."""
     # A tool is known until its probe was silent for a day.
     return tools_green_or_unused(c if c.inputs.pins else c._replace(stamp_us=c.stamp_us - facts.KEPT_MS * 1000))
 
@@ -379,7 +383,7 @@ def member_named(c: Context) -> Verdict:
 
 @guard
 def operator_or_quorum(c: Context) -> Verdict:
-    """Reads the signer, election, members and votes; refuses unless an operator signs or a quorum voted for it."""
+    """Reads the signer and the votes; refuses unless an operator signs, or a quorum has voted for this step."""
     if signed_by_operator(c):
         return passed("an operator decides")
     council, sent, electors = c.regions.council, c.inputs, _counted(c)

@@ -124,7 +124,8 @@ def capacity_available(c: Context) -> Verdict:
 
 @guard
 def saga_step_next(c: Context) -> Verdict:
-    """Reads the asset named and those in flight; refuses a step out of order, or while another step is in flight."""
+    """Reads the assets; refuses a step that is not the named asset's next one, and any step while another request
+    awaits its confirmation."""
     step, name, assets = _STEPS[c.transition.name], c.inputs.asset, c.regions.environment.assets
     asset = assets.get(name)
     if asset is None:
@@ -143,13 +144,13 @@ def saga_step_next(c: Context) -> Verdict:
 
 @guard
 def all_assets_present(c: Context) -> Verdict:
-    """Reads the assets; refuses unless there is one and every one is CONFIRMED."""
+    """Reads the assets; refuses unless there is at least one, and all are CONFIRMED."""
     return _all_in(c, ("CONFIRMED",), none_is_enough=False)
 
 
 @guard
 def all_assets_reverted(c: Context) -> Verdict:
-    """Reads the assets; refuses while one was requested and is not REVERTED."""
+    """Reads the assets; refuses while an asset that was requested is not yet REVERTED."""
     return _all_in(c, ("REVERTED", "ALLOCATED"), none_is_enough=True)
 
 
@@ -185,7 +186,8 @@ def health_facts_amber_or_operator(c: Context) -> Verdict:
 
 @guard
 def in_service_or_operator(c: Context) -> Verdict:
-    """Reads the environment and the signer; refuses to undo an operator's withdrawal, unless an operator signs."""
+    """Reads the environment and the signer; refuses if an operator took the environment out of service, unless an
+    operator signs."""
     held = c.regions.environment
     if not held.withdrawn_by:
         return passed("no operator has taken the environment out of service")
@@ -199,7 +201,8 @@ def in_service_or_operator(c: Context) -> Verdict:
 
 @guard
 def unhealthy_or_operator(c: Context) -> Verdict:
-    """Reads environment, health fact, signer; refuses without an operator unless it is in service and not green."""
+    """Reads the health fact and the signer; refuses if an operator has already taken the environment out of service.
+    Other signers than operators are also refused unless it is in service and reported as unhealthy."""
     held = c.regions.environment
     if held.withdrawn_by:
         return refused(f"the operator {held.withdrawn_by} took the environment out of service already")
@@ -210,7 +213,7 @@ def unhealthy_or_operator(c: Context) -> Verdict:
 
 @guard
 def no_fault_reported(c: Context) -> Verdict:
-    """Reads assets and health fact; refuses unless health is green. Without assets it may also be unknown."""
+    """Reads the health fact; refuses unless it is fresh and green. A project without assets needs no health fact."""
     if not c.regions.environment.assets and c.fresh("health", c.project) is None:
         return passed("the project has no assets that could be ill")
     return health_facts_green(c)
@@ -232,7 +235,8 @@ def assets_present_or_unneeded(c: Context) -> Verdict:
 
 @guard
 def assets_present_or_unneeded_v2(c: Context) -> Verdict:
-    """Reads assets, capacity, signer; refuses unless all are CONFIRMED, or none is needed or to be had."""
+    """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
+    assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
     # A receiver is known until it was silent for a day.
     return assets_present_or_unneeded(c._replace(stamp_us=c.stamp_us - facts.KEPT_MS * 1000))
 

@@ -108,7 +108,8 @@ class Artifacts(Inputs, frozen=True):
 
 @guard
 def pins_hold(c: Context) -> Verdict:
-    """Reads the plan and the content, member set and environment it was locked on; refuses when one has changed."""
+    """Reads the plan; refuses if the content, the council's members or the environment have changed since the plan was
+    locked."""
     r, plan = c.regions, c.regions.execution.plan
     if plan is None:
         return refused("the project has no locked plan")
@@ -180,7 +181,8 @@ def agent_seated(c: Context) -> Verdict:
 
 @guard
 def task_owner(c: Context) -> Verdict:
-    """Reads the task; refuses anyone but its owner. An expired owner may still finish until the task is released."""
+    """Reads the task; refuses anyone but its owner. After the claim expires, the owner may still finish the task until
+    it is released."""
     task = _task(c, c.inputs.task)
     if task is None:
         return refused(_unknown(c.inputs.task))
@@ -191,7 +193,7 @@ def task_owner(c: Context) -> Verdict:
 
 @guard
 def task_owner_expired_or_operator(c: Context) -> Verdict:
-    """Reads the task, stamp and newest beat; refuses unless owner or operator signs, or the claim expired."""
+    """Reads the claim and the time; refuses unless the owner or an operator signs, or the claim has expired."""
     task = _task(c, c.inputs.task)
     if task is None:
         return refused(_unknown(c.inputs.task))
@@ -242,7 +244,7 @@ def release_task(c: Context) -> Mapping[str, Any]:
 
 @guard
 def tasks_done_or_deadline(c: Context) -> Verdict:
-    """Reads the tasks, the plan's deadline, stamp and newest beat; refuses while tasks are open and time is left."""
+    """Reads the tasks and the time; refuses while tasks are unfinished and the plan's deadline has not passed."""
     held = c.regions.execution
     undone = sorted(name for name, task in held.tasks.items() if task.state != "DONE")
     if not undone:
@@ -281,13 +283,14 @@ def reviewer(c: Context) -> Verdict:
 
 @guard
 def reviewer_v2(c: Context) -> Verdict:
-    """Reads the unrevoked members, the signer; refuses unless one signs, or an operator where at most one is left."""
+    """Reads the members whose keys are not revoked; refuses unless one of them signs. If at most one is left, an
+    operator may sign too."""
     return reviewer(_without_revoked(c))
 
 
 @guard
 def not_own_work(c: Context) -> Verdict:
-    """Reads the owners of the tasks named; refuses a verdict by the owner."""
+    """Reads the owners of the named tasks; refuses a verdict on the signer's own task."""
     named = ((name, _task(c, name)) for name in c.inputs.tasks)
     own = [name for name, task in named if task is not None and task.owner == c.principal]
     if own:
@@ -318,13 +321,15 @@ def approvals_threshold(c: Context) -> Verdict:
 
 @guard
 def rejections_threshold_v2(c: Context) -> Verdict:
-    """Reads verdicts, unrevoked members, setting approval_threshold; refuses unless a task has enough rejections."""
+    """Reads the verdicts of members whose keys are not revoked, and the setting approval_threshold; refuses unless a
+    task has enough rejections."""
     return rejections_threshold(_without_revoked(c))
 
 
 @guard
 def approvals_threshold_v2(c: Context) -> Verdict:
-    """Reads verdicts, unrevoked members, setting approval_threshold; refuses unless every task has its approvals."""
+    """Reads the verdicts of members whose keys are not revoked, and the setting approval_threshold; refuses unless
+    every task has enough approvals."""
     return approvals_threshold(_without_revoked(c))
 
 
@@ -434,7 +439,7 @@ def artifact_hashes(c: Context) -> Verdict:
 
 @guard
 def new_window(c: Context) -> Verdict:
-    """Reads the active window and the current one; refuses while they are the same, or the current one is unknown."""
+    """Reads the current time window; refuses if it is unknown, or if it is the one in which the project last worked."""
     opening = windows.renewed(c.window_id, c.regions.execution.active_window_id, c.registry, c.now_ms)
     return Verdict(opening.ok, (opening.reason,), opening.facts)
 

@@ -143,7 +143,7 @@ class Steering(Inputs, frozen=True):
 
 @guard
 def delivery_settable(c: Context) -> Verdict:
-    """Reads the rules; refuses to change or remove a delivery by pull request, unless an operator signs."""
+    """Reads the board's rules; refuses to change or turn off delivery by pull request, unless an operator signs."""
     held = c.regions.tasks.rules.delivery
     if held and held != c.inputs.delivery and not signed_by_operator(c):
         return refused(f"the project delivers pull requests at {held.forge}; only an operator can change that")
@@ -162,7 +162,8 @@ def set_delivery(c: Context) -> Mapping[str, Any]:
 
 @guard
 def pull_request_current(c: Context) -> Verdict:
-    """Reads the task; refuses a merged request, a second open one, and a commit that is not the task's."""
+    """Reads the task; refuses a pull request that is already merged, a second open pull request, and a commit that is
+    not the task's submission."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(sent.task)
@@ -256,7 +257,8 @@ def events_unhandled(c: Context) -> Verdict:
 
 @guard
 def steering_possible(c: Context) -> Verdict:
-    """Reads the task; refuses an answer that nobody awaits, a retry of work under way, and the rest once it is over."""
+    """Reads the task; refuses an answer if no question is open, a retry unless the task is stuck or finished, a message
+    to a finished task, and dropping a task that is merged or dropped."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(sent.task)

@@ -62,7 +62,8 @@ def policy_clear(c: Context) -> Verdict:
 
 @guard
 def content_clear(c: Context) -> Verdict:
-    """Reads the fact about the fetched content and earlier releases; refuses while a grave finding is in force."""
+    """Reads the policy finding about the fetched content; refuses if it is severe enough for a quarantine, unless a
+    person has released it."""
     candidate = c.regions.ingestion.candidate
     fact = c.fresh("finding", candidate)
     if fact is None:
@@ -87,7 +88,7 @@ def content_hash_matches(c: Context) -> Verdict:
 
 @guard
 def previous_version_exists(c: Context) -> Verdict:
-    """Reads the pinned and previous versions; refuses if there is no earlier version."""
+    """Reads the versions of the content; refuses if there is no earlier version to return to."""
     ingestion = c.regions.ingestion
     target = _version_to_return_to(ingestion)
     if target is None:

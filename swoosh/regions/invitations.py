@@ -67,7 +67,8 @@ class AgentKey(Inputs, frozen=True):
 
 @guard
 def key_new(c: Context) -> Verdict:
-    """Reads the identities; refuses a malformed key, one that was ever registered, and any key in a full registry."""
+    """Reads the identities; refuses a malformed key, a key that was registered before, and any key once the limit on
+    identities is reached."""
     entries = _entries(c)
     if principal.key_of(c.inputs.principal) is None:
         return refused(f"{c.inputs.principal!r} is not a public key; write it as {principal.CANONICAL}<64 hex digits>")
@@ -80,7 +81,7 @@ def key_new(c: Context) -> Verdict:
 
 @guard
 def name_free(c: Context) -> Verdict:
-    """Reads the identities; refuses a name that a key has, unless that key is revoked or an invitation."""
+    """Reads the identities; refuses a name that is in use. Revoked keys and invitations do not count."""
     name = c.inputs.name
     if any(held.name == name and not held.revoked and not held.expires_ms for _, held in _entries(c).entries()):
         return refused(f"{name} has a key already; choose another name, such as {name}-2, or revoke that key first")
@@ -89,7 +90,7 @@ def name_free(c: Context) -> Verdict:
 
 @guard
 def invitation_open(c: Context) -> Verdict:
-    """Reads the signer's identity and the stamp; refuses an invitation that was used or has expired."""
+    """Reads the signer's identity and the time; refuses an invitation that was used or has expired."""
     held = _entries(c).get(c.signer)
     if held is None or not held.expires_ms:
         return refused(f"{c.signer} is no invitation")
@@ -103,7 +104,7 @@ def invitation_open(c: Context) -> Verdict:
 
 @guard
 def agent_fits(c: Context) -> Verdict:
-    """Reads the identities; refuses too long a name, and a signer that has registered as many agents as it may."""
+    """Reads the identities; refuses a name that is too long, and a signer that has reached its limit of agents."""
     held = _entries(c).get(c.signer)
     if held is None or not held.registered_by:
         return refused(f"{c.signer} did not join by an invitation")

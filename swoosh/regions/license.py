@@ -24,7 +24,7 @@ _DENIALS = ("denied", "suspended")
 
 @guard
 def license_active(c: Context) -> Verdict:
-    """Reads the license fact; refuses unless it is fresh, says active, and its valid_until is ahead."""
+    """Reads the license fact; refuses unless it is fresh, says active, and its valid_until is in the future."""
     fact = _newest(c)
     if fact is None:
         return refused("the license authority has not answered yet; the leader's GET /health says why, in providers")
@@ -35,7 +35,7 @@ def license_active(c: Context) -> Verdict:
 
 @guard
 def license_newer(c: Context) -> Verdict:
-    """Reads the license fact and the one in force; refuses if they are the same."""
+    """Reads the license fact; refuses if the project already runs under this license."""
     fact = _newest(c)
     if fact is None or fact.digest == c.regions.license.fact_digest:
         return refused("this license fact is already in force; wait for a newer one")
@@ -71,7 +71,7 @@ def license_unavailable(c: Context) -> Verdict:
 
 @guard
 def grace_over_or_denied(c: Context) -> Verdict:
-    """Reads the license fact, the phase and grace_until; refuses unless grace has ended or the license was denied."""
+    """Reads the license fact and the time; refuses unless the grace period has ended or the license was denied."""
     fact, grace = _newest(c), c.regions.license
     if fact is not None and _is_denial(fact):
         return passed(_seen(c, fact), facts=(fact.digest,))

@@ -39,7 +39,7 @@ class ProjectBrief(Inputs, frozen=True):
 
 @guard
 def sagas_at_rest(c: Context) -> Verdict:
-    """Reads the assets; refuses while one awaits an answer."""
+    """Reads the assets; refuses while a request to create or remove one awaits its confirmation."""
     moving = asset_in_flight(c.regions.environment)
     if moving:
         seen = c.regions.environment.assets[moving].state

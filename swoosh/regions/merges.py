@@ -150,7 +150,7 @@ def start_check(c: Context) -> Mapping[str, Any]:
 
 @guard
 def check_current(c: Context) -> Verdict:
-    """Reads the rules; refuses the result of other commands than the project's setup command and check."""
+    """Reads the board's rules; refuses a result unless it comes from the project's current setup command and check."""
     rules, sent = c.regions.tasks.rules, c.inputs
     if (sent.command, sent.setup) != (rules.check, rules.setup or ""):
         return refused("the project has another check or setup command by now; read the rules, and check again")
@@ -208,7 +208,7 @@ def _checks_with(task: BoardTask, check: Check) -> tuple[Check, ...]:
 
 @guard
 def check_passed(c: Context) -> Verdict:
-    """Reads the task's checks; refuses a merge that names a check which its submission has not passed."""
+    """Reads the task's checks; refuses a merge that names a check which the submission has not passed."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if not sent.check:
         return passed("no check is named")
@@ -240,7 +240,8 @@ def _passed(task: BoardTask, number: int) -> tuple[Check, ...]:
 
 @guard
 def target_unchanged(c: Context) -> Verdict:
-    """Reads the target's recorded commit; refuses a move from any other one, or one decided before a reset."""
+    """Reads the recorded commit of the target branch; refuses a move that starts from another commit, or that was
+    decided before a reset."""
     recorded, resets = _queue(c).commit, _queue(c).resets
     if isinstance(c.inputs, TargetMove) and c.inputs.resets != resets:
         return refused(f"the number of resets of the target is {resets} by now; read the board, and decide again")

@@ -154,7 +154,8 @@ class Presence(Inputs, frozen=True):
 
 @guard
 def tasks_fit_v2(c: Context) -> Verdict:
-    """Reads the board; refuses an id that is taken, an unknown dependency, a circle, or too many unfinished tasks."""
+    """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
+    tasks."""
     found = faults(c.regions.tasks, [(task.id, task.after) for task in c.inputs.tasks])
     return refused(*found) if found else passed(f"{len(c.inputs.tasks)} new tasks")
 
@@ -206,7 +207,8 @@ def _circle(after: Mapping[str, tuple[str, ...]]) -> list[str]:
 
 @guard
 def follow_ups_allowed(c: Context) -> Verdict:
-    """Reads the rules; refuses an agent's tasks beyond the project's limit, its goals, and tasks it says a plan has."""
+    """Reads the board's rules; refuses tasks from an agent if they exceed the project's limit on follow-up tasks, are
+    goals, or claim to come from a plan."""
     board, new = c.regions.tasks, c.inputs.tasks
     if not _is_agent(c):
         return passed("no agent adds them")
@@ -272,7 +274,8 @@ def _with_new(board: Tasks, new: Iterable[tuple[str, BoardTask]], now_ms: int) -
 
 @guard
 def revisions_fit(c: Context) -> Verdict:
-    """Reads the tasks; refuses to reword or drop begun work, to reopen what was not dropped, and circles."""
+    """Reads the tasks; refuses to reword or drop a task on which work has begun, to reopen one that was not dropped,
+    and to create a dependency cycle."""
     board, sent = c.regions.tasks, c.inputs.tasks
     found = [fault for each in sent if (fault := _cannot_revise(each, board.entries.get(each.id)))]
     after = {each.id: each.after for each in sent if each.after is not UNSET}
@@ -318,7 +321,7 @@ def revised(task: BoardTask, sent: Revision, now_ms: int) -> BoardTask:
 
 @guard
 def proposal_fits(c: Context) -> Verdict:
-    """Reads the board; refuses a proposal from a task that is no goal, and one whose tasks could not be added."""
+    """Reads the board; refuses a proposed plan if the task is not a goal, or if the plan's tasks could not be added."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None or not sent.proposal:
         return passed("no tasks are proposed")
@@ -329,7 +332,8 @@ def proposal_fits(c: Context) -> Verdict:
 
 @guard
 def plan_fits(c: Context) -> Verdict:
-    """Reads the task's proposal; refuses an approval if its tasks, or those that an operator sends, cannot be added."""
+    """Reads the plan that a goal proposes; refuses an approval if the plan's tasks, or those that an operator sends
+    instead, cannot be added."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     proposal = task.goal.proposal if task is not None and task.goal else ()
     if sent.tasks and not (proposal and sent.verdict == tasks.APPROVE and signed_by_operator(c)):

@@ -87,7 +87,8 @@ def finding_named(c: Context) -> Verdict:
 
 @guard
 def breach_grave(c: Context) -> Verdict:
-    """Reads the inputs and the findings released before; refuses a breach without a grave finding that still counts."""
+    """Reads the findings in the inputs; refuses unless one has the severity high, critical or quarantine, and has not
+    been released before."""
     grave = [finding for finding in c.inputs.findings if is_grave(finding.severity)]
     if not grave:
         words = ", ".join(sorted({finding.severity for finding in c.inputs.findings}))
@@ -103,7 +104,7 @@ def breach_grave(c: Context) -> Verdict:
 
 @guard
 def findings_named(c: Context) -> Verdict:
-    """Reads the findings on record and the inputs; refuses a release that does not list exactly these findings."""
+    """Reads the recorded findings; refuses a release that does not list exactly these findings."""
     recorded = {(finding.rule, finding.location) for finding in c.regions.policy.findings}
     named = {(finding.rule, finding.location) for finding in c.inputs.findings}
     faults = [f"the finding {rule}{f' at {place}' if place else ''} is on record; name it in findings too"

@@ -65,7 +65,8 @@ class IdentityName(Inputs, frozen=True):
 
 @guard
 def identity_sound(c: Context) -> Verdict:
-    """Reads the identities; refuses a malformed or revoked key, unknown roles, and a policy key with other roles."""
+    """Reads the identities; refuses a malformed or revoked key, an unknown role, and the role policy together with a
+    node or provider role."""
     sent, entries = c.inputs, _cluster(c).identities.entries
     faults = [
         f"there is no role {role[:80]!r}; the roles are {', '.join(ROLES)}" for role in sent.roles if role not in ROLES
@@ -84,7 +85,7 @@ def identity_sound(c: Context) -> Verdict:
 
 @guard
 def identity_known(c: Context) -> Verdict:
-    """Reads the identities; refuses one that is not registered, or revoked already."""
+    """Reads the identities; refuses a key that is not registered, or is already revoked."""
     held = _cluster(c).identities.entries.get(principal.normalise(c.inputs.principal))
     if held is None or held.revoked:
         return refused(f"{c.inputs.principal} is {'already revoked' if held else 'not registered'}")
@@ -151,7 +152,8 @@ class SettingValue(Inputs, frozen=True):
 
 @guard
 def flag_sound(c: Context) -> Verdict:
-    """Reads the stamp; refuses unknown flags and values, a bypass without an end, and an end for any other flag."""
+    """Reads the inputs and the time; refuses an unknown flag or value, a bypass without an expiry time, and an expiry
+    time for any other flag."""
     name, value, expires = c.inputs.name, c.inputs.value, c.inputs.expires_ms
     if name not in FLAGS:
         return refused(f"there is no flag {name!r}; the flags are {', '.join(FLAGS)}")
@@ -174,7 +176,7 @@ class ClockAcceptance(Inputs, frozen=True):
 
 @guard
 def rollout_goes_on(c: Context) -> Verdict:
-    """Reads the last stop sign; refuses to route a part to SWOOSH after one."""
+    """Reads the rollout's last stop sign; refuses to route a part to SWOOSH while the rollout is halted."""
     held = _cluster(c).rollout
     if held.sign and c.inputs.value == "swoosh":
         return refused(
@@ -185,7 +187,7 @@ def rollout_goes_on(c: Context) -> Verdict:
 
 @guard
 def clocks_meet_later(c: Context) -> Verdict:
-    """Reads the stamp; refuses an end that is not after it."""
+    """Reads the log's time; refuses unless until_ms is later than that."""
     if c.inputs.until_ms <= c.now_ms:
         return refused(f"the log's time is {c.now_ms} already; set until_ms to a later time")
     return passed("the clocks meet later")
@@ -193,7 +195,7 @@ def clocks_meet_later(c: Context) -> Verdict:
 
 @guard
 def setting_sound(c: Context) -> Verdict:
-    """Reads the table of settings; refuses unknown ones and values out of range."""
+    """Reads the table of settings; refuses an unknown setting, and a value that is out of range."""
     fault = settings.fault(c.inputs.name, c.inputs.value)
     return refused(fault) if fault else passed(f"{c.inputs.name} takes this value")
 
@@ -295,7 +297,8 @@ class RolloutPlan(Inputs, frozen=True):
 
 @guard
 def member_may_rejoin(c: Context) -> Verdict:
-    """Reads members, auto_rejoin, signer; refuses unknown nodes, old incarnations, and nodes if it is off."""
+    """Reads the members; refuses an unknown node, and a store that is already accepted. Unless the setting auto_rejoin
+    is on, it also refuses every signer but an admin."""
     cluster, node, incarnation = _cluster(c), c.inputs.node, c.inputs.incarnation
     member = cluster.members.nodes.get(node)
     if member is None:
@@ -309,7 +312,8 @@ def member_may_rejoin(c: Context) -> Verdict:
 
 @guard
 def chart_supported(c: Context) -> Verdict:
-    """Reads the chart in force and the members; refuses the same chart, or one that a member does not have."""
+    """Reads the active statechart and the members; refuses a statechart that is already active, or that a member does
+    not have."""
     cluster, sent = _cluster(c), c.inputs
     if sent.chart_hash == cluster.chart.chart_hash:
         return refused(f"chart {sent.chart_hash} is already in force")
@@ -321,7 +325,8 @@ def chart_supported(c: Context) -> Verdict:
 
 @guard
 def horizon_sound(c: Context) -> Verdict:
-    """Reads the horizons and the end of the log; refuses a horizon that does not increase, or is past the end."""
+    """Reads up to which log index the project's keys are forgotten; refuses an index that is not later than that, or
+    that is past the end of the log."""
     horizons, project = _cluster(c).ledgers.horizons, c.inputs.project
     held = horizons.get(project, 0)
     if c.inputs.before_index <= held:
@@ -364,7 +369,7 @@ def halt_rollout(c: Context) -> Mapping[str, Any]:
 
 @guard
 def plan_is_new(c: Context) -> Verdict:
-    """Reads the plan in force; refuses one whose number is not higher."""
+    """Reads the current rollout plan; refuses a plan whose number is not higher."""
     held = _cluster(c).rollout.plan
     if held and c.inputs.number <= held["number"]:
         return refused(f"plan {held['number']} was signed already; a new plan needs a higher number")

@@ -122,7 +122,7 @@ def agents_unpaused(c: Context) -> Verdict:
 
 @guard
 def budget_left(c: Context) -> Verdict:
-    """Reads the budgets, the usage and the stamp; refuses a claim if the budget of the day or the task is spent."""
+    """Reads the budgets and the usage; refuses a claim if the day's or the task's budget is spent."""
     board = c.regions.tasks
     task = board.entries.get(c.inputs.task)
     if spent := budgets.day_spent(board.rules, board.usage, c.now_ms):
@@ -178,7 +178,7 @@ def _with_pause(c: Context, pause: AgentPause | UnsetType) -> Mapping[str, Any]:
 
 @guard
 def task_stoppable(c: Context) -> Verdict:
-    """Reads the task; refuses one that is neither open nor being worked on."""
+    """Reads the task; refuses unless it is open or being worked on."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(name)
@@ -210,7 +210,7 @@ def drop_task_v2(c: Context) -> Mapping[str, Any]:
 
 @guard
 def task_takes_messages(c: Context) -> Verdict:
-    """Reads the task; refuses one whose work has been handed in, since no agent would read the message."""
+    """Reads the task; refuses if its work has been handed in, since no agent would read the message."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(name)
@@ -236,7 +236,7 @@ def messages_with(c: Context, text: str, by: str) -> tuple[TaskMessage, ...]:
 
 @guard
 def messages_read(c: Context) -> Verdict:
-    """Reads the task's messages; refuses a submission whose report says that the agent has not had all of them."""
+    """Reads the task's messages; refuses a submission if the agent reports that it has not received all of them."""
     report, task = c.inputs.attempt, c.regions.tasks.entries.get(c.inputs.task)
     if task is not None and report is not None and report.messages is not None and report.messages < task.messages_sent:
         return refused(f"there is a new message about task {c.inputs.task}; act on it, and then submit")
@@ -258,7 +258,8 @@ def record_request(c: Context) -> Mapping[str, Any]:
 
 @guard
 def request_open(c: Context) -> Verdict:
-    """Reads the task's request; refuses an answer to another one, a second answer, and a choice not offered."""
+    """Reads the agent's current request; refuses an answer to a different request, a second answer, and a choice that
+    was not offered."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return tasks._no_task(sent.task)

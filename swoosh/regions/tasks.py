@@ -269,7 +269,7 @@ def add_tasks(c: Context) -> Mapping[str, Any]:
 
 @guard
 def task_unbegun(c: Context) -> Verdict:
-    """Reads the task; refuses one that somebody works on or has done, since that work follows the present text."""
+    """Reads the task; refuses if somebody is working on it or has done it, since that work follows the present text."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(c.inputs.task)
@@ -298,7 +298,7 @@ def set_task_rules(c: Context) -> Mapping[str, Any]:
 
 @guard
 def task_ready(c: Context) -> Verdict:
-    """Reads the task and those it waits for; refuses one that is not open, or that still waits."""
+    """Reads the task and its dependencies; refuses if it is not open, or still waits for another task."""
     name, held = c.inputs.task, c.regions.tasks.entries
     task = held.get(name)
     if task is None:
@@ -314,7 +314,8 @@ def task_ready(c: Context) -> Verdict:
 
 @guard
 def task_held(c: Context) -> Verdict:
-    """Reads the task; refuses anyone but the one who has claimed it. A late owner may finish until it is given back."""
+    """Reads the task; refuses anyone but the agent that claimed it. After the claim expires, that agent may continue
+    until the task is returned."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(name)
@@ -326,7 +327,7 @@ def task_held(c: Context) -> Verdict:
 
 @guard
 def task_returnable(c: Context) -> Verdict:
-    """Reads the claim and the stamp; refuses unless its owner or an operator signs, or the claim has ended."""
+    """Reads the claim and the time; refuses unless its owner or an operator signs, or the claim has expired."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(name)
@@ -393,7 +394,7 @@ def return_task(c: Context) -> Mapping[str, Any]:
 
 @guard
 def verdict_awaited(c: Context) -> Verdict:
-    """Reads the task; refuses unless it awaits verdicts on exactly the commit named."""
+    """Reads the task; refuses unless it awaits verdicts on exactly the named commit."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(name)
@@ -441,7 +442,7 @@ def judge_task_v2(c: Context) -> Mapping[str, Any]:
 
 @guard
 def task_accepted(c: Context) -> Verdict:
-    """Reads the task; refuses a merge of anything but the accepted commit."""
+    """Reads the task; refuses unless it is accepted, and the step is about its accepted commit."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(name)
@@ -454,7 +455,8 @@ def task_accepted(c: Context) -> Verdict:
 
 @guard
 def task_reopenable(c: Context) -> Verdict:
-    """Reads the task; refuses one that is open or being worked on, or whose accepted commit is not the one named."""
+    """Reads the task; refuses if it is open or being worked on, or if the step names another commit than the accepted
+    one."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(c.inputs.task)
@@ -467,7 +469,7 @@ def task_reopenable(c: Context) -> Verdict:
 
 @guard
 def task_unfinished(c: Context) -> Verdict:
-    """Reads the task; refuses one that was merged or dropped."""
+    """Reads the task; refuses if it was merged or dropped."""
     task = c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return _no_task(c.inputs.task)

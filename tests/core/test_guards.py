@@ -9,10 +9,10 @@ from swoosh.catalog import GUARDS
 from swoosh.guards import is_grave, may_sign
 
 
-def test_every_guard_documents_itself_in_one_line() -> None:
+def test_every_guard_says_what_it_reads_and_refuses() -> None:
     for name, guard in GUARDS.items():
-        text = (guard.__doc__ or "").strip()
-        assert text.startswith("Reads ") and "; refuses " in text and "\n" not in text, name
+        text = " ".join((guard.__doc__ or "").split())
+        assert text.startswith("Reads ") and "; refuses " in text, name
 
 
 @pytest.mark.parametrize("other", ["node", "provider:tool"])
