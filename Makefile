@@ -16,17 +16,17 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 
 .PHONY: help
 help: ## Show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  \033[1m%-15s\033[0m %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  \033[1m%-18s\033[0m %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: install
-install: $(BIN)/uv ## Install the command swoosh for you, or for everybody if you are root (PREFIX=)
+install: $(BIN)/uv ## Install the swoosh command for you, or for all users if you are root (PREFIX=)
 	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(BIN)/uv sync --quiet --locked --python $(PYTHON) --no-default-groups --extra otel --extra notify --no-editable \
 	  --compile-bytecode --reinstall-package swoosh
 	@mkdir -p $(PREFIX)/bin && ln -sfn ../lib/swoosh/bin/swoosh $(PREFIX)/bin/swoosh
 	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
 
 .PHONY: venv
-venv: $(STAMP) ## Make .venv and install exactly what uv.lock names
+venv: $(STAMP) ## Create .venv, with exactly the packages in uv.lock
 
 $(BIN)/uv:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
@@ -40,27 +40,27 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 	@touch $@
 
 .PHONY: demo
-demo: $(STAMP) ## The page, with scripted agents at work on a small project, until Ctrl-C
+demo: $(STAMP) ## Show the web page with scripted agents at work on a small project, until Ctrl-C
 	@$(BIN)/python -m chaos demo
 
 .PHONY: screenshots
-screenshots: $(STAMP) ## Take the manual's pictures of the page anew, from the demo; needs Chromium
+screenshots: $(STAMP) ## Regenerate the manual's screenshots from the demo; needs Chromium
 	@$(BIN)/python -m chaos screenshots
 
 .PHONY: demo-faults
-demo-faults: $(STAMP) ## Agents write a small book together on three nodes, while much goes wrong
+demo-faults: $(STAMP) ## Show agents writing a small book on three nodes, while faults are injected
 	@$(BIN)/python -m chaos book
 
 .PHONY: demo-dashboards
-demo-dashboards: $(STAMP) ## Three busy nodes with alerts in Prometheus and dashboards in Grafana, where they are installed
+demo-dashboards: $(STAMP) ## Run three busy nodes, with Prometheus alerts and Grafana dashboards if those are installed
 	@$(BIN)/python -m chaos dashboards
 
 .PHONY: test
-test: $(STAMP) ## The fast suite, about five minutes on two cores
+test: $(STAMP) ## Run the fast tests; about five minutes on two cores
 	@$(BIN)/python -m pytest -n 2
 
 .PHONY: test-system
-test-system: $(STAMP) ## The slow suite: real processes, real disks, killed leaders
+test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and killed leaders
 	@$(BIN)/python -m pytest -m system --ignore tests/real_agents
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
@@ -86,11 +86,11 @@ agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGE
 	  "from cluster.agents.adapters.registry import AGENTS; print(AGENTS['$$name'].package)") || exit 1; done
 
 .PHONY: test-agents
-test-agents: agent-tools ## Real coding agents with a stand-in model, in a network that has only loopback (AGENTS=)
+test-agents: agent-tools ## Test real coding agents against a stand-in model, in a network that has only loopback (AGENTS=)
 	@$(REAL_AGENTS) tests/real_agents
 
 .PHONY: agent-events
-agent-events: agent-tools ## Record anew what the real agents print, for the fast tests; read the diff (AGENTS=)
+agent-events: agent-tools ## Record the real agents' output again, for the fast tests; read the diff (AGENTS=)
 	@REWRITE=1 $(REAL_AGENTS) tests/real_agents/test_programs.py::test_the_events_say_what_happened
 
 FROM  ?= 0
@@ -98,88 +98,88 @@ SEEDS ?= 300
 NODES ?= 3
 
 .PHONY: sim
-sim: $(STAMP) ## Whole nodes under seeded faults on virtual time (FROM= SEEDS= NODES=)
+sim: $(STAMP) ## Simulate whole nodes on virtual time, with faults chosen by a seed (FROM= SEEDS= NODES=)
 	@$(BIN)/python -m chaos.simulation seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
 
 .PHONY: sim-mutants
-sim-mutants: $(STAMP) ## Does the simulation see planted bugs?
+sim-mutants: $(STAMP) ## Check that the simulation finds bugs that were planted on purpose
 	@$(BIN)/python -m chaos.simulation mutants
 
 .PHONY: sim-agents
-sim-agents: $(STAMP) ## Agents and mergers crash, hang and lie on those nodes (FROM= SEEDS=)
+sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report false results (FROM= SEEDS=)
 	@$(BIN)/python -m chaos.simulation --agents seeds --from $(FROM) --seeds $(SEEDS)
 
 .PHONY: sim-agents-mutants
-sim-agents-mutants: $(STAMP) ## Does the agents' simulation see a planted bug for each guarantee?
+sim-agents-mutants: $(STAMP) ## Check that the agents' simulation finds a planted bug for each guarantee
 	@$(BIN)/python -m chaos.simulation --agents mutants --seeds 300
 
 .PHONY: sim-hours
 sim-hours: HOURS = 10
-sim-hours: $(STAMP) ## Ten calm hours on virtual time: does a node hold more and more? (HOURS=)
+sim-hours: $(STAMP) ## Simulate ten hours without faults, to see whether a node keeps growing (HOURS=)
 	@$(BIN)/python -m chaos.simulation hours --hours $(HOURS)
 
 TRANSITIONS ?= 100000
 
 .PHONY: growth
-growth: $(STAMP) ## What does a long history cost? (NODES= TRANSITIONS=, or PROJECTS= to generate it)
+growth: $(STAMP) ## Measure what a long history costs (NODES= TRANSITIONS=, or PROJECTS= to generate it)
 	@$(BIN)/python -m chaos growth --nodes $(NODES) --transitions $(TRANSITIONS) $(if $(PROJECTS),--generated $(PROJECTS))
 
 EACH ?= 10
 
 .PHONY: api-fuzz
-api-fuzz: $(STAMP) ## Requests generated from the API description, sent to three nodes (EACH= SEED=)
+api-fuzz: $(STAMP) ## Send three nodes requests that are generated from the API description (EACH= SEED=)
 	@$(BIN)/python -m chaos fuzz --each $(EACH) $(if $(SEED),--seed $(SEED))
 
 HOURS ?= 2
 
 .PHONY: soak
-soak: $(STAMP) ## Hours of mixed load while everything breaks, one after the other and in pairs (HOURS= or MINUTES=, SEED= RELEASE= CALM=1)
+soak: $(STAMP) ## Run mixed load for hours, with faults injected singly and in pairs (HOURS= or MINUTES=, SEED= RELEASE= CALM=1)
 	@$(BIN)/python -m chaos soak $(if $(filter file,$(origin MINUTES)),--hours $(HOURS),--minutes $(MINUTES)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(RELEASE),--release $(RELEASE)) $(if $(CALM),--calm)
 
 SECONDS ?= 60
 
 .PHONY: fuzz
-fuzz: $(STAMP) ## Damaged input for each parser, guided by coverage where atheris installs (SECONDS= for each)
+fuzz: $(STAMP) ## Feed damaged input to each parser, guided by coverage if atheris can be installed (SECONDS= for each)
 	@$(BIN)/uv pip install --quiet --python $(BIN)/python atheris || true
 	@$(BIN)/python -m chaos.fuzz --seconds $(SECONDS)
 
 BEATS ?= 500
 
 .PHONY: beats
-beats: $(STAMP) ## Do real nodes keep the time windows of a real broker? (BEATS=)
+beats: $(STAMP) ## Check that real nodes keep to the time windows from a real message broker (BEATS=)
 	@$(BIN)/python -m chaos beats --beats $(BEATS)
 
 FAULT ?= kill
 TIMES ?= 10
 
 .PHONY: failover
-failover: $(STAMP) ## What do callers behind HAProxy notice? (FAULT=kill or restart, TIMES=)
+failover: $(STAMP) ## Measure what callers behind HAProxy notice of a failover (FAULT=kill or restart, TIMES=)
 	@$(BIN)/python -m chaos failover --fault $(FAULT) --times $(TIMES)
 
 CUTS ?= 1000
 
 .PHONY: power-cuts
-power-cuts: $(STAMP) ## Power is lost below a node's disk, again and again: what was acknowledged is still there (CUTS=)
+power-cuts: $(STAMP) ## Simulate power cuts of a node's disk, and check that no acknowledged write is lost (CUTS=)
 	@$(BIN)/python -m chaos power-cuts --times $(CUTS)
 
 REPOSITORY ?= .
 RANGE ?= HEAD~40..HEAD
 
 .PHONY: replay
-replay: $(STAMP) ## Script agents rebuild commits from tasks in a random order (REPOSITORY= RANGE= SEED=)
+replay: $(STAMP) ## Have scripted agents rebuild a repository's commits as tasks, in random order (REPOSITORY= RANGE= SEED=)
 	@$(BIN)/python -m chaos replay --repository "$(REPOSITORY)" --range "$(RANGE)" $(if $(SEED),--seed $(SEED))
 
 .PHONY: rehearsal
-rehearsal: $(STAMP) ## Replace a simulated WHOOSH part by part, turn back and replace it again; leaders are killed
+rehearsal: $(STAMP) ## Rehearse replacing a simulated WHOOSH, rolling back and replacing it again, while leaders are killed
 	@$(BIN)/python -m chaos rehearsal
 
 .PHONY: deploy-check
-deploy-check: $(STAMP) ## The files of deploy/, each through a checker that knows its language; says what was skipped
+deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its format; says which were skipped
 	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy
 
 .PHONY: check
-check: $(STAMP) ## Style, types, import directions, dependencies
+check: $(STAMP) ## Check style, types, import directions and dependencies
 	$(BIN)/ruff check
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
@@ -187,78 +187,78 @@ check: $(STAMP) ## Style, types, import directions, dependencies
 	$(BIN)/deptry .
 
 .PHONY: chaos
-chaos: $(STAMP) ## PLAN=name: real nodes, real faults, a verdict; without a name, the plans (SEED=, OPTIONS=--keep)
+chaos: $(STAMP) ## Run the fault plan PLAN= on real nodes and judge the result; without PLAN, list the plans (SEED=, OPTIONS=--keep)
 	@$(BIN)/python -m chaos plans $(PLAN) $(if $(SEED),--seed $(SEED)) $(OPTIONS)
 
 .PHONY: format
-format: $(STAMP) ## Put the code into the form that `check` wants
+format: $(STAMP) ## Format the code as `make check` requires
 	@$(BIN)/ruff check --fix --quiet
 	@$(BIN)/ruff format --quiet
 
 .PHONY: scenarios
-scenarios: $(STAMP) ## Write what the stories in tests/scenarios print anew; read the diff before you commit it
+scenarios: $(STAMP) ## Regenerate the expected output in tests/scenarios; read the diff before you commit it
 	@REWRITE=1 $(BIN)/python -m pytest -q tests/core/test_scenarios.py -k test_story
 
 .PHONY: golden
-golden: $(STAMP) ## Freeze statechart.yaml, with a log that it judged, when a release has a new one
+golden: $(STAMP) ## For a release with a new statechart: freeze statechart.yaml, and record a log to replay under it
 	@$(BIN)/python -m tests.replay.record
 
 .PHONY: rules
-rules: $(STAMP) ## Accept a refactoring of released guards and effects that decide as before
+rules: $(STAMP) ## Accept changed code in released guards and effects; only if they decide exactly as before
 	@$(BIN)/python -m tests.replay.rules
 
 .PHONY: bench-core
-bench-core: $(STAMP) ## How many transitions a second the pure core decides, without disk or network
+bench-core: $(STAMP) ## Measure the transitions per second of the pure core, without disk or network
 	@$(BIN)/python -m chaos core
 
 .PHONY: bench
-bench: $(STAMP) ## Throughput, latency and CPU time of three real nodes, beside Restate and etcd if installed (ONLY=systems, headers or paths; QUICK=1)
+bench: $(STAMP) ## Measure throughput, latency and CPU time of three real nodes, and of Restate and etcd if installed (ONLY=systems, headers or paths; QUICK=1)
 	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
 
 .PHONY: bench-browser
-bench-browser: $(STAMP) ## How soon the page shows a change, and a large board, diff or transcript; needs Chromium
+bench-browser: $(STAMP) ## Measure how soon the page shows a change, and a large board, diff or transcript; needs Chromium
 	@$(BIN)/python -m chaos browser
 
 .PHONY: bench-pages
-bench-pages: $(STAMP) ## What a node loses while 50 people look at its page
+bench-pages: $(STAMP) ## Measure how much a node slows down while 50 people look at its page
 	@$(BIN)/python -m chaos pages
 
 MINUTES ?= 10
 
 .PHONY: bench-steady
-bench-steady: $(STAMP) ## Ten minutes at 70 % of the peak and what grows meanwhile, then five times the peak (MINUTES=)
+bench-steady: $(STAMP) ## Run ten minutes at 70 % of the peak load and show what grows, then run five times the peak (MINUTES=)
 	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
 
 .PHONY: bench-floods
-bench-floods: $(STAMP) ## What a flood by one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
+bench-floods: $(STAMP) ## Measure what a flood from one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
 	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 .PHONY: bench-audit
-bench-audit: $(STAMP) ## How long `swoosh audit` takes to verify 10,000 merges
+bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 merges
 	@$(BIN)/python -m chaos audit
 
 .PHONY: bench-workspaces
-bench-workspaces: $(STAMP) ## The time from a claim to the start of the agent's command, beside `git worktree add` (REPOSITORY=)
+bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` (REPOSITORY=)
 	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
 
 .PHONY: bench-agents
-bench-agents: $(STAMP) ## Check runs and CPU time for a merged task, and tasks an hour beside a serial queue (ROWS=)
+bench-agents: $(STAMP) ## Measure check runs and CPU time per merged task, and tasks per hour compared with a serial queue (ROWS=)
 	@$(BIN)/python -m chaos agents $(if $(ROWS),--row $(ROWS))
 
 .PHONY: bench-scheduling
-bench-scheduling: $(STAMP) ## How soon simulated agents finish random graphs of tasks, and the conflicts that hints avoid
+bench-scheduling: $(STAMP) ## Measure how soon simulated agents finish random task graphs, and how many conflicts file hints avoid
 	@$(BIN)/python -m chaos.bench.scheduling
 
 .PHONY: docs
-docs: $(STAMP) ## Write the generated pages anew (steps, keys, facts, codes, settings, limits, metrics, openapi.json)
+docs: $(STAMP) ## Regenerate the generated pages (statechart, configuration, facts, codes, settings, limits, metrics, openapi.json)
 	@$(BIN)/python -m docs.generate
 
 .PHONY: faults
-faults: $(STAMP) ## Write the manual's table of faults anew, by creating each on three real nodes
+faults: $(STAMP) ## Regenerate the manual's table of faults, by causing each on three real nodes
 	@$(BIN)/python -m chaos faults
 
 .PHONY: dashboards
-dashboards: $(STAMP) ## Write the Grafana dashboards of deploy/grafana from their list of panels
+dashboards: $(STAMP) ## Regenerate the Grafana dashboards in deploy/grafana from their list of panels
 	@$(BIN)/python deploy/grafana/dashboards.py
 
 .PHONY: clean

@@ -44,7 +44,7 @@ _GROUPS = {
         "clean": "clean",
         "audit": "audit",
     },
-    "Look at projects, and move them on": {
+    "Inspect projects, and propose steps": {
         "projects": "inspect",
         "state": "inspect",
         "log": "inspect",

@@ -49,30 +49,43 @@ label_option = click.option(
     "--agent",
     "known",
     metavar="NAME",
-    help="claude, codex, gemini or opencode, instead of COMMAND. Flags may follow: 'claude --model opus'. "
-    "Any agent that speaks ACP: 'acp gemini --acp'.",
+    help="claude, codex, gemini or opencode, instead of COMMAND. Flags may follow: 'claude --model opus'. For any "
+    "agent that speaks the Agent Client Protocol: 'acp gemini --acp'.",
 )
 @click.option("--count", type=click.IntRange(1, 100), default=1, show_default=True, help="How many agents to run.")
-@click.option("--name", default="", callback=_named, help="Default: that of the program, with a number.")
+@click.option(
+    "--name",
+    default="",
+    callback=_named,
+    help="The agent's name on the board. Default: the program's name, with a number.",
+)
 @label_option
-@click.option("--review", is_flag=True, help="Judge the work of others instead: exit code 0 approves.")
+@click.option(
+    "--review",
+    is_flag=True,
+    help="Review the work of others instead of doing tasks. COMMAND approves by exiting with 0.",
+)
 @click.option(
     "--sandbox",
     type=click.Choice(["off", "protect", "strict"]),
     help="What the agents may write and see. Default: protect with --agent, off with COMMAND.",
 )
 @click.option(
-    "--timeout", type=click.FloatRange(min=1), default=3600.0, show_default=True, help="Seconds for one attempt."
+    "--timeout",
+    type=click.FloatRange(min=1),
+    default=3600.0,
+    show_default=True,
+    help="Seconds that an agent may work on one attempt at a task.",
 )
 @click.option(
     "--lease",
     type=click.FloatRange(2, 3600),
     default=60.0,
     show_default=True,
-    help="Seconds after which others may take the task of an agent that is not heard from.",
+    help="Seconds without a heartbeat after which an agent loses its task to others.",
 )
-@click.option("--once", is_flag=True, help="End after one attempt; exit 1 unless it submitted.")
-@click.option("--until-done", is_flag=True, help="End when all tasks are finished, or only a person can help.")
+@click.option("--once", is_flag=True, help="Exit after one attempt. The exit code is 1 unless work was submitted.")
+@click.option("--until-done", is_flag=True, help="Exit when every task is finished or waits for a person.")
 @click.option("-v", "--verbose", is_flag=True, help="Show what the agents print.")
 def agent(
     command: tuple[str, ...],
@@ -90,8 +103,9 @@ def agent(
 ) -> None:
     """Do the tasks of this repository with a coding agent, or with any COMMAND.
 
-    It runs for one task after the other, each time in a private copy of the repository. COMMAND gets the task on its
-    standard input, or in place of the word {}. Exit code 0 means that it is done; then its changes are submitted.
+    Use it to add agents to a running `swoosh up`. The agent or COMMAND is run once for each task, in a private copy of
+    the repository. COMMAND gets the task on its standard input, or in place of the word {}. Exit code 0 means that it
+    is done; then its changes are submitted.
     """
     from cluster.agents.adapters.plain import Plain
     from cluster.agents.adapters.registry import adapter_for

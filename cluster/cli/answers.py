@@ -14,7 +14,11 @@ from swoosh.state import AnsweredQuestion
 
 @click.command(epilog="Example: swoosh task answers --remove 2")
 @click.option(
-    "--remove", multiple=True, type=click.IntRange(min=1), metavar="NUMBER", help="Remove this one. May be repeated."
+    "--remove",
+    multiple=True,
+    type=click.IntRange(min=1),
+    metavar="NUMBER",
+    help="Remove the answer with this number. May be repeated.",
 )
 @project_option
 @your_key

@@ -29,8 +29,8 @@ CANNOT_AUDIT = 2
     metavar="KEY",
     multiple=True,
     envvar="SWOOSH_TRUST",
-    help="The public key of an admin, or KEY=ROLE for another one; repeatable. SWOOSH_TRUST may list them too. "
-    "Default: the git setting swoosh.trust, and your own key where `swoosh up` has run.",
+    help="Trust this public key as an admin's. Write KEY=ROLE for a key with another role; repeatable. SWOOSH_TRUST "
+    "may list them too. Default: the git setting swoosh.trust, and your own key where `swoosh up` has run.",
 )
 @click.option("--agent", metavar="NAME", help="List only what this agent, or key, wrote or approved.")
 @click.option("--strict", is_flag=True, help="Also fail on commits without a receipt, and on an incomplete history.")
@@ -38,7 +38,7 @@ CANNOT_AUDIT = 2
     "--approvals",
     type=click.IntRange(min=0),
     default=0,
-    help="Also fail on a merge with fewer signed approvals from others than its authors.",
+    help="Also fail on a merge with fewer signed approvals than this. Approvals by its authors do not count.",
 )
 @output_option
 def audit(
@@ -47,7 +47,7 @@ def audit(
     """Verify who wrote, approved and checked each merge.
 
     It works offline, in any clone. REVISION is a branch, a commit or a range A..B; the default is HEAD and
-    swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited: docs/receipts.md.
+    swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited. See docs/receipts.md.
     """
 
     async def read() -> tuple[Trust, list[str], audits.History]:

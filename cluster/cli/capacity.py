@@ -47,7 +47,7 @@ TRANSITION_KIB = 2
 )
 @output_option
 def plan_capacity(projects: int, agents: int, every: float, memory: float, measured: float, output: str) -> None:
-    """Say what one cluster carries, and how many clusters you need."""
+    """Estimate the load that one cluster can carry, and how many clusters you need."""
     planned = measured * PLANNED_SHARE
     needed = {"transitions_per_s": agents / every, "agents": agents, "projects": projects}
     carried = {

@@ -26,14 +26,17 @@ _homes = click.argument("homes", nargs=-1, required=True, type=FOLDER, metavar="
 
 @click.group()
 def certs() -> None:
-    """The members' certificates."""
+    """List and renew the TLS certificates that nodes use among themselves."""
 
 
 @certs.command("list", epilog="Example: swoosh certs list my-cluster/node-1")
 @_homes
 @output_option
 def list_(homes: tuple[Path, ...], output: str) -> None:
-    """Show when the certificates in the directories HOME expire. Exit 1 if one does within 30 days."""
+    """Show when the nodes' certificates expire.
+
+    Each HOME is a node's directory. Exit 1 if a certificate expires within 30 days.
+    """
     try:
         rows = [row for home in homes for row in _expiries(home)]
     except Misconfigured as error:
@@ -50,9 +53,18 @@ def list_(homes: tuple[Path, ...], output: str) -> None:
 @click.option(
     "--authority", required=True, type=FOLDER, help="The directory with ca.key and ca.crt, as swoosh init made it."
 )
-@click.option("--days", type=click.IntRange(min=1), default=3650, show_default=True, help="How long they are valid.")
+@click.option(
+    "--days",
+    type=click.IntRange(min=1),
+    default=3650,
+    show_default=True,
+    help="For how many days the certificates are valid.",
+)
 def renew(homes: tuple[Path, ...], authority: Path, days: int) -> None:
-    """Give each node in HOME a new certificate and key. A running node takes them up within seconds."""
+    """Give nodes a new certificate and key.
+
+    Each HOME is a node's directory. A running node reloads both within seconds.
+    """
     try:
         for home in homes:
             until = _renew(home, authority, days)

@@ -25,14 +25,21 @@ _LIVE_SECONDS = 5.0
 
 
 @click.command(epilog="Example: swoosh chart --live --project atlas --out atlas.svg")
-@click.option("--format", "form", type=click.Choice(["svg", "mermaid", "dot"]), default="svg", show_default=True)
+@click.option(
+    "--format",
+    "form",
+    type=click.Choice(["svg", "mermaid", "dot"]),
+    default="svg",
+    show_default=True,
+    help="The format of the drawing.",
+)
 @click.option("--out", type=click.Path(dir_okay=False, path_type=Path), help="Write here instead of standard output.")
 @click.option("--live", is_flag=True, help="Ask the cluster, and mark the current phases of --project.")
 @project_option
 @endpoint_option
 @token_option
 def chart(form: str, out: Path | None, live: bool, project: str, endpoints: tuple[str, ...], token: str | None) -> None:
-    """Draw the statechart of this version; with --live, the one in force."""
+    """Draw the statechart of this version; with --live, the cluster's active one."""
     if live:
         machine, phases = Connection(endpoints, "json", _LIVE_SECONDS, token).ask(lambda client: _live(client, project))
     else:

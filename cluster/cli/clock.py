@@ -15,7 +15,7 @@ from swoosh.hlc import duration_text, time_text
 
 @click.group()
 def clock() -> None:
-    """The nodes' clocks, and the time of the log."""
+    """Recover after the clocks of all nodes were wrong."""
 
 
 @signs(clock, "An admin's key", epilog="Example: swoosh clock accept --key admin.pem")
@@ -24,8 +24,8 @@ def accept(connection: Connection, yes: bool) -> Step:
     """Accept the nodes' clocks as they are now.
 
     After all clocks were wrong, the cluster refuses proposals with CLOCK: because they have just jumped, or because the
-    newest log entry is ahead of them. This ends both. A log that is ahead then runs at half speed until real time has
-    caught up; no entry goes back in time.
+    newest log entry is ahead of them. This command ends the refusals in both cases. A log that is ahead then runs at
+    half speed until real time has caught up; no entry goes back in time.
     """
     seen = run(_seen(connection))
     ahead_ms = seen["log_ahead_ms"]

@@ -44,12 +44,14 @@ from swoosh.state import Council, Identity
 
 @click.group()
 def council() -> None:
-    """Vote on a council, and propose what the votes decide."""
+    """Elect a council (a team of agents with fixed roles), or remove members."""
 
 
 def _motion(command: Command) -> Command:
     """--motion and --project."""
-    option = click.option("--motion", default=APPROVE, show_default=True, help="approve, eject:ROLE, or reelect.")
+    option = click.option(
+        "--motion", default=APPROVE, show_default=True, help="What is voted on: approve, eject:ROLE, or reelect."
+    )
     return option(project_option(command))
 
 
@@ -63,9 +65,11 @@ def _motion(command: Command) -> Command:
 @key_option("An elector's key")
 @connected
 def vote(connection: Connection, motion: str, project: str, to: Path | None, post: bool, yes: bool, key: Key) -> None:
-    """Sign a vote: for the current claims, to eject the member seated as ROLE, or to elect all seats again.
+    """Sign a vote as an elector.
 
-    The vote is a message in JSON. Pass it to `swoosh council certify`, or to POST /hmmm/messages of any node.
+    You can vote to approve the agents that have claimed the roles, to eject the member who has ROLE, or to elect the
+    whole council again. The vote is a message in JSON. Pass it to `swoosh council certify`, or to POST /hmmm/messages
+    of any node.
     """
     asked = _asked(connection, project, motion)
     if key.principal not in asked.poll.electors:
@@ -95,10 +99,12 @@ def vote(connection: Connection, motion: str, project: str, to: Path | None, pos
 )
 @_motion
 @click.argument("files", nargs=-1, type=click.Path(exists=True, dir_okay=False, allow_dash=True))
-@click.option("--reason", default="", help="Why, for eject:ROLE and reelect.")
+@click.option("--reason", default="", help="The reason to record, for eject:ROLE and reelect.")
 def certify(connection: Connection, motion: str, project: str, files: tuple[str, ...], reason: str) -> Step:
-    """Check the votes in FILES (one a line; - is standard input), or those the leader has collected. Show which are
-    missing, and propose what they decide.
+    """Count the votes, and propose what they decide.
+
+    It checks the votes in FILES (one on each line; - is standard input), or those that the leader has collected, and
+    shows which are missing.
 
     Exit 1 if there are too few votes; otherwise as `swoosh propose`.
     """

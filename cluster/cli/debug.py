@@ -69,12 +69,20 @@ def debug() -> None:
 
 
 @debug.command(epilog="Example: swoosh debug bundle --out problem.tar.gz")
-@click.option("--out", type=click.Path(dir_okay=False, path_type=Path), default=Path("swoosh-debug.tar.gz"))
+@click.option(
+    "--out",
+    type=click.Path(dir_okay=False, path_type=Path),
+    default=Path("swoosh-debug.tar.gz"),
+    help="The archive to write. Default: swoosh-debug.tar.gz.",
+)
 @click.option("--file", "files", type=FILE, multiple=True, help="A log or a swoosh.toml to add; repeatable.")
-@click.option("--policy", type=FILE, help="Else the built-in one.")
+@click.option("--policy", type=FILE, help="The policy that says which secrets to remove. Default: the built-in one.")
 @connected
 def bundle(connection: Connection, out: Path, files: tuple[Path, ...], policy: Path | None) -> None:
-    """Collect the reports of every endpoint and FILES in one archive, with secrets removed."""
+    """Collect the nodes' reports in an archive for a bug report.
+
+    It asks every endpoint, adds the files named with --file, and removes secrets.
+    """
     scanner = Scanner(load(policy))
     found = {**run(_said(connection)), **{f"files/{n}-{path.name}": _end(path) for n, path in enumerate(files, 1)}}
     try:

@@ -13,7 +13,9 @@ from cluster.runtime.clock import SystemClock
 
 @click.command(epilog="Example: swoosh doctor ~/atlas")
 @click.argument("repository", type=FOLDER, default=Path())
-@click.option("--agent", metavar="NAME", help="Check only this agent, as `swoosh up` takes it: 'acp gemini --acp'.")
+@click.option(
+    "--agent", metavar="NAME", help="Check only this agent, written as for `swoosh up`, such as 'acp gemini --acp'."
+)
 @click.option("--forge", is_flag=True, help="Check the forge and its token, also before the first `swoosh up --forge`.")
 @forge_options()
 @output_option
@@ -22,8 +24,9 @@ def doctor(
 ) -> None:
     """Check whether agents can work here and say how to fix what is missing.
 
-    It looks at git, the sandbox, agents, logins, ports, and the forge if you use one. It asks no model, so it sees that
-    an agent has a login, but not whether that is still valid. It exits with 1 if a problem keeps agents from working.
+    It looks at git, the sandbox, agents, logins, ports, and the forge if you use one. It sends no request to a model,
+    so it sees that an agent has a login, but not whether that is still valid. It exits with 1 if a problem keeps agents
+    from working.
     """
     from cluster.agents.local.doctor import Level, examine
     from cluster.agents.local.forge_use import ForgeOptions

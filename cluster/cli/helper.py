@@ -31,14 +31,19 @@ from swoosh.state import ForgeKind
     type=click.Choice([mode.value for mode in SandboxMode]),
     default=SandboxMode.OFF.value,
     show_default=True,
-    help="What setup and check can reach: docs/agents.md.",
+    help="Limit what each project's setup command and check can access; see docs/agents.md.",
 )
-@click.option("--forge", is_flag=True, help="Follow issues, and open pull requests instead of merging: docs/forges.md.")
+@click.option(
+    "--forge",
+    is_flag=True,
+    help="Take tasks from issues, and open pull requests instead of merging. See docs/forges.md.",
+)
 @click.option(
     "--pull-requests",
     "kind",
     type=click.Choice([kind.value for kind in ForgeKind]),
-    help="Only open pull requests, at this kind of forge. Closing one opens its task again.",
+    help="Open pull requests at this kind of forge, but take no tasks from issues. Closing a pull request opens its "
+    "task again.",
 )
 @forge_options()
 @key_option("A key with the role proposer:execution; for councils, proposer:*")
@@ -56,8 +61,9 @@ def helper(
 ) -> None:
     """Merge accepted work for all projects of a cluster, and serve their councils.
 
-    This machine must reach their repositories. It runs each project's check, and so the code of its agents, with your
-    rights unless --sandbox limits them: docs/merging.md.
+    Run it beside a cluster on servers, to merge without a `swoosh up` for each project. This machine must reach the
+    projects' repositories. It runs each project's check, and thus code that agents wrote, with your rights unless
+    --sandbox limits them. See docs/merging.md.
     """
     from cluster.agents.credentials import HELD
     from cluster.agents.forges.tokens import NoToken, Tokens

@@ -25,10 +25,10 @@ def hmmm() -> None:
 @click.argument("file", type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path))
 @connected
 def replay(connection: Connection, file: Path) -> None:
-    """Submit every message of FILE, a saved topic with one JSON message a line, and show the result of each.
+    """Submit the saved messages in FILE, and show each result.
 
-    A repeated message has no further effect. Exit 0 if every message was accepted or ignored, 1 if one was refused, 75
-    if the outcome of one is unknown.
+    FILE has one JSON message on each line. A repeated message has no further effect. Exit 0 if every message was
+    accepted or ignored, 1 if one was refused, 75 if the outcome of one is unknown.
     """
     with click.open_file(str(file), "rb") as topic:
         messages = topic.read().splitlines()

@@ -43,7 +43,7 @@ from swoosh.state import Identity
 
 @click.group()
 def identity() -> None:
-    """List, add, certify and revoke identities, invitations among them."""
+    """Manage the keys that may sign (identities), and invitations."""
 
 
 @identity.command(
@@ -51,14 +51,28 @@ def identity() -> None:
 )
 @click.argument("name")
 @click.argument("principal")
-@click.option("--role", "roles", multiple=True, required=True, help="For example proposer:council; repeatable.")
-@click.option("--project", "projects", multiple=True, help="Only in this project; repeatable. Default: in all.")
+@click.option(
+    "--role",
+    "roles",
+    multiple=True,
+    required=True,
+    help="A role that the key gets, such as agent, operator or proposer:council; repeatable.",
+)
+@click.option(
+    "--project",
+    "projects",
+    multiple=True,
+    help="Let the key sign only in this project; repeatable. Default: in all projects.",
+)
 @key_option("An admin's key")
 @connected
 def add(
     connection: Connection, name: str, principal: str, roles: tuple[str, ...], projects: tuple[str, ...], key: Key
 ) -> None:
-    """Let the key PRINCIPAL (see `swoosh keys new`) sign under NAME."""
+    """Register a public key, so that it may sign.
+
+    NAME is what the key is called in the log. PRINCIPAL is the public key, as `swoosh keys new` prints it.
+    """
 
     async def send(client: Client) -> Outcome:
         new = Identity(name, _listed(roles), _listed(projects))
@@ -72,7 +86,7 @@ def add(
 @key_option("An admin's key")
 @connected
 def certify(connection: Connection, yes: bool, key: Key) -> None:
-    """Vouch for the registered keys in receipts, so that `swoosh audit` knows them.
+    """Certify registered keys, so that `swoosh audit` trusts them.
 
     `swoosh identity add` does that by itself. Run this once for keys that `swoosh init` or an older version has
     registered. Their names and roles stay as they are.
@@ -133,8 +147,10 @@ def _listed(texts: tuple[str, ...]) -> tuple[str, ...]:
 @click.argument("principal")
 @yes_option
 def revoke(connection: Connection, principal: str, yes: bool) -> Step:
-    """Remove every right of PRINCIPAL, a public key or the name of one identity. Its claims, votes and facts no longer
-    count. The agents of an invited key are revoked with it. An invitation is revoked by its name too.
+    """Revoke a key or an invitation, so that it can no longer sign.
+
+    PRINCIPAL is a public key, or the name of an identity. Its claims, votes and facts no longer count. The agents of an
+    invited key are revoked with it. An invitation is revoked by its name too.
     """
     who, principal = principal, normalise(principal)
     if key_of(principal) is None:
@@ -162,7 +178,7 @@ def _principal_of(name: str, entries: Mapping[str, Identity]) -> str:
 @identity.command(name="list", epilog="Example: swoosh identity list --output json")
 @connected
 def list_(connection: Connection) -> None:
-    """List identities with their roles, and invitations that were not used."""
+    """List identities with their roles, and unused invitations."""
     entries, now_ms = connection.ask(identities), SystemClock().wall_us() // 1000
     known = msgspec.convert(entries, dict[str, Identity])
     rows = [
@@ -177,7 +193,10 @@ def list_(connection: Connection) -> None:
 @key_option("An admin's or an invited key")
 @connected
 def token(connection: Connection, key: Key) -> None:
-    """Print the token with which a key reads from nodes that ask for one. It counts until the key is revoked."""
+    """Print a key's token for reading from the cluster.
+
+    You need it if the nodes require a token for reads. It is valid until the key is revoked.
+    """
     made = token_for(key, connection.ask(Client.health)["cluster_id"])
     if connection.as_json:
         print_json({"token": made})
@@ -187,7 +206,10 @@ def token(connection: Connection, key: Key) -> None:
 
 @click.group()
 def member() -> None:
-    """List the members, or accept a new store of one. The set of members is fixed when a cluster is created."""
+    """List the cluster's nodes, or accept one back after it lost its data.
+
+    The set of members is fixed when a cluster is created.
+    """
 
 
 for _action in ("add", "remove"):
@@ -203,7 +225,11 @@ for _action in ("add", "remove"):
 @member.command(name="list", epilog="Example: swoosh member list")
 @connected
 def list_members(connection: Connection) -> None:
-    """List the members: the accepted store of each that was replaced, how often, and new stores that wait."""
+    """List the members, and new stores that await approval.
+
+    A store is a node's data on disk. For a member whose store was replaced, it shows the accepted store and the number
+    of replacements.
+    """
     nodes = connection.ask(lambda client: state_of(client, CLUSTER, "Members")).projection["Members"]["Nodes"]
     waiting = run(_waiting(connection))
     document = {name: {**each, "Waiting": sorted(waiting.get(name, ()))} for name, each in nodes.items()}
@@ -218,7 +244,11 @@ def list_members(connection: Connection) -> None:
 @click.argument("node")
 @yes_option
 def replace(connection: Connection, node: str, yes: bool) -> Step:
-    """Accept the new store of NODE, which was started with `swoosh serve --rejoin`."""
+    """Accept NODE back into the cluster with a new store.
+
+    Run this after a node has lost its data, and you have started it with `swoosh serve --rejoin`. The node can then
+    vote again.
+    """
     found = run(_waiting(connection)).get(node, set())
     if not found:
         fail(

@@ -119,20 +119,32 @@ class Plan:
 @click.command(epilog="Example: swoosh init my-cluster --nodes 3")
 @click.argument("directory", type=click.Path(file_okay=False, path_type=Path))
 @click.option(
-    "--nodes", type=click.Choice([str(size) for size in genesis_document.SIZES]), default="3", show_default=True
+    "--nodes",
+    type=click.Choice([str(size) for size in genesis_document.SIZES]),
+    default="3",
+    show_default=True,
+    help="How many nodes the cluster has. This cannot be changed later.",
 )
 @click.option(
-    "--base-port", type=click.IntRange(1, 65_000), default=8100, show_default=True, help="Node 1 gets the next."
+    "--base-port",
+    type=click.IntRange(1, 65_000),
+    default=8100,
+    show_default=True,
+    help="Node 1 listens on this port plus 1, node 2 on this port plus 2, and so on.",
 )
 @click.option("--host", default="127.0.0.1", show_default=True, help="Where the nodes listen and find each other.")
 @click.option(
     "--at",
     multiple=True,
     metavar="HOST:PORT",
-    help="Once per node, in place of --nodes, --host and --base-port: where it is found; members, 100 ports above.",
+    help="The address at which a node serves callers. Give it once for each node, instead of --nodes, --host and "
+    "--base-port. The nodes talk to each other on PORT + 100.",
 )
 @click.option(
-    "--windows", default=WINDOWS, show_default=True, help="Who opens windows: tidal:SECONDS, always_open, or backbeat."
+    "--windows",
+    default=WINDOWS,
+    show_default=True,
+    help="What defines the time windows of councils: tidal:SECONDS, always_open, or backbeat.",
 )
 @click.option("--insecure-signers", is_flag=True, help="Development only: unknown signers may propose without signing.")
 @click.option(
@@ -145,7 +157,8 @@ class Plan:
     "--genesis",
     "beginning",
     type=FILE,
-    help="With --node: make only this node's store, in a directory that has its swoosh.toml, key and certificate.",
+    help="With --node: create only that node's store, from this genesis.json. DIRECTORY must have the node's "
+    "swoosh.toml, key and certificate.",
 )
 @click.option("--node", help="With --genesis: which node.")
 @click.option(

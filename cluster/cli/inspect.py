@@ -229,7 +229,7 @@ async def _ask(
 @click.option("--watch", is_flag=True, help="Repeat every second, until interrupted.")
 @connected
 def status(connection: Connection, watch: bool) -> None:
-    """Show every node with what is wrong with it, and how many more may fail.
+    """Show each node and its problems, and how many more nodes may fail.
 
     Exit 2 without a majority, 3 if nodes disagree, 4 if no node answers.
     """
@@ -283,7 +283,10 @@ def print_status(found: Survey, *, as_json: bool = False) -> None:
 @project_option
 @connected
 def health(connection: Connection, project: str) -> None:
-    """Say in one word how the cluster is. Exit 0 healthy, 1 degraded, 2 no leader, 3 diverged, 4 unreachable."""
+    """Print the cluster's health in one word, for scripts and monitoring.
+
+    Exit 0 if it is healthy, 1 if degraded, 2 if it has no leader, 3 if nodes have diverged, and 4 if it is unreachable.
+    """
     found = run(survey(connection.endpoints, connection.timeout, project))
     if connection.as_json:
         print_json({"verdict": found.verdict.name.lower(), "nodes": found.reports, "silent": found.silent})
@@ -315,12 +318,23 @@ def projects(connection: Connection) -> None:
 
 @click.command(epilog="Example: swoosh state --project atlas --projection Council,Execution")
 @project_option
-@click.option("--projection", default="", help="Regions, comma separated. Default: all.")
-@click.option("--consistency", type=click.Choice(["linearizable", "local"]), default="linearizable", show_default=True)
-@click.option("--at", help="As it was after this log entry, or at this time, such as 2026-10-19T01:23:45Z.")
+@click.option("--projection", default="", help="Show only these regions, separated by commas. Default: all.")
+@click.option(
+    "--consistency",
+    type=click.Choice(["linearizable", "local"]),
+    default="linearizable",
+    show_default=True,
+    help="'linearizable' includes every acknowledged step. 'local' is the node's own copy, which may be behind.",
+)
+@click.option(
+    "--at", help="Show the state as it was after this log index, or at this time, such as 2026-10-19T01:23:45Z."
+)
 @connected
 def state(connection: Connection, project: str, projection: str, consistency: str, at: str | None) -> None:
-    """A project's regions: the phase and hash of each."""
+    """Show a project's state: the phase and hash of each region.
+
+    A region is one part of the state, such as tasks or council. See docs/statechart.md.
+    """
 
     async def ask(client: Client) -> Any:
         query = {"project": project, "consistency": consistency} | ({"projection": projection} if projection else {})
@@ -338,12 +352,19 @@ def state(connection: Connection, project: str, projection: str, consistency: st
 
 @click.command(epilog="Example: swoosh log --task parser --follow")
 @project_option
-@click.option("--from", "start", type=click.IntRange(min=1), default=1, show_default=True, help="Sequence number.")
-@click.option("--follow", is_flag=True, help="Go on as transitions are accepted, until interrupted.")
+@click.option(
+    "--from",
+    "start",
+    type=click.IntRange(min=1),
+    default=1,
+    show_default=True,
+    help="Begin at the transition with this sequence number.",
+)
+@click.option("--follow", is_flag=True, help="Keep printing new transitions until interrupted.")
 @click.option("--task", metavar="ID", shell_complete=task_ids, help="Only the steps about this task.")
 @connected
 def log(connection: Connection, project: str, start: int, follow: bool, task: str | None) -> None:
-    """A project's history: one line per accepted transition.
+    """Show a project's history, with one line for each accepted transition.
 
     Each has its sequence number, log index and time, and ends with who did what. `swoosh state --at` takes the index or
     the time, and shows the project after this transition. The JSON output has the whole record, and `signer_name`,

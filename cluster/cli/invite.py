@@ -32,7 +32,7 @@ HOUR_MS = 3_600_000
     type=click.Choice([each.value for each in Rights]),
     default=Rights.COLLEAGUE.value,
     show_default=True,
-    help=f"A colleague may {Rights.COLLEAGUE.text}. With agents, the machine may only {Rights.AGENTS.text}.",
+    help=f"'colleague' may {Rights.COLLEAGUE.text}. 'agents' may only {Rights.AGENTS.text}.",
 )
 @click.option(
     "--hours",
@@ -48,10 +48,10 @@ HOUR_MS = 3_600_000
 def invite(
     connection: Connection, name: str, rights: str, hours: float, addresses: tuple[str, ...], project: str, key: Key
 ) -> None:
-    """Print the command with which the colleague or machine NAME joins this project. It works once.
+    """Invite a colleague or another machine to this project.
 
-    Another invitation for the same name replaces an unused one. `swoosh identity revoke NAME` takes it back, before or
-    after it was used.
+    It prints a `swoosh join` command for NAME, which works once. Another invitation for the same name replaces an
+    unused one. `swoosh identity revoke NAME` takes it back, before or after it was used.
     """
     if name != word_of(name) or len(name) > limits.INVITED_NAME_CHARS_MAX:
         raise click.UsageError(

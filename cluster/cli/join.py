@@ -39,16 +39,20 @@ def address_option(what: str) -> Callable[[Command], Command]:
 @click.argument("text", metavar="INVITATION")
 @click.argument("options", nargs=-1, type=click.UNPROCESSED, metavar="[OPTIONS OF swoosh up]")
 @address_option("Where this machine reaches the cluster, if not where the invitation says")
-@click.option("--remote", metavar="NAME", help="The git remote that is the project's repository. Default: by address.")
+@click.option(
+    "--remote",
+    metavar="NAME",
+    help="The git remote that is the project's repository. Default: the remote whose URL matches the invitation.",
+)
 @click.pass_context
 def join(
     context: click.Context, text: str, options: tuple[str, ...], addresses: tuple[str, ...], remote: str | None
 ) -> None:
     """Join a project with the INVITATION that `swoosh invite` has printed.
 
-    Run it in a clone of the project's repository, or outside any repository to get one. It makes a key that never
-    leaves this machine. With options of `swoosh up`, such as --agent claude, it goes on to run that. If it is
-    interrupted, run it again.
+    Run it in a clone of the project's repository, or outside any repository to have it cloned. It makes a key that
+    never leaves this machine. If you add options of `swoosh up`, such as --agent claude, it then runs `swoosh up` with
+    them. If it is interrupted, run it again.
     """
     try:
         invitation = Invitation.parse(text)

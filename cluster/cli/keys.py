@@ -38,11 +38,14 @@ def keys() -> None:
 @keys.command(epilog="Example: swoosh keys new me.pem")
 @click.argument("path", type=click.Path(dir_okay=False, path_type=Path))
 @click.option(
-    "--age", "is_age", is_flag=True, help="An AGE identity, which opens secrets, in place of a key that signs."
+    "--age", "is_age", is_flag=True, help="Create an age identity, which decrypts secrets, instead of a signing key."
 )
 @output_option
 def new(path: Path, is_age: bool, output: str) -> None:
-    """Create a key and write it to PATH, readable only by you. Never overwrites."""
+    """Create a key, and write it to PATH.
+
+    Only you can read the file. An existing file is never overwritten.
+    """
     key = Key.generate()
     identity, recipient = secret_files.new_identity()
     try:
@@ -63,7 +66,10 @@ def new(path: Path, is_age: bool, output: str) -> None:
 @click.argument("path", type=FILE)
 @output_option
 def show_key(path: Path, output: str) -> None:
-    """Print the principal of the key in PATH: alone if the output is not a terminal."""
+    """Print the public key (the principal) of the key in PATH.
+
+    If the output is not a terminal, nothing else is printed, so scripts can use it.
+    """
     try:
         principal = Key.load(path).principal
     except ValueError as error:
@@ -78,7 +84,10 @@ def show_key(path: Path, output: str) -> None:
 @_home
 @output_option
 def recipients(home: Path, output: str) -> None:
-    """List who can decrypt the secrets of the node in HOME, and check that its identity decrypts each of them."""
+    """List who can decrypt a node's secrets.
+
+    HOME is the node's directory. It also checks that the node's own age identity decrypts each secret.
+    """
     try:
         vault, secrets = _vault(home), sealed(home)
         own = vault.recipient()
@@ -96,9 +105,12 @@ def recipients(home: Path, output: str) -> None:
 
 @keys.command(epilog="Example: swoosh keys seal gitea-secret --into my-cluster/node-1")
 @click.argument("path", type=FILE)
-@click.option("--into", type=FOLDER, help="A node's directory; else PATH's own.")
+@click.option("--into", type=FOLDER, help="The node's directory. Default: the directory that contains PATH.")
 def seal(path: Path, into: Path | None) -> None:
-    """Encrypt PATH for a node, into a file with the same name and .age. Delete the plain file yourself."""
+    """Encrypt the file PATH for a node.
+
+    The encrypted file has the same name, followed by .age. Delete the unencrypted file yourself.
+    """
     home = into or path.parent
     target = home / (path.name + SUFFIX)
     try:
@@ -117,7 +129,11 @@ def seal(path: Path, into: Path | None) -> None:
 @keys.command(epilog="Example: swoosh keys rotate my-cluster/node-1")
 @_home
 def rotate(home: Path) -> None:
-    """Give the node in HOME a new identity, and encrypt its secrets again for this and the other recipients."""
+    """Replace the key that decrypts a node's secrets.
+
+    The node in the directory HOME gets a new age identity. Its secrets are encrypted again, for that identity and for
+    the other recipients.
+    """
     try:
         held = _vault(home)
         own = held.recipient()

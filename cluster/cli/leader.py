@@ -17,7 +17,7 @@ ASK_SECONDS = 0.1
 
 @click.group()
 def leader() -> None:
-    """Let another node lead."""
+    """Make another node the leader, for example before maintenance."""
 
 
 @leader.command(epilog="Example: swoosh leader transfer --to node-2 --key admin.pem")
@@ -25,9 +25,10 @@ def leader() -> None:
 @key_option("An admin's key")
 @connected
 def transfer(connection: Connection, successor: str | None, key: Key) -> None:
-    """Move leadership to another member. Nothing is lost, and callers wait a few milliseconds at most.
+    """Make another node the leader.
 
-    The order is signed for the current leader, so one of the endpoints must be its own address, not a load balancer's.
+    Nothing is lost, and callers wait a few milliseconds at most. The request is signed for the current leader, so one
+    of the endpoints must be its own address, not a load balancer's.
     """
     before, after = run(_transfer(connection, key, successor))
     if connection.as_json:

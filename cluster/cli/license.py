@@ -21,20 +21,23 @@ ASK_SECONDS = 2.0
 
 @click.group("license")
 def license() -> None:
-    """The license file."""
+    """Issue the license file that a cluster needs to accept work."""
 
 
 @license.command(epilog="Example: swoosh license new license.json --cluster-id swoosh-1f0c --key provider.pem")
 @click.argument("path", type=click.Path(dir_okay=False, path_type=Path))
-@click.option("--cluster-id", required=True, help="As in swoosh.toml and cluster.json.")
-@click.option("--days", type=click.IntRange(min=1), default=365, show_default=True, help="How long it is valid.")
+@click.option("--cluster-id", required=True, help="The cluster's id, as in swoosh.toml and cluster.json.")
+@click.option(
+    "--days", type=click.IntRange(min=1), default=365, show_default=True, help="For how many days the license is valid."
+)
 @key_option("The key of a license provider, such as keys/provider.pem")
 @endpoint_option
 @token_option
 def new(path: Path, cluster_id: str, days: int, key: Key, endpoints: tuple[str, ...], token: str | None) -> None:
-    """Write a development license to PATH. Copy it to every node; none needs a restart.
+    """Write a development license to PATH.
 
-    A node of the cluster says first whether licenses by this key are valid there.
+    Copy it to every node; none needs a restart. The command first asks a node whether the cluster accepts licenses
+    signed by this key.
     """
     doubt = run(_doubt(Connection(endpoints, "json", ASK_SECONDS, token), cluster_id, key.principal))
     now_ms = SystemClock().wall_us() // 1000

@@ -37,11 +37,11 @@ PLACE = "A log index, or a time such as 2026-10-19T01:23:45Z."
 
 @click.command(epilog="Example: swoosh diff --project atlas --from 4711 --to 4800")
 @project_option
-@click.option("--from", "since", required=True, help=f"Changes after it. {PLACE}")
-@click.option("--to", help="Changes up to it. Default: the newest entry.")
+@click.option("--from", "since", required=True, help=f"Show the changes after this point. {PLACE}")
+@click.option("--to", help="Show the changes up to this point. Default: the newest entry.")
 @connected
 def diff(connection: Connection, project: str, since: str, to: str | None) -> None:
-    """What changed in a project between two places in the log, and who proposed it.
+    """Show what changed in a project between two points in the log, and who did it.
 
     The table has each field that differs, with the last transition that changed it. The JSON output has every step.
     """
@@ -82,10 +82,10 @@ def _fields(steps: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
 @token_option
 @output_option
 def bisect(one: str, other: str, token: str | None, output: str) -> None:
-    """Find the first log entry after which ONE and OTHER differ.
+    """Find the first log entry at which two copies of the data differ.
 
-    Each is the URL of a running node, the directory of a stopped one, a snapshot, or a backup. Records name the hash of
-    the one before them, so few have to be read.
+    Use it when nodes disagree about the state. Each of ONE and OTHER is the URL of a running node, the directory of a
+    stopped one, a snapshot, or a backup. Records are chained by their hashes, so only a few have to be read.
 
     Exit 0 when there is no difference, 1 when there is one.
     """

@@ -28,7 +28,11 @@ HERE = ("127.0.0.1", "localhost")
 @click.group(invoke_without_command=True, epilog="Example: swoosh mcp install")
 @click.option("--name", default="agent", show_default=True, help="What the board calls the agent: a-z, 0-9, hyphens.")
 @label_option
-@click.option("--listen", metavar="HOST:PORT", help="Serve HTTP instead, for several agents: /mcp/ada is ada.")
+@click.option(
+    "--listen",
+    metavar="HOST:PORT",
+    help="Serve several agents over HTTP instead. Each connects to /mcp/NAME, with a name of its own.",
+)
 @click.option(
     "--allow-other-users",
     "other_users",
@@ -37,10 +41,10 @@ HERE = ("127.0.0.1", "localhost")
 )
 @click.pass_context
 def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | None, other_users: bool) -> None:
-    """Offer the tasks of this repository's project to a coding agent, as tools.
+    """Offer this repository's tasks to a coding agent, as MCP tools.
 
     The agent's program starts this command itself and speaks the Model Context Protocol with it over standard input and
-    output. `swoosh mcp install` tells programs to do so.
+    output. `swoosh mcp install` configures your agents to do so.
     """
     if ctx.invoked_subcommand:
         return
@@ -88,9 +92,10 @@ async def _over_http(listen: str, labels: tuple[str, ...], *, other_users: bool)
 @click.argument("agents", nargs=-1, metavar="[AGENT]...")
 @click.option("--yes", is_flag=True, help="Write without asking.")
 def install(agents: tuple[str, ...], yes: bool) -> None:
-    """Show what the coding agents of this repository need to take part, and write it if you agree.
+    """Configure coding agents to use `swoosh mcp` in this repository.
 
-    AGENT is claude, codex, gemini, opencode, cursor or vscode. Default: those that are on this machine.
+    It shows the changes to their files, and asks before it writes them. AGENT is claude, codex, gemini, opencode,
+    cursor or vscode. Default: those that are on this machine.
     """
     from cluster.agents.git.command import GitError
     from cluster.agents.home import home_of

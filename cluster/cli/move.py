@@ -27,13 +27,13 @@ from cluster.runtime.randomness import SystemEntropy
     multiple=True,
     required=True,
     metavar="HOST:PORT",
-    help="Where a node will serve its callers; once for each node. The nodes talk to each other 100 ports above.",
+    help="Where a node will serve its callers; once for each node. The nodes talk to each other on PORT + 100.",
 )
 def move(directory: Path, at: tuple[str, ...]) -> None:
     """Move this repository's project to a cluster on servers.
 
     It writes the files of the new nodes to DIRECTORY, with all tasks, their history and all identities. From then on,
-    `swoosh up` uses those nodes instead of running its own: docs/teams.md.
+    `swoosh up` uses those nodes instead of running its own. See docs/teams.md.
     """
     places = places_of(at)
 

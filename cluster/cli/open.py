@@ -17,7 +17,7 @@ from cluster.cli.shared import fail, say
 @click.argument("task", required=False, shell_complete=task_ids)
 @click.option("--print", "only_print", is_flag=True, help="Print the address with its token, and start no browser.")
 def open(task: str | None, only_print: bool) -> None:
-    """Open the page in your browser: the board, or one TASK.
+    """Open SWOOSH's web page in your browser, at the board or at one TASK.
 
     The address contains a token. Whoever has it can read the code and act in your name, so keep it to yourself.
     """

@@ -26,7 +26,10 @@ def outbox() -> None:
 @outbox.command(epilog="Example: swoosh outbox show")
 @connected
 def show(connection: Connection) -> None:
-    """Show the leader's outboxes: what is waiting, and which records block which projects."""
+    """Show the records that wait to be delivered.
+
+    The leader has one outbox for each receiving system. This also shows which records block which projects.
+    """
     found = run(_show(connection))
     if connection.as_json:
         print_json(found)
@@ -47,7 +50,10 @@ def show(connection: Connection) -> None:
 @key_option("An admin's key")
 @connected
 def retry(connection: Connection, name: str, key: Key) -> None:
-    """Retry everything in an outbox now, for example after the sink was repaired."""
+    """Retry all waiting deliveries of an outbox now.
+
+    Use it after the receiving system has been repaired.
+    """
     run(_order(connection, key, "outbox-retry", name))
     say(f"{name}: retrying everything that waits")
 
@@ -60,7 +66,10 @@ def retry(connection: Connection, name: str, key: Key) -> None:
 @key_option("An admin's key")
 @connected
 def pass_over(connection: Connection, name: str, project: str, seq: int, yes: bool, key: Key) -> None:
-    """Skip a record that the sink refuses. The sink will lack it; the cluster keeps it, and a permanent note."""
+    """Skip a record that the receiving system refuses.
+
+    That system will never get the record. The cluster keeps the record, and a permanent note that it was skipped.
+    """
     if not yes:
         click.confirm(f"{name} will never have record {seq} of {project}. Go on?", abort=True, err=True)
     run(_order(connection, key, "outbox-pass-over", f"{name}/{project}/{seq}"))

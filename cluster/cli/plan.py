@@ -62,7 +62,8 @@ _NEED_A_PERSON = (AttemptCause.LOGIN, AttemptCause.MACHINE, AttemptCause.UNKNOWN
 @click.option(
     "--agent",
     metavar="NAME",
-    help="Who plans if `swoosh up` is not running, such as claude. Default: the agent of its last run.",
+    help="The agent that makes the plan if `swoosh up` is not running, such as claude. Default: the agent of its "
+    "last run.",
 )
 @project_option
 @key_option("Your key", required=False)
@@ -78,8 +79,9 @@ def plan(
 ) -> None:
     """Have an agent turn a goal into tasks, which you then accept, edit or send back.
 
-    GOAL says what you want; with -, it is read from standard input. The id of an earlier goal goes on with that one.
-    No task begins before you accept the plan. Without a terminal, this prints the plan and the command that accepts it.
+    GOAL says what you want; with -, it is read from standard input. To continue with an earlier goal, give its id as
+    GOAL. No task begins before you accept the plan. Without a terminal, this prints the plan and the command that
+    accepts it.
     """
     if (goal is None) == (path is None):
         raise click.UsageError('say what you want, as in `swoosh plan "Add a search"`, or name a file with --from')

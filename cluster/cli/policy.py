@@ -34,15 +34,16 @@ VALID_MS = 24 * 3_600_000
 
 @click.group()
 def policy() -> None:
-    """Show what a policy forbids."""
+    """Show the policy: which values, such as secrets, requests may not contain."""
 
 
 @policy.command("show", epilog="Example: swoosh policy show policy.toml")
 @click.argument("path", type=FILE, required=False)
 @output_option
 def show_policy(path: Path | None, output: str) -> None:
-    """Show the rules of the policy in PATH, or of the built-in one, and the verdict for each. A file is checked as a
-    node would check it.
+    """Show the rules of a policy, and the verdict for each.
+
+    Without PATH, it shows the built-in policy. A file is checked as a node would check it.
     """
     found = load(path)
     rows = [(rule.name, rule.severity, ", ".join(rule.tags), found.verdicts[rule.name]) for rule in found.rules]
@@ -57,14 +58,18 @@ def show_policy(path: Path | None, output: str) -> None:
 @click.command(epilog="Example: swoosh scan README.md")
 @click.argument("path", type=click.Path(exists=True, path_type=Path))
 @click.option("--policy", "policy_path", type=FILE, help="A policy file. Default: the built-in policy.")
-@click.option("--report", "content", help="Report the most severe finding as the fact about this content hash.")
+@click.option(
+    "--report",
+    "content",
+    help="Report the most severe finding to the cluster, as a fact about the content with this hash.",
+)
 @key_option("With --report: a key of role provider:finding", required=False)
 @connected
 def scan(connection: Connection, path: Path, policy_path: Path | None, content: str | None, key: Key | None) -> None:
     """Search a file, or all files in a directory, for content that policy forbids.
 
-    Exit 0: no finding that quarantines; 1: at least one; 66: there is no file, or one could not be read, so there is
-    no result.
+    Exit 0 if nothing was found that would quarantine a project, 1 if something was, and 66 if there is no file or one
+    could not be read.
     """
     if content is not None and key is None:
         raise click.UsageError("--report needs --key")

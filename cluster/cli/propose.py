@@ -35,9 +35,22 @@ from swoosh.proposal import CLUSTER
 def _intent(command: Any) -> Any:
     """The options for the content of a proposal."""
     for option in (
-        click.option("--evidence", multiple=True, help="What shows why, as ucxl://… or bubble://…; repeatable."),
-        click.option("--window", "window_id", default="", help="Where the transition has a time class."),
-        click.option("--inputs", default="{}", help="A JSON object, or @FILE."),
+        click.option(
+            "--evidence",
+            multiple=True,
+            help="The address of evidence to record with the step, as ucxl://… or bubble://…; repeatable.",
+        ),
+        click.option(
+            "--window",
+            "window_id",
+            default="",
+            help="The id of the current time window, for a transition that is allowed only in certain windows.",
+        ),
+        click.option(
+            "--inputs",
+            default="{}",
+            help="The transition's inputs, as a JSON object or @FILE. `swoosh transitions NAME` lists them.",
+        ),
         project_option,
     ):
         command = option(command)
@@ -49,9 +62,18 @@ def _intent(command: Any) -> Any:
 )
 @click.argument("transition", shell_complete=complete_transition)
 @_intent
-@click.option("--idem-key", help="Name the operation, to be able to repeat it. Default: a new one.")
-@click.option("--head", help="The state hash you decided on. Default: the newest.")
-@click.option("--on-stale", type=click.Choice(["refuse", "resubmit"]), default="refuse", show_default=True)
+@click.option(
+    "--idem-key",
+    help="The idempotency key: a proposal that is repeated with the same key is applied only once. Default: a new one.",
+)
+@click.option("--head", help="The hash of the state that your decision is based on. Default: the newest.")
+@click.option(
+    "--on-stale",
+    type=click.Choice(["refuse", "resubmit"]),
+    default="refuse",
+    show_default=True,
+    help="If the state has changed since --head: report the refusal, or propose again on the new state.",
+)
 @key_option("The signer's key")
 @connected
 def propose(
@@ -66,8 +88,10 @@ def propose(
     on_stale: OnStale,
     key: Key,
 ) -> None:
-    """Propose TRANSITION. Exit 0 if accepted, 1 if refused, 75 if the outcome is unknown: repeat with the same
-    --idem-key.
+    """Sign TRANSITION, and ask the cluster to apply it.
+
+    `swoosh transitions` lists the transitions. Exit 0 if it is accepted, 1 if it is refused, and 75 if the outcome is
+    unknown. In that case, repeat the command with the same --idem-key.
     """
     values = read_object(inputs, "--inputs")
 
@@ -94,8 +118,10 @@ def explain(
     evidence: tuple[str, ...],
     key: Key,
 ) -> None:
-    """Say whether TRANSITION is possible now. Shows what each guard saw, the fields that would change, and the state
-    hash to propose against, and writes nothing. Without TRANSITION, checks all that the current phases allow.
+    """Show whether TRANSITION would be accepted now, without changing anything.
+
+    It shows the result of each guard (a condition of the transition), the fields that would change, and the state hash
+    for `swoosh propose --head`. Without TRANSITION, it checks every transition that the current phases allow.
     """
     values = read_object(inputs, "--inputs")
 

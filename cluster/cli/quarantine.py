@@ -33,14 +33,14 @@ FINDING_COLUMNS = ("RULE", "LOCATION", "VALUE-HASH", "SENT-BY")
 
 @click.group()
 def quarantine() -> None:
-    """Show why projects are quarantined, and release them."""
+    """Show or release projects that were halted for violating the policy."""
 
 
 @quarantine.command(epilog="Example: swoosh quarantine show --project atlas")
-@click.option("--project", help="Default: every quarantined project.")
+@click.option("--project", help="Show only this project. Default: every quarantined project.")
 @connected
 def show(connection: Connection, project: str | None) -> None:
-    """Show the findings that quarantine a project, or all quarantined projects."""
+    """Show why projects are quarantined."""
 
     async def ask(client: Client) -> tuple[int, dict[str, Any]]:
         rows = [] if project else [row async for row in projects_of(client)]
@@ -66,8 +66,9 @@ def show(connection: Connection, project: str | None) -> None:
 @click.option("--reason", required=True, help="Why the project may continue; this is recorded.")
 @yes_option
 def release(connection: Connection, project: str, reason: str, yes: bool) -> Step:
-    """Release a project, which continues where it stopped. Confirms every finding shown. Exit codes as for `swoosh
-    propose`.
+    """Lift a project's quarantine, so that it continues.
+
+    This confirms that you have checked every finding that it shows. Exit codes as for `swoosh propose`.
     """
     held = connection.ask(lambda client: state_of(client, project, "Policy"))
     region = held.projection["Policy"]
@@ -95,9 +96,12 @@ def release(connection: Connection, project: str, reason: str, yes: bool) -> Ste
     type=FILE,
     help="The policy file by which recorded findings are judged again.",
 )
-@click.option("--address", help="Where the policy is to be read. Default: its hash.")
+@click.option("--address", help="An address to record, at which others can read the policy. Default: its hash.")
 def reassess(connection: Connection, project: str, path: Path, address: str | None) -> Step:
-    """Judge the recorded findings by another policy. Findings that it permits no longer hold the project."""
+    """Judge the recorded findings by another policy.
+
+    Findings that the new policy permits no longer keep the project in quarantine.
+    """
     from cluster.cli.policy import load
 
     policy = load(path)

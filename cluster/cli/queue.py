@@ -26,7 +26,8 @@ from swoosh.state import TaskState
 def queue(connection: Connection, project: str) -> None:
     """Show what is being checked, and what waits to be merged.
 
-    It also shows the latest checks, and what has happened to the target. The JSON output has all of each list.
+    It also shows the latest checks, and the recent moves of the target (the branch that work is merged into). The JSON
+    output has the complete lists.
     """
 
     async def read(client: Client) -> QueueStatus:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 @click.argument("repository", type=FOLDER, default=Path())
 @output_option
 def report(repository: Path, output: str) -> None:
-    """Say what was merged, what needs you, and how to take the result.
+    """Show what was merged, what needs you, and how to get the work into your branch.
 
     It also works after `swoosh up` has ended.
     """

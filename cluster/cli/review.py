@@ -45,9 +45,10 @@ _NO_TERMINAL = (
 def review(connection: Connection, project: str, key: Key) -> None:
     """Go through the questions and the work that wait for you.
 
-    Each submission is shown in git's pager, with the task and what the submission gate has pointed out. You then
-    approve it, skip it, or request changes in git's editor, where you can write comments below lines of the diff. A
-    verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh plan`.
+    Each submission is shown in git's pager, with the task and with any warnings from SWOOSH's automatic inspection of
+    the commit. You then approve it, skip it, or request changes in git's editor, where you can write comments below
+    lines of the diff. A verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh
+    plan`.
     """
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         fail(_NO_TERMINAL)

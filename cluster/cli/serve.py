@@ -86,7 +86,11 @@ _log = structlog.get_logger(__name__)
     type=click.Path(dir_okay=False, path_type=Path),
     help="The node's swoosh.toml.",
 )
-@click.option("--or-variables", is_flag=True, help="If that file is missing, do as without --config.")
+@click.option(
+    "--or-variables",
+    is_flag=True,
+    help="If the --config file is missing, run a single node from the SWOOSH_* variables instead of failing.",
+)
 @click.option(
     "--rejoin",
     is_flag=True,

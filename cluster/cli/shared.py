@@ -132,7 +132,14 @@ _endpoints = click.option(
 )
 
 
-output_option = click.option("-o", "--output", type=click.Choice(["table", "json"]), default="table", show_default=True)
+output_option = click.option(
+    "-o",
+    "--output",
+    type=click.Choice(["table", "json"]),
+    default="table",
+    show_default=True,
+    help="Print a table for people, or JSON for scripts.",
+)
 yes_option = click.option("--yes", is_flag=True, help="Do not ask.")
 
 
@@ -148,7 +155,13 @@ def connected(command: Command) -> Command:
     @endpoint_option
     @token_option
     @output_option
-    @click.option("--timeout", type=click.FloatRange(min=0.1), default=10.0, show_default=True, help="Seconds.")
+    @click.option(
+        "--timeout",
+        type=click.FloatRange(min=0.1),
+        default=10.0,
+        show_default=True,
+        help="Seconds to wait for the cluster's answer.",
+    )
     @functools.wraps(command)
     def wrapped(endpoints: tuple[str, ...], token: str | None, output: str, timeout: float, **arguments: Any) -> Any:
         return command(Connection(endpoints, output, timeout, token), **arguments)
@@ -305,6 +318,7 @@ project_option = click.option(
     show_default="that of the repository, or default",
     callback=_project,
     shell_complete=_complete_project,
+    help="The project's name.",
 )
 
 

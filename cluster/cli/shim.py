@@ -20,7 +20,7 @@ from cluster.cli.shared import endpoint_option, fail, say
     help="Seconds for one request with all its attempts. Set it below the timeout of the callers.",
 )
 def shim(listen: str, endpoints: tuple[str, ...], timeout: float) -> None:
-    """Run a proxy in front of a cluster that adds what callers cannot send.
+    """Run a proxy that adds the fields which WHOOSH's callers do not send.
 
     A POST gets the missing fields. If its outcome is unknown, it is repeated on another endpoint with the same key. A
     proposal without idem_key, hlc or window_id gets them, unless it is signed. Requests in WHOOSH's format get the

@@ -55,7 +55,7 @@ Listing = dict[str, Any]
 
 @click.group()
 def snapshot() -> None:
-    """Take and list snapshots."""
+    """Take, list and inspect snapshots and backups."""
 
 
 @snapshot.command(epilog="Example: swoosh snapshot save backup.snap --key admin.pem")
@@ -64,15 +64,16 @@ def snapshot() -> None:
     "--keep", type=click.IntRange(1), help="With a directory: remove all but this many backups of the cluster."
 )
 @key_option("An admin's key")
-@click.option("--wait/--no-wait", default=True, show_default=True, help="Until it is complete.")
+@click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the snapshot is complete.")
 @connected
 def save(connection: Connection, file: str | None, keep: int | None, key: Key, wait: bool) -> None:
-    """Take a snapshot on the node at the first endpoint. With FILE, write it there as a backup; in a directory, the
-    backup is named after the cluster and the log index. A FILE that ends with / is a directory, and is created if it is
-    missing.
+    """Take a snapshot, and with FILE, save it as a backup.
+
+    The snapshot is taken on the node at the first endpoint. If FILE is a directory, the backup in it is named after the
+    cluster and the log index. A FILE that ends with / is a directory, and is created if it is missing.
 
     It is taken now, or once the minimum interval since the last one has passed; --timeout does not limit that. The
-    order is signed for one node, so the endpoint must be its own address, not a load balancer's.
+    request is signed for one node, so the endpoint must be its own address, not a load balancer's.
     """
     if file is None:
         if keep:
@@ -154,7 +155,10 @@ async def fetch(url: str, order: bytes, file: Path) -> None:
 @click.argument("file", type=FILE)
 @output_option
 def inspect(file: Path, output: str) -> None:
-    """Read the backup in FILE whole, compare every digest, and show what is in it."""
+    """Check the backup in FILE, and show what it contains.
+
+    It reads the whole file, and verifies every checksum.
+    """
     with in_one_line():
         contents = backup.examine(file)
     print_json(contents) if output == "json" else _print_backup(file, contents)
@@ -164,8 +168,11 @@ def inspect(file: Path, output: str) -> None:
 @click.argument("directory", required=False, type=click.Path(exists=True, path_type=Path))
 @connected
 def list_snapshots(connection: Connection, directory: Path | None) -> None:
-    """List the snapshots on every endpoint's node, or the snapshots and backups in DIRECTORY. A single backup may be
-    given, too."""
+    """List snapshots or backups.
+
+    Without DIRECTORY, it lists the snapshots on the node at each endpoint. With DIRECTORY, it lists the snapshots and
+    backups in it. You can also name a single backup.
+    """
     if directory is not None:
         listings = list(_found_at(directory))
     else:
@@ -176,7 +183,8 @@ def list_snapshots(connection: Connection, directory: Path | None) -> None:
 not_offered(
     snapshot,
     "restore",
-    "Not offered: a node restored to an earlier state has forgotten its votes.",
+    "Not offered; run it to see how to restore instead. ¶ A node that was restored to an earlier state would "
+    "have forgotten its votes.",
     "a snapshot is never restored under a voting node: it would have forgotten votes and entries it acknowledged, "
     "and two majorities could come of it. One lost or damaged node: `swoosh serve --rejoin`, and it fetches what "
     "it lacks from its peers. A majority lost: a new cluster with the old state, `swoosh init DIRECTORY "

@@ -19,7 +19,11 @@ from swoosh.state import PRIORITY_LOWEST, AnsweredQuestion, BoardTask, RequestKi
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
 @task_argument
 @click.argument("text")
-@click.option("--for-all", is_flag=True, help="The agents of every task get it. `swoosh task answers` lists those.")
+@click.option(
+    "--for-all",
+    is_flag=True,
+    help="Give this answer to the agents of all tasks. `swoosh task answers` lists such answers.",
+)
 @project_option
 @your_key
 @connected
@@ -65,7 +69,7 @@ def answer(connection: Connection, project: str, key: Key, task: str, text: str,
 def message(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
     """Send a message to the agent that works on a task.
 
-    The agent gets it at once if its program allows that, and otherwise as a follow-up in the same workspace, before
+    The agent gets it at once if its program allows that, and otherwise in a further run in the same workspace, before
     its work is submitted. Later attempts get the message too.
     """
     if not text.strip():
@@ -107,7 +111,7 @@ def stop(connection: Connection, project: str, key: Key, task: str, reason: str)
 @your_key
 @connected
 def release(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
-    """Take it from the agent that has it.
+    """Take a task away from the agent that works on it.
 
     The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
     """
@@ -135,7 +139,10 @@ def retry(connection: Connection, project: str, key: Key, task: str, reason: str
 @your_key
 @connected
 def drop(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
-    """Take it off the board. Nothing waits for it any more."""
+    """Drop a task that is no longer wanted.
+
+    Tasks that depend on it no longer wait for it. `swoosh task retry` brings it back.
+    """
     accepted(ask(connection, lambda client: Board(client, project).drop(task, reason), key))
 
 
@@ -147,14 +154,15 @@ def hint_options(command: Command) -> Command:
             "files",
             multiple=True,
             metavar="PATH",
-            help="A file or folder that it will probably touch. May be repeated; '' for none.",
+            help="A file or folder that the task will probably change, which helps to avoid conflicts. May be "
+            "repeated; '' for none.",
         ),
         click.option(
             "--label",
             "labels",
             multiple=True,
             metavar="NAME",
-            help="Only an agent with this label takes it. May be repeated; '' for none.",
+            help="Only an agent with this label takes the task. May be repeated; '' for none.",
         ),
         click.option(
             "--priority", type=click.IntRange(0, PRIORITY_LOWEST), help="From 0 (most urgent) to 4; 2 is normal."
@@ -194,10 +202,10 @@ def edit(
     labels: tuple[str, ...],
     files: tuple[str, ...],
 ) -> None:
-    """Change the title, text, priority, labels or files of a task.
+    """Change a task's title, text, priority, labels or files.
 
-    Without an option, this opens title and text in your editor. Those two change only while the task is open or stuck,
-    so stop a task that an agent works on first. Labels and files replace the earlier ones.
+    Without an option, this opens title and text in your editor. Title and text can be changed only while the task is
+    open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier ones.
     """
     revision = hints(priority, labels, files)
     if text == "-":

@@ -25,16 +25,17 @@ def target() -> None:
 
 @target.command(epilog="Example: swoosh target reset main")
 @click.argument("revision", required=False)
-@click.option("--drop", is_flag=True, help="Drop the tasks that it loses, instead of having them done again.")
+@click.option("--drop", is_flag=True, help="Drop the tasks whose work is discarded, instead of having them done again.")
 @yes_option
 @project_option
 @key_option("Your key")
 @connected
 def reset(connection: Connection, project: str, key: Key, revision: str | None, drop: bool, yes: bool) -> None:
-    """Move the target back to REVISION, and discard the work merged since.
+    """Move the target branch back, and discard merged work.
 
-    Without REVISION, it stays where you have moved it with git, and the merger does not restore what it has lost. The
-    command lists the lost tasks and commits, and asks first. The discarded work stays on a branch swoosh/discarded/….
+    The target (by default swoosh/merged) is moved to REVISION. If you have already moved it with git, leave out
+    REVISION: SWOOSH then accepts that position, instead of restoring the lost work. The command lists the lost tasks
+    and commits, and asks first. The discarded work stays on a branch swoosh/discarded/….
     """
     from cluster.agents.merging.repository import GitMergeRepository
     from cluster.agents.merging.reset import TargetResetter

@@ -57,7 +57,11 @@ async def read_change(work: TaskWork, since: str | None = None, *, as_text: bool
 
 @click.command(epilog="Example: swoosh task diff parser --since-review")
 @task_argument
-@click.option("--since-review", is_flag=True, help="Only what is new since your last review, or else anybody's.")
+@click.option(
+    "--since-review",
+    is_flag=True,
+    help="Show only the changes since your last review or, if you made none, since anybody's.",
+)
 @click.option("--stat", is_flag=True, help="Only list the files.")
 @click.option("--text", "as_text", is_flag=True, help="Show the lines of binary files too.")
 @click.option("--raw", is_flag=True, help="In a pipe, leave invisible characters as they are, for `git apply`.")
@@ -68,9 +72,10 @@ def diff(
 ) -> None:
     """Show what the work on a task changes.
 
-    That is its submission against the point where it left the target, or what its merge has brought, or else the work
-    that an attempt has saved. On a terminal you get git's pager and colours, and in a pipe a plain patch. Escape
-    sequences and other invisible characters are spelled out. The JSON output lists the files.
+    For submitted work, this is the diff against the commit of the target branch that it builds on. For a merged task,
+    it is what the merge changed. Otherwise it is the unfinished work that an attempt has saved. On a terminal you get
+    git's pager and colours, and in a pipe a plain patch. Escape sequences and other invisible characters are spelled
+    out. The JSON output lists the files.
     """
     from cluster.agents.changes.comparison import TaskWork, earlier_reviews
 

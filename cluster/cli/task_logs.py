@@ -19,10 +19,19 @@ LOOK_SECONDS = 0.2
 
 @click.command(epilog="Example: swoosh task logs parser --follow")
 @task_argument
-@click.option("--attempt", type=click.IntRange(min=1), metavar="N", help="Its number. Default: the latest.")
+@click.option(
+    "--attempt", type=click.IntRange(min=1), metavar="N", help="The number of the attempt. Default: the latest."
+)
 @click.option("--reviewer", metavar="NAME", help="Show this agent's review of the attempt instead.")
-@click.option("-f", "--follow", is_flag=True, help="Go on until the attempt ends. For an open task, wait for the next.")
-@click.option("--full", is_flag=True, help="Also the agent's thinking, and all of the prompt and of tools' output.")
+@click.option(
+    "-f",
+    "--follow",
+    is_flag=True,
+    help="Keep printing until the attempt ends. For an open task, wait for its next attempt.",
+)
+@click.option(
+    "--full", is_flag=True, help="Also show the agent's thinking, the whole prompt, and the whole output of tools."
+)
 @project_option
 @connected
 def logs(
@@ -34,9 +43,10 @@ def logs(
     follow: bool,
     full: bool,
 ) -> None:
-    """Print what an agent was told, did and said in an attempt, without secrets.
+    """Print the transcript of an attempt at a task.
 
-    A transcript stays in the repository where the agent ran. The JSON output has one entry on each line.
+    It shows what the agent was told, did and said, with secrets removed. A transcript stays in the repository where the
+    agent ran. The JSON output has one entry on each line.
     """
     from cluster.agents.transcripts import files
 

@@ -41,12 +41,12 @@ if TYPE_CHECKING:
 
 @click.command(epilog="Example: swoosh tasks --all")
 @project_option
-@click.option("--all", "everything", is_flag=True, help="Every task, also what is merged or dropped.")
+@click.option("--all", "everything", is_flag=True, help="List every task, including merged and dropped ones.")
 @connected
 def tasks(connection: Connection, project: str, everything: bool) -> None:
-    """List the tasks: where each stands, who has it, what it waits for.
+    """List the tasks, with their state, their agent and what they wait for.
 
-    What needs you comes first, then what is under way, then what is open, in the order in which agents take it. Of a
+    What needs you comes first, then what is under way, then what is open, in the order in which agents take it. On a
     large board, only the first tasks of each state are listed. The JSON output has all of them.
     """
 
@@ -82,7 +82,10 @@ def task() -> None:
 @project_option
 @connected
 def show(connection: Connection, project: str, task: str) -> None:
-    """Show a task, its attempts and checks, why it waits, and what you can do."""
+    """Show a task, with its attempts and checks.
+
+    It also says why the task is waiting, and which commands you can use on it.
+    """
     from cluster.agents.merging.check_lookup import where_output_is
     from cluster.agents.policy.proposal_text import proposal_text
     from cluster.agents.runner import prompts
@@ -139,16 +142,18 @@ def _transcript(home: Home | None, file_name: str) -> Path | None:
 
 @task.command(epilog='Example: swoosh task add "Write the parser" --after grammar')
 @click.argument("title", required=False)
-@click.option("--text", default="", help="More about it.")
+@click.option("--text", default="", help="The task's full description.")
 @click.option(
     "--after",
     multiple=True,
     metavar="TASK",
     shell_complete=task_ids,
-    help="What must be merged first. May be repeated.",
+    help="A task that must be merged before this one begins. May be repeated.",
 )
-@click.option("--id", "name", help="Its short name. Default: made from the title.")
-@click.option("--from", "path", type=PLAN, help="Add the open items of this plan instead, a file or a folder.")
+@click.option("--id", "name", help="The task's id, a short name. Default: made from the title.")
+@click.option(
+    "--from", "path", type=PLAN, help="Add the open items of this plan (a file or a folder) instead of one task."
+)
 @steering.hint_options
 @project_option
 @your_key
@@ -166,9 +171,10 @@ def add(
     labels: tuple[str, ...],
     files: tuple[str, ...],
 ) -> None:
-    """Add a task, or those of a plan. Agents may take them at once.
+    """Add a task, or all tasks of a plan file.
 
-    A plan is read once. To have the board follow its changes, use `swoosh up --tasks` instead.
+    Agents may take the new tasks at once. A plan file is read only once. To have later edits reach the board too, use
+    `swoosh up --tasks` instead.
     """
     if (title is None) == (path is None):
         raise click.UsageError("say what should be done, or name a file with --from")
@@ -222,7 +228,8 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
     """Undo a merged task, through the merge queue.
 
     This adds the task revert-TASK, and submits and approves the revert with your key. It is then checked and merged
-    like any other work. If later work is in the way, the task is left open for an agent. Your checkout stays as it is.
+    like any other work. If the revert conflicts with later work, the task is left open for an agent. Your checkout
+    stays as it is.
     """
     from cluster.agents.interfaces import SandboxMode
     from cluster.agents.merging.repository import GitMergeRepository

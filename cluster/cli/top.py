@@ -256,8 +256,8 @@ async def _once(connection: Connection) -> None:
 @click.command(epilog="Example: swoosh top --endpoint http://127.0.0.1:8101")
 @connected
 def top(connection: Connection) -> None:
-    """Show nodes, projects and refusals live. Keys open, filter and sort; q ends it.
+    """Show nodes, projects and refusals in a live view.
 
-    If the output is not a terminal, it is printed once.
+    Enter opens a row, / filters, s sorts and q quits. If the output is not a terminal, it is printed once.
     """
     run(_watch(connection) if sys.stdin.isatty() and sys.stdout.isatty() else _once(connection))

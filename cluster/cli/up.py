@@ -53,35 +53,47 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     "lists",
     multiple=True,
     type=PLAN,
-    help="A plan that the board follows: a Markdown checklist, `- [ ] Do this`, or another file or folder of "
-    "docs/plans.md. May be repeated.",
+    help="A file or folder of tasks, such as a Markdown checklist with lines like `- [ ] Do this`. Later edits to "
+    "it reach the board. See docs/plans.md for other formats. May be repeated.",
 )
 @click.option(
     "--forge/--no-forge",
     default=None,
-    help="Take tasks from the issues at GitHub, GitLab or Gitea, and open pull requests there instead of merging: "
-    "docs/forges.md. The board keeps this.",
+    help="Take tasks from the issues at GitHub, GitLab or Gitea, and open pull requests there instead of merging. "
+    "It is remembered. See docs/forges.md.",
 )
 @forge_options("It is remembered. ")
-@click.option("--goal", metavar="TEXT", help="What you want. An agent plans tasks for it, which you then accept.")
+@click.option(
+    "--goal",
+    metavar="TEXT",
+    help="Say what you want in plain words. An agent turns it into tasks, which you then accept.",
+)
 @click.option("--yes", is_flag=True, help="Accept the plan for --goal without asking.")
 @click.option("--plan-only", hidden=True, help="For `swoosh plan`: the id of a goal. Nothing runs but its planning.")
-@click.option("--dry-run", is_flag=True, help="Only show what the plans would change, and check what --forge needs.")
+@click.option(
+    "--dry-run",
+    is_flag=True,
+    help="Start nothing. Show the tasks that --tasks would add or change, and check what --forge needs.",
+)
 @click.option(
     "--follow-ups",
     metavar="N",
     callback=_follow_ups,
-    help="How many tasks agents may add in all, or 'any'. Default: any.",
+    help="How many follow-up tasks agents may add to the board in total, or 'any'. Default: any.",
 )
 @click.option(
     "--agent",
     metavar="NAME",
-    help="Start workers and a reviewer: claude, codex, gemini or opencode. Flags may follow: 'claude --model opus'. "
-    "Any agent that speaks ACP: 'acp gemini --acp'.",
+    help="The coding agent that does and reviews the tasks: claude, codex, gemini or opencode. Flags may follow: "
+    "'claude --model opus'. For any agent that speaks the Agent Client Protocol: 'acp gemini --acp'.",
 )
 @click.option("--reviewer", metavar="NAME", help="Another agent for the reviews. Default: that of --agent.")
 @click.option(
-    "--count", type=click.IntRange(1, 100), default=WORKERS, show_default=True, help="How many workers to start."
+    "--count",
+    type=click.IntRange(1, 100),
+    default=WORKERS,
+    show_default=True,
+    help="How many agents work on tasks at the same time.",
 )
 @label_option
 @click.option(
@@ -89,16 +101,20 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     type=click.FloatRange(min=1),
     default=ATTEMPT_SECONDS,
     show_default=True,
-    help="Seconds for one attempt.",
+    help="Seconds that an agent may work on one attempt at a task.",
 )
-@click.option("--until-done", is_flag=True, help="End when only you can help; exit 1 unless all tasks are finished.")
-@click.option("--detach", is_flag=True, help="After the start, go on in the background until `swoosh stop`.")
+@click.option(
+    "--until-done",
+    is_flag=True,
+    help="Exit when every task is finished or waits for you. The exit code is 1 unless all are finished.",
+)
+@click.option("--detach", is_flag=True, help="Once started, keep running in the background until `swoosh stop`.")
 @click.option(
     "--check",
-    help="What accepted work must pass before it is merged, such as 'make test'; '' for none. Default with --agent: "
-    "the repository's usual test command.",
+    help="The test command that approved work must pass before it is merged, such as 'make test'; '' for none. "
+    "Default with --agent: the repository's usual test command.",
 )
-@click.option("--setup", help="What prepares each workspace, such as 'npm ci'; '' for none.")
+@click.option("--setup", help="The command that prepares each workspace, such as 'npm ci'; '' for none.")
 @click.option(
     "--protect",
     multiple=True,
@@ -115,50 +131,74 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 @click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
-    help="What agents, setup and check can reach: docs/agents.md. Default: protect with --agent, else off.",
+    help="Limit what agents, setup and check can access; see docs/agents.md. Default: protect with --agent, else off.",
 )
-@click.option("--base", metavar="BRANCH", help="Where agents begin. Default: the branch that is checked out.")
-@click.option("--approvals", type=click.IntRange(0, 64), help="How many others must approve a task. Default: 1.")
+@click.option(
+    "--base",
+    metavar="BRANCH",
+    help="The branch that the agents' work builds on. Default: the branch that is checked out.",
+)
+@click.option(
+    "--approvals", type=click.IntRange(0, 64), help="How many approvals a task needs before it is merged. Default: 1."
+)
 @click.option(
     "--tries", type=click.IntRange(1, 1_000), help="How often a task may fail before it needs you. Default: 3."
 )
 @click.option(
     "--task-budget",
     type=BudgetType(),
-    help="What each task may use: money such as 5usd, tokens such as 2M, both as 5usd,2M, or none.",
+    help="The budget of each task: money such as 5usd, tokens such as 2M, both as 5usd,2M, or none.",
 )
-@click.option("--day-budget", type=BudgetType(), help="What all tasks may use in a day (UTC).")
+@click.option(
+    "--day-budget",
+    type=BudgetType(),
+    help="The budget of all tasks together for one day (UTC), written like --task-budget.",
+)
 @click.option(
     "--notify",
     multiple=True,
     metavar="URL",
     envvar=NOTIFY_VARIABLE,
-    help="Where to tell you that something needs you or all is done, such as ntfys://ntfy.sh/TOPIC: "
-    f"docs/notifications.md. May be repeated. {NOTIFY_VARIABLE} keeps the URLs out of the command line.",
+    help="Send a notification to this URL when something needs you or all is done, such as ntfys://ntfy.sh/TOPIC. "
+    f"See docs/notifications.md. May be repeated. {NOTIFY_VARIABLE} keeps the URLs out of the command line.",
 )
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
-@click.option("--port", type=click.IntRange(1, 65_000), help="Of the first node. Default: a free one from 8101.")
-@click.option("--page-port", type=click.IntRange(1, 65_535), help="Of the page. Default: the last one, or a free one.")
+@click.option(
+    "--port", type=click.IntRange(1, 65_000), help="The port of the first node. Default: a free one from 8101."
+)
+@click.option(
+    "--page-port",
+    type=click.IntRange(1, 65_535),
+    help="The port of the web page. Default: the one used last time, or a free one.",
+)
 @click.option(
     "--allow-host",
     "hosts",
     multiple=True,
     metavar="NAME",
-    help="Let the nodes answer to this name too, such as that of a tunnel. May be repeated. Default: only localhost "
-    "and IP addresses.",
+    help="Let the nodes accept requests for this host name too, such as that of a tunnel. May be repeated. Default: "
+    "only localhost and IP addresses.",
 )
 @click.option(
     "--listen",
     metavar="ADDRESS",
     callback=_ip_address,
-    help="Let invited machines reach the nodes at this IP address: docs/teams.md. It is remembered; '' for none.",
+    help="Let invited machines reach the nodes at this IP address (see docs/teams.md). It is remembered; '' for none.",
 )
-@click.option("--join", metavar="URL", help="Use the cluster there instead of running one; several URLs with commas.")
+@click.option(
+    "--join",
+    metavar="URL",
+    help="Use the cluster at this URL instead of running one. Separate several URLs with commas.",
+)
 @key_option(
     "With --join: a key with the roles operator and admin, for councils also proposer:*", required=False, known=False
 )
 @click.option("--token-file", type=FILE, help="A file with the token that reads need, for --join.")
-@click.option("--project", metavar="NAME", help="With --join: its name there. Default: that of the repository.")
+@click.option(
+    "--project",
+    metavar="NAME",
+    help="With --join: the project's name in that cluster. Default: that of the repository.",
+)
 def up(
     repository: Path,
     lists: tuple[Path, ...],
@@ -200,8 +240,11 @@ def up(
 ) -> None:
     """Let agents work on the tasks of a git REPOSITORY, by default the one you are in.
 
-    Ctrl-C stops it, and the next `swoosh up` goes on from there. The board keeps --check, --setup, --protect, --cache,
-    --base, --approvals, --tries, --follow-ups and the budgets.
+    This runs a local cluster that holds the board (the list of tasks), a web page, the merge queue, and with --agent,
+    the agents. Ctrl-C stops it, and the next `swoosh up` continues from there.
+
+    Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups and the
+    budgets.
     """
     from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.membership import Join, OwnCluster

@@ -25,13 +25,16 @@ COLUMNS = ("NODE", "VERSION", "IN FORCE", "HAS THE NEW CHART", "MISSING")
 
 @click.group()
 def upgrade() -> None:
-    """Replace the version of a running cluster, node by node."""
+    """Upgrade a running cluster to this version, node by node."""
 
 
 @upgrade.command(epilog="Example: swoosh upgrade check")
 @connected
 def check(connection: Connection) -> None:
-    """Say what to do next. Exit 0 if it is safe, 1 if something must be mended first."""
+    """Show the next step of an upgrade.
+
+    Exit 0 if that step is safe, and 1 if something must be fixed first.
+    """
     chart, found = packaged_chart(), run(survey(connection.endpoints, connection.timeout))
     obstacles, step = list(_obstacles(found, chart)), next_step(found, chart)
     having = _having(found, chart)
@@ -46,9 +49,15 @@ def check(connection: Connection) -> None:
 
 
 @signs(upgrade, "An admin's key", epilog="Example: swoosh upgrade activate --key admin.pem")
-@click.option("--wait", is_flag=True, help="Until every node is ready and has this version, however long that takes.")
+@click.option(
+    "--wait", is_flag=True, help="First wait until every node is ready and has this version, however long that takes."
+)
 def activate(connection: Connection, wait: bool) -> Step:
-    """Put the statechart of this version into force. Afterwards no node can go back to a version that lacks it."""
+    """Switch the cluster to this version's statechart.
+
+    The statechart is the set of rules by which the nodes judge steps. Run this after every node has been upgraded.
+    Afterwards no node can go back to a version that lacks this statechart.
+    """
     chart = packaged_chart()
     found = run(_all_have(connection, chart) if wait else survey(connection.endpoints, connection.timeout))
     obstacles = list(_obstacles(found, chart))

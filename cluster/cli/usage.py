@@ -29,8 +29,8 @@ _FIGURES = ("TOKENS", "COST", "ATTEMPTS", "TIME")
 def usage(connection: Connection, project: str, by: str | None) -> None:
     """Show the tokens, cost and time that the agents have used.
 
-    The figures are those that the agents report. One that none has reported is unknown, and a sum that lacks some
-    reads "at least". Days are in UTC. The JSON output has every task that has used something.
+    The figures are those that the agents report. A figure that no agent reported is shown as unknown, and a sum with
+    unknown parts is marked "at least". Days are in UTC. The JSON output has every task that has used something.
     """
     snapshot = ask(connection, lambda client: Board(client, project).snapshot())
     view = at_once(usage_view(Source(project, snapshot, now_ms()), limit=len(snapshot.board.tasks)))

@@ -16,7 +16,11 @@ from swoosh.client import Board, Client, Key
 from swoosh.hashing import names_result
 from swoosh.state import AttemptRole, LineComment
 
-_commit = click.option("--commit", default="", help="Only if this is the work: what you have looked at.")
+_commit = click.option(
+    "--commit",
+    default="",
+    help="The commit that you reviewed. The verdict is refused if the task has other work by now.",
+)
 
 
 def _parse_comments(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> list[LineComment]:
@@ -37,7 +41,10 @@ def _parse_comments(_: click.Context, __: click.Parameter, texts: tuple[str, ...
 @your_key
 @connected
 def approve(connection: Connection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
-    """Accept the work, so that it is merged; or the plan for a goal, so that its tasks are added."""
+    """Approve a task's work, so that it is merged.
+
+    If TASK is a goal, this accepts its plan, and the plan's tasks are added to the board.
+    """
     _judge(connection, project, key, task, "approve", reason, commit)
 
 
@@ -60,7 +67,10 @@ def approve(connection: Connection, project: str, key: Key, task: str, reason: s
 def reject(
     connection: Connection, project: str, key: Key, task: str, reason: str, commit: str, comments: list[LineComment]
 ) -> None:
-    """Open it again, and say what is wrong."""
+    """Reject a task's work, and say what is wrong.
+
+    The task is opened again, and its next attempt gets your reason and comments.
+    """
     _judge(connection, project, key, task, "reject", reason, commit, comments)
 
 

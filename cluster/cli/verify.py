@@ -28,14 +28,15 @@ from cluster.storage.store import Store
 @click.option(
     "--replay",
     is_flag=True,
-    help="Also reduce the whole log again, compare every byte, and hold signers against the identities of their time.",
+    help="Also apply the whole log again, compare the result byte for byte, and check that each signer was "
+    "registered at the time.",
 )
 @click.option("--base", type=click.Path(exists=True, path_type=Path), help="Replay from this snapshot or backup.")
 @output_option
 def verify(path: Path, replay: bool, base: Path | None, output: str) -> None:
-    """Check what a stopped node's directory, a snapshot or a backup holds, with its signatures.
+    """Check a stopped node's directory, a snapshot or a backup for damage.
 
-    A log that was cut can only be replayed from a --base that reaches to where it begins.
+    Signatures are verified too. If old log entries have been deleted, --replay needs a --base that covers them.
 
     A backup is unpacked into the temporary directory (TMPDIR) first.
 

@@ -33,18 +33,18 @@ work_option = click.option(
     type=click.Path(file_okay=False, path_type=Path),
     default=Path("swoosh-work"),
     show_default=True,
-    help="Directory for content, by hash; ingest and run share it.",
+    help="The directory that stores the content. Give `worker ingest` and `worker run` the same one.",
 )
 
 
 @click.group()
 def worker() -> None:
-    """Move a project forward, one committed step after the other."""
+    """Prepare and run a project that has a council; see docs/councils.md."""
 
 
 @worker.command(epilog="Example: swoosh worker provision --project atlas --asset db:database:2 --key env.pem")
 @project_option
-@click.option("--asset", "wanted", multiple=True, metavar="NAME:KIND:UNITS", help="What is needed; repeatable.")
+@click.option("--asset", "wanted", multiple=True, metavar="NAME:KIND:UNITS", help="An asset to create; repeatable.")
 @click.option("--assets", help='The same as {"assets": [{"name", "kind", "units"}]}, or @FILE.')
 @click.option("--teardown", is_flag=True, help="Remove the environment instead.")
 @click.option(
@@ -65,8 +65,10 @@ def provision(
     patience: float,
     key: Key,
 ) -> None:
-    """Create the environment of a project and wait until it is healthy. After a restart it continues where the project
-    stands. Exit 0 on success, else 1.
+    """Create the resources (assets) that a project needs.
+
+    It waits until this environment is healthy. If you start it again, it continues where it stopped. Exit 0 on success,
+    else 1.
     """
     from cluster.runtime.clock import SystemClock
     from cluster.worker.provision import Provisioning, Removal
@@ -91,16 +93,28 @@ def _allocation(wanted: tuple[str, ...], assets: str | None) -> Allocation:
 
 
 @worker.command(epilog="Example: swoosh worker receive --root assets")
-@click.option("--listen", default="127.0.0.1:9300", show_default=True, metavar="HOST:PORT")
+@click.option(
+    "--listen", default="127.0.0.1:9300", show_default=True, metavar="HOST:PORT", help="Where to listen for the nodes."
+)
 @click.option(
     "--root", type=click.Path(file_okay=False, path_type=Path), required=True, help="Directory for the assets."
 )
-@click.option("--units", type=click.IntRange(min=0), default=1_000, show_default=True, help="Total capacity.")
+@click.option(
+    "--units",
+    type=click.IntRange(min=0),
+    default=1_000,
+    show_default=True,
+    help="The total capacity that it offers, in units.",
+)
 @click.option(
     "--token-file", "--token", "token", type=FILE, help="A file with the bearer token that callers must send."
 )
 def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
-    """Run an effect receiver that creates a directory for each provisioned asset and deletes it on revert."""
+    """Run a simple server that provides assets as directories.
+
+    This is an effect receiver: the nodes call it for `swoosh worker provision`. It creates a directory for each asset,
+    and deletes the directory when the asset is removed.
+    """
     from cluster import config
     from cluster.worker.receive import serve
 
@@ -136,7 +150,10 @@ def ingest(
     directory: Path,
     key: Key,
 ) -> None:
-    """Fetch, validate and index a git repository, and pin it as a version of the project's content."""
+    """Load a git repository as the project's content.
+
+    It fetches, validates and indexes the repository, and pins the result as the version that the project works on.
+    """
     from cluster.cli.policy import load
     from cluster.config import inherited
     from cluster.network.repositories import repository_of
@@ -162,7 +179,7 @@ def ingest(
 @click.option(
     "--brief", default="BRIEF.md", show_default=True, help="The Design Brief, a path in the ingested content."
 )
-@click.option("--brief-file", type=FILE, help="A local file to use instead.")
+@click.option("--brief-file", type=FILE, help="A local file to use as the Design Brief instead.")
 @click.option(
     "--approve/--no-approve", default=True, show_default=True, help="Whether to approve accepted work automatically."
 )
@@ -183,7 +200,11 @@ def run_project(
     directory: Path,
     key: Key,
 ) -> None:
-    """Move a project through plan, work and review to a submission, as its regions become ready."""
+    """Lead a council's project through one cycle of work.
+
+    It proposes the steps from planning through work and review to the submission, each as soon as the project is ready
+    for it.
+    """
     from cluster.runtime.clock import SystemClock
     from cluster.worker.corpus import Corpus
     from cluster.worker.run import Orders, Run

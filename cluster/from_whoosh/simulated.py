@@ -268,22 +268,29 @@ async def _offer_roles(records: Records, clock: Clock) -> None:
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Example: swoosh simulate whoosh --port 8800",
 )
-@click.option("--host", default="127.0.0.1", show_default=True)
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option("--port", type=click.IntRange(0, 65_535), default=8800, show_default=True, help="0 picks a free port.")
 @click.option("--database", default=":memory:", show_default=True, metavar="FILE", help="Where its records are kept.")
 @click.option("--role", "roles", multiple=True, default=ROLES, show_default=True, help="Core roles of new councils.")
 @click.option(
     "--plant", multiple=True, type=click.Choice(FAULTS), help="A fault for the next change. If repeated, one for each."
 )
-@click.option("--late-seconds", type=click.FloatRange(0), default=3.0, show_default=True, help="How late `late` is.")
+@click.option(
+    "--late-seconds",
+    type=click.FloatRange(0),
+    default=3.0,
+    show_default=True,
+    help="The delay of the fault `late`, in seconds.",
+)
 def main(
     host: str, port: int, database: str, roles: tuple[str, ...], plant: tuple[Fault, ...], late_seconds: float
 ) -> None:
-    """Run a simulated WHOOSH with its routes and a database of its own.
+    """Run a simulated WHOOSH, to rehearse a rollout.
 
-    A planted fault meets the next request that changes something. Its caller notices nothing, but the database differs:
-    the event is lost, there is one too many, it has another value, or it comes late or after the next one.
-    PATCH /control {"plant": ["lost"]} plants more while it runs.
+    It has WHOOSH's routes and a database of its own. A fault that you add with --plant affects the next request that
+    changes something. Its caller notices nothing, but the database differs: the event is lost, there is one too many,
+    it has another value, or it comes late or after the next one. PATCH /control {"plant": ["lost"]} plants more while
+    it runs.
     """
     clock = SystemClock()
     listening = socket.create_server((host, port))

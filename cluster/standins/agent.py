@@ -375,15 +375,39 @@ def named(agent_id: str, count: int) -> dict[str, str]:
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Example: swoosh simulate agent --whoosh http://127.0.0.1:8101 --count 3",
 )
-@click.option("--whoosh", envvar="WHOOSH_API_BASE_URL", required=True, show_envvar=True, metavar="URL")
+@click.option(
+    "--whoosh",
+    envvar="WHOOSH_API_BASE_URL",
+    required=True,
+    show_envvar=True,
+    metavar="URL",
+    help="The base URL of the coordinator: WHOOSH, or a SWOOSH node.",
+)
 @click.option("--token", envvar="WHOOSH_API_TOKEN", default="", show_envvar=True, help="Bearer token.")
 @click.option("--id", "agent_id", default="agent", show_default=True, help="With --count, the prefix of each id.")
 @click.option("--count", type=click.IntRange(1, 1_000), default=1, show_default=True, help="Number of agents.")
 @click.option("--listen", default="127.0.0.1:9100", show_default=True, metavar="HOST:PORT", help="Port 0: a free one.")
 @click.option("--advertise", default="", metavar="URL", help="The address for the nodes, if it differs from --listen.")
-@click.option("--capabilities", multiple=True, metavar="A,B", help="If repeated, the agents take turns.")
-@click.option("--status-every", type=SECONDS, default=Habits().status_every, show_default=True)
-@click.option("--poll-every", type=SECONDS, default=Habits().poll_every, show_default=True)
+@click.option(
+    "--capabilities",
+    multiple=True,
+    metavar="A,B",
+    help="What an agent can do. If repeated, the agents get the given lists in turn.",
+)
+@click.option(
+    "--status-every",
+    type=SECONDS,
+    default=Habits().status_every,
+    show_default=True,
+    help="Seconds between status reports.",
+)
+@click.option(
+    "--poll-every",
+    type=SECONDS,
+    default=Habits().poll_every,
+    show_default=True,
+    help="Seconds between searches for tasks.",
+)
 @click.option("--work", type=SECONDS, default=Habits().work, show_default=True, help="Duration of a task.")
 def main(
     whoosh: str,
@@ -397,9 +421,10 @@ def main(
     poll_every: float,
     work: float,
 ) -> None:
-    """Run agents that register with a coordinator, claim council roles, and do tasks. Times are in seconds.
+    """Run simulated agents that use WHOOSH's API.
 
-    The nodes need permission to connect to them: [whoosh] agents = ["127.0.0.1:9100"].
+    They register with the coordinator, claim council roles, and do tasks. Times are in seconds. The nodes need
+    permission to connect to them: [whoosh] agents = ["127.0.0.1:9100"].
     """
     host, port = _address(listen, reachable=not advertise)
     listening = socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)

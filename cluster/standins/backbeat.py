@@ -256,9 +256,13 @@ def _told(played: Iterator[Span], tell: Callable[[Span], None] | None) -> Iterat
 
 
 @click.command(epilog="Example: swoosh simulate backbeat")
-@click.option("--url", default="nats://127.0.0.1:4222", show_default=True, help="nats:// or tls:// of the broker.")
 @click.option(
-    "--login", type=click.Path(exists=True, dir_okay=False, path_type=Path), help="File of name and password."
+    "--url", default="nats://127.0.0.1:4222", show_default=True, help="The NATS server's URL, nats:// or tls://."
+)
+@click.option(
+    "--login",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A file with the user name and password for the NATS server.",
 )
 @click.option(
     "--authorities",
@@ -266,7 +270,9 @@ def _told(played: Iterator[Span], tell: Callable[[Span], None] | None) -> Iterat
     help="Trusted authorities for tls://.",
 )
 @click.option("--cluster", default="lab", show_default=True, help="The cluster_id of the frames.")
-@click.option("--tempo", default=60.0, show_default=True, type=click.FloatRange(TEMPO_MIN, TEMPO_MAX), help="BPM.")
+@click.option(
+    "--tempo", default=60.0, show_default=True, type=click.FloatRange(TEMPO_MIN, TEMPO_MAX), help="Beats per minute."
+)
 @click.option("--bar", default=4, show_default=True, type=click.IntRange(1), help="Beats per bar.")
 @click.option("--beats", default=0, show_default=True, help="How many beats; 0 means until stopped.")
 @click.option("--seed", default=0, show_default=True, help="The seed of all random faults.")
@@ -281,7 +287,10 @@ def _told(played: Iterator[Span], tell: Callable[[Span], None] | None) -> Iterat
 def main(
     url: str, login: Path | None, authorities: Path | None, cluster: str, tempo: float, beats: int, **how: Any
 ) -> None:
-    """Send beats (BACKBEAT) to a NATS server: a frame for each phase, a report for each bar."""
+    """Send simulated BACKBEAT beats to a NATS server.
+
+    It sends a frame for each phase of a beat, and a report for each bar.
+    """
     access = Access(login.read_text(encoding="utf-8-sig") if login else "", str(authorities or ""))
     score = Score(cluster=cluster, tempo_bpm=round(tempo, 1), **how)
     asyncio.run(until_stopped(play(Nats(access), url, score, SystemClock(), beats=beats)))

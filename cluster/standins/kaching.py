@@ -142,12 +142,14 @@ def application(authority: Authority, clock: Clock) -> web.Application:
 @click.command(
     context_settings={"help_option_names": ["-h", "--help"]}, epilog="Example: swoosh simulate kaching licenses"
 )
-@click.option("--host", default="127.0.0.1", show_default=True)
+@click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option("--port", type=click.IntRange(0, 65_535), default=9440, show_default=True, help="0 picks a free port.")
 @click.option("--license", "license_id", default="development", show_default=True, help="The id of the license.")
 @click.argument("directory", type=click.Path(exists=True, file_okay=False, path_type=Path))
 def main(host: str, port: int, license_id: str, directory: Path) -> None:
-    """Run a license authority. Its key and client secret are in DIRECTORY; missing files are created.
+    """Run a simulated KACHING license authority.
+
+    Its key and client secret are in DIRECTORY; missing files are created.
 
     Prints the [kaching] section for a node's swoosh.toml. Add it there, and encrypt the client secret for the node:
     swoosh keys seal DIRECTORY/kaching.secret --into NODE'S-DIRECTORY.

@@ -50,7 +50,7 @@ def test_each_help_text_shows_an_example_with_options_that_exist(path: str) -> N
         ("--endpoint", "Base URL of a node"),
         ("--token-file", "A file with the (bearer )?token"),
         ("--yes", "Do not ask|without asking"),
-        ("--output", "^$"),
+        ("--output", "a table for people, or JSON"),
     ],
 )
 def test_an_option_means_the_same_in_all_commands(option: str, meaning: str) -> None:
@@ -64,3 +64,9 @@ def test_a_key_is_taken_from_a_cluster_only_where_one_can_be_named() -> None:
         options = {name: each for each in command.params for name in each.opts if isinstance(each, click.Option)}
         if "--key" in options:
             assert ("--cluster" in options) == ("--cluster" in (options["--key"].help or "")), path
+
+
+def test_every_option_says_what_it_is_for() -> None:
+    options = [(path, each) for path, command in offered().items() for each in command.params]
+    shown = [(path, each) for path, each in options if isinstance(each, click.Option) and not each.hidden]
+    assert [f"{path} {each.opts[-1]}" for path, each in shown if not each.help] == []

@@ -350,7 +350,8 @@ def texts() -> Iterator[tuple[str, str]]:
 
 TEXTS = list(texts())
 ROUTES = [(place, *found) for place, text in TEXTS for found in re.findall(r"\b(GET|POST) (/[\w/.-]*\w)", text)]
-COMMANDS = [(place, found) for place, text in TEXTS for found in re.findall(r"\bswoosh ((?:[a-z][a-z-]+ ?)+)", text)]
+COMMAND = re.compile(r"(?<!/)\bswoosh ((?:[a-z][a-z-]+ ?)+)")  # `/swoosh retry` is a comment at a forge
+COMMANDS = [(place, found) for place, text in TEXTS for found in COMMAND.findall(text)]
 
 
 @pytest.mark.parametrize(("place", "method", "path"), ROUTES)

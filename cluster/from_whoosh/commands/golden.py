@@ -62,7 +62,10 @@ def golden() -> None:
 )
 @token_option
 def capture(url: str, file: Path, requests: Path | None, token: str | None) -> None:
-    """Ask URL for everything that WHOOSH lists, and write requests and answers to FILE."""
+    """Record the answers of the system at URL in FILE.
+
+    It requests everything that WHOOSH's API lists. `swoosh golden compare` sends the same requests to another system.
+    """
     from cluster.from_whoosh import golden as captures
 
     wanted = captures.read(read_text(requests)) if requests else []
@@ -80,10 +83,10 @@ def capture(url: str, file: Path, requests: Path | None, token: str | None) -> N
 @click.option("--mask", default="{}", help="Values that may differ: {pattern: [field, …]} as JSON, or @FILE.")
 @token_option
 def compare(file: Path, url: str, mask: str, token: str | None) -> None:
-    """Send the requests in FILE to URL, and exit with 1 if an answer differs from the captured one.
+    """Compare the answers of URL with those recorded in FILE.
 
-    The mask names the values that may differ. Each pattern lists every field that it may match, such as
-    {"*.created_at": ["projects.created_at"]}, and hiding any other field is an error.
+    Exit 1 if an answer differs. The mask names the values that may differ. Each pattern lists every field that it may
+    match, such as {"*.created_at": ["projects.created_at"]}, and hiding any other field is an error.
 
     A node of a cluster gives its own answers, also while it passes other callers on to WHOOSH.
     """

@@ -34,13 +34,16 @@ MINUTE_MS = 60_000
 
 @click.group()
 def rollout() -> None:
-    """Replace a running WHOOSH, part by part, and turn back."""
+    """Move callers from a running WHOOSH to SWOOSH part by part, or back."""
 
 
 @rollout.command(epilog="Example: swoosh rollout status")
 @connected
 def status(connection: Connection) -> None:
-    """Show who answers WHOOSH's callers, and what each part still lacks. Exit 1 if the rollout is halted."""
+    """Show which system answers each part of WHOOSH's API.
+
+    It also shows what each part still needs before it can be switched. Exit 1 if the rollout is halted.
+    """
     said = run(_ask(connection))
     if _is_over(said):
         said |= {"halted": None, "lacks": {part: [] for part in said["lacks"]}}
@@ -90,7 +93,10 @@ def check(connection: Connection, part: str) -> None:
 @key_option("An admin's key")
 @connected
 def resume(connection: Connection, plan: Path, key: Key) -> None:
-    """Sign PLAN and put it into force. This begins a rollout, and lets a halted one go on."""
+    """Begin a rollout, or resume a halted one.
+
+    It signs and activates PLAN, a file that says when parts may be switched and what halts the rollout.
+    """
     inputs = msgspec.to_builtins(_read(plan))
     report(connection, run(_command(connection, key, "ROLLOUT_PLANNED", inputs)))
 
@@ -101,14 +107,24 @@ def resume(connection: Connection, plan: Path, key: Key) -> None:
 @key_option("An admin's key")
 @connected
 def switch(connection: Connection, part: str, route: str, key: Key) -> None:
-    """Let WHOOSH (`legacy`), WHOOSH with a comparison (`shadow`) or SWOOSH (`swoosh`) answer the callers of PART."""
+    """Choose which system answers the callers of PART.
+
+    With `legacy`, WHOOSH answers. With `shadow`, WHOOSH answers, and SWOOSH's results are compared with it. With
+    `swoosh`, SWOOSH answers. `swoosh rollout status` lists the parts.
+    """
     for each in PARTS if part == "all" else (part,):
         report(connection, run(command(connection, key, "FLAG_SET", {"name": f"route.{each}", "value": route})))
 
 
 @rollout.command(epilog="Example: swoosh rollout bypass --minutes 30 --key admin.pem")
-@click.option("--minutes", type=click.IntRange(min=1), default=60, show_default=True, help="When it ends by itself.")
-@click.option("--end", is_flag=True, help="End it now.")
+@click.option(
+    "--minutes",
+    type=click.IntRange(min=1),
+    default=60,
+    show_default=True,
+    help="After how many minutes the bypass ends by itself.",
+)
+@click.option("--end", is_flag=True, help="End the bypass now.")
 @key_option("An admin's key")
 @connected
 def bypass(connection: Connection, minutes: int, end: bool, key: Key) -> None:

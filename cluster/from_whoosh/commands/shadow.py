@@ -35,7 +35,7 @@ html_option = click.option(
     "--html",
     type=click.Path(dir_okay=False, writable=True, path_type=Path),
     callback=new_file,
-    help="Write a page to send to somebody.",
+    help="Write the report to this file, as an HTML page.",
 )
 
 
@@ -48,7 +48,10 @@ def shadow() -> None:
 @html_option
 @connected
 def report(connection: Connection, html: Path | None) -> None:
-    """Show what was compared, what differs, and since when nothing does."""
+    """Show where SWOOSH and WHOOSH differ.
+
+    It also shows what was compared, and for how long there has been no difference.
+    """
     from cluster.from_whoosh.record import Record
 
     async def read() -> Record:
@@ -65,9 +68,10 @@ def report(connection: Connection, html: Path | None) -> None:
 @token_option
 @click.option("-o", "--output", type=click.Choice(["table", "json"]), default="table", show_default=True)
 def replay(file: Path, url: str, html: Path | None, token: str | None, output: str) -> None:
-    """Read the requests in FILE, and compare what SWOOSH makes of them with what the WHOOSH at URL holds now.
+    """Replay recorded requests, and compare with WHOOSH.
 
-    Needs no cluster. Each line is a JSON object with method, path and body as text, and at_ms if it is known. The file
+    It applies the requests in FILE as SWOOSH would, and compares the result with the data of the WHOOSH at URL. It
+    needs no cluster. Each line is a JSON object with method, path and body as text, and at_ms if it is known. The file
     must hold all requests since WHOOSH was empty.
     """
     from cluster.config import packaged_chart

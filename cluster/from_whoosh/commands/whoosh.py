@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 COLUMNS = ("PROJECT", "WHAT", "BECOMES", "RESULT")
 
-_dry_run = click.option("--dry-run", is_flag=True, help="Only show what each thing would become.")
+_dry_run = click.option("--dry-run", is_flag=True, help="Only show what would be copied, and change nothing.")
 _token = click.option(
     "--whoosh-token-file", "whoosh_token", type=FILE, help="A file with the token that WHOOSH asks for."
 )
@@ -38,9 +38,10 @@ def whoosh() -> None:
 @_token
 @connected
 def take(connection: Connection, url: str, briefs: Path | None, dry_run: bool, whoosh_token: Path | None) -> None:
-    """Make the projects, councils and open tasks of the WHOOSH at URL known to the cluster.
+    """Copy the data of the WHOOSH at URL into the cluster.
 
-    What the cluster already has is left as it is, so the command can be repeated. The token needs the role admin.
+    It copies projects, councils and open tasks. What the cluster already has is left as it is, so the command can be
+    repeated. The token needs the role admin.
     """
     from cluster.from_whoosh import move
 
@@ -68,9 +69,10 @@ def _write_brief(path: Path, text: str) -> None:
 @_token
 @connected
 def hand_back(connection: Connection, url: str, dry_run: bool, whoosh_token: Path | None) -> None:
-    """Make what the cluster has done since known to the WHOOSH at URL.
+    """Copy the cluster's changes back to the WHOOSH at URL.
 
-    What WHOOSH already has is left as it is, so the command can be repeated.
+    Use it when you return to WHOOSH after SWOOSH has answered its callers. What WHOOSH already has is left as it is, so
+    the command can be repeated.
     """
     _, results = run(_moved(connection, url, whoosh_token, to_cluster=False, dry_run=dry_run))
     _show(connection, results)
