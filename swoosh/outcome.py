@@ -100,7 +100,7 @@ ADVICE: dict[Code, Advice] = {
     Code.UNKNOWN_TRANSITION: Advice(False, "Check the spelling: `swoosh transitions` lists the transitions."),
     Code.INPUTS_INVALID: Advice(False, "Correct the inputs: `swoosh transitions NAME` lists those of a transition."),
     Code.STALE_STATE: Advice(True, "Read GET /state, decide again and send the proposal with the new state_hash."),
-    Code.HLC_REGRESSION: Advice(True, "Move your clock past this answer's hlc_last and send the proposal again."),
+    Code.HLC_REGRESSION: Advice(True, "Set your HLC later than this answer's hlc_last and send the proposal again."),
     Code.HLC_TIE: Advice(True, "Raise your HLC's counter above this answer's hlc_last and send the proposal again."),
     Code.HLC_SKEW: Advice(True, "Set your clock right, or take the time from this answer's Date, and send it again."),
     Code.TERMINATED: Advice(False, "Create a new project: this one has ended."),

@@ -263,7 +263,9 @@ class Home(NamedTuple):
             outcome = await register(client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose)
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:
             add = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
-            raise PermissionError(f"the agent {name} is not registered: {outcome}. An admin lets it in: {add}")
+            raise PermissionError(
+                f"the agent {name} is not registered: {outcome}. To register it, an admin runs: {add}"
+            )
         if not isinstance(outcome, Accepted | Refused):
             raise Unavailable(str(outcome.reason))
         return key, name
@@ -297,7 +299,7 @@ async def home_of(path: Path) -> Home:
         top = folder if bare == "true" else await git(path, "rev-parse", "--show-toplevel", **above)
     except GitError as error:
         if "not a git repository" in str(error):
-            raise GitError(f"{path} is in no git repository; go to one, or make one with `git init`") from None
+            raise GitError(f"{path} is not in a git repository; go to one, or make one with `git init`") from None
         raise
     remote = await git(path, "config", "--default", "", "--get", "swoosh.remote", **above)
     return Home(Path(top), Path(folder) / "swoosh", remote)

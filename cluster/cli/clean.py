@@ -48,7 +48,7 @@ def clean(repository: Path | None, yes: bool, unmerged: bool, output: str) -> No
     except (OSError, RepositoryError) as error:
         fail(str(error))
     has_refs = any(part.startswith("refs/") for item in chosen for part in item.parts)
-    say(f"Removed {decimal(removal.size)}." + " `git gc` frees the space of refs in due time." * has_refs)
+    say(f"Removed {decimal(removal.size)}." + " The space of deleted refs is freed when `git gc` next runs." * has_refs)
     if removal.failures:
         fail("; ".join(removal.failures))
 

@@ -31,7 +31,7 @@ def accept(connection: Connection, yes: bool) -> Step:
     ahead_ms = seen["log_ahead_ms"]
     say(f"The leader's clock shows {time_text(seen['clock_ms'])}. The log is {duration_text(ahead_ms)} ahead of it.")
     if not yes:
-        click.confirm("Is that the right time?", abort=True, err=True)
+        click.confirm("Does the leader's clock show the right time?", abort=True, err=True)
     now = run(_seen(connection))  # the answer to the question may have taken a while
     return Step(*log_time.acceptance(connection.ask(chart_in_force), now["clock_ms"], now["log_ahead_ms"]))
 

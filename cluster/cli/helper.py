@@ -75,7 +75,7 @@ def helper(
             "--forge opens pull requests too, and finds the kind of forge: leave out --pull-requests"
         )
     if not forge and (kind is None) != (forge_token_file is None):
-        raise click.UsageError("--pull-requests and --forge-token-file belong together; or use --forge")
+        raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
     if forge:
         HELD.guard()
     tokens = Tokens(forge_token_file, SystemClock())

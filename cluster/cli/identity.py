@@ -256,7 +256,10 @@ def replace(connection: Connection, node: str, yes: bool) -> Step:
             "`swoosh serve --rejoin`; `swoosh member list` shows the waiting stores."
         )
     if len(found) > 1:
-        fail(f"{node} waits with {len(found)} stores: {', '.join(sorted(found))}. Stop all but one, and ask again.")
+        fail(
+            f"{len(found)} new stores of {node} are waiting: {', '.join(sorted(found))}. Stop all but one, and "
+            "ask again."
+        )
     (incarnation,) = found
     if not yes:
         say(f"The old store of {node} must never run again, on any machine.")

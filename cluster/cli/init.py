@@ -190,7 +190,7 @@ def init(
     """Create a cluster in DIRECTORY, ready for `swoosh serve`."""
     source = _source(context, from_snapshot, from_store)
     if (beginning is None) != (node is None):
-        raise click.UsageError("--genesis and --node belong together")
+        raise click.UsageError("--genesis and --node must be given together")
     if beginning is not None and node is not None:
         _make_first_store(directory, beginning, node)
         return
@@ -230,7 +230,8 @@ def _source(context: click.Context, from_snapshot: Path | None, from_store: Path
     given = [name for name in _NOT_RESTORED if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
     if (from_snapshot or from_store) and (given or (from_snapshot and from_store)):
         raise click.UsageError(
-            "--from-snapshot and --from-store exclude each other, --windows (the settings are restored) and --genesis"
+            "give only one of --from-snapshot and --from-store, and leave out --windows (the settings are "
+            "restored) and --genesis"
         )
     if from_store is not None:
         return partial(restore.from_store, from_store)

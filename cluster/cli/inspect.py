@@ -270,7 +270,10 @@ def print_status(found: Survey, *, as_json: bool = False) -> None:
     for endpoint, reason in found.silent.items():
         say(f"{endpoint} is silent: {reason}")
     if found.refusal:
-        say(f"TROUBLE lacks what members know of each other: {found.refusal}. Give --token-file or SWOOSH_TOKEN.")
+        say(
+            f"The column TROUBLE is incomplete, because the members' reports cannot be read: {found.refusal}. "
+            "Give --token-file or SWOOSH_TOKEN."
+        )
     if found.verdict is Verdict.NO_LEADER:
         missing = f": {', '.join(found.unreachable)} cannot be reached" if found.unreachable else " yet"
         say(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")

@@ -59,7 +59,7 @@ def new(path: Path, is_age: bool, output: str) -> None:
         _print(output, path=str(path), recipient=recipient)
         return
     _print(output, path=str(path), principal=key.principal)
-    say("An admin lets it sign with: swoosh identity add NAME PRINCIPAL --role ROLE --key admin.pem")
+    say("To register it, an admin runs: swoosh identity add NAME PRINCIPAL --role ROLE --key admin.pem")
 
 
 @keys.command("show", epilog="Example: swoosh keys show me.pem")

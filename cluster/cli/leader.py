@@ -65,4 +65,4 @@ async def find_leader(connection: Connection) -> tuple[str, str]:
     for endpoint, report in reports.items():
         if report["node"] == name:
             return str(name), endpoint
-    fail(f"{name} leads, but none of the endpoints is its own; add its address with --endpoint")
+    fail(f"{name} is the leader, but none of the endpoints is its address; add it with --endpoint")

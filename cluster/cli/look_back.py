@@ -90,7 +90,7 @@ def bisect(one: str, other: str, token: str | None, output: str) -> None:
     Exit 0 when there is no difference, 1 when there is one.
     """
     found = run(_compare(one, other, token))
-    need(range(found.upto), "one of them has no log entry yet")
+    need(range(found.upto), "one of the two copies has no log entry yet")
     if output == "json":
         print_json({"upto": found.upto, "difference": found.difference and found.difference._asdict()})
     elif found.difference is None:

@@ -71,7 +71,10 @@ async def _over_stdio(name: str, labels: tuple[str, ...]) -> None:
     from cluster.agents.mcp.server import over_stdio
 
     if sys.stdin.isatty():
-        say("this waits for a coding agent on standard input; `swoosh mcp install` tells yours to start it")
+        say(
+            "this command is meant to be started by a coding agent, and waits for it on standard input; "
+            "`swoosh mcp install` configures yours"
+        )
     await _use_forge()
     await over_stdio(Path.cwd(), name, SystemClock(), labels)
 
@@ -81,7 +84,7 @@ async def _over_http(listen: str, labels: tuple[str, ...], *, other_users: bool)
 
     host, _, port = listen.rpartition(":")
     if host not in HERE or not port.isdecimal():
-        raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because callers show no token")
+        raise ValueError(f"--listen {listen}: expected 127.0.0.1:PORT, because this server asks callers for no token")
     await _use_forge()
     with socket.create_server((host, int(port))) as listener:
         say(f"agents connect to http://{host}:{listener.getsockname()[1]}/mcp/NAME, each with a name of its own")
@@ -105,7 +108,7 @@ def install(agents: tuple[str, ...], yes: bool) -> None:
         raise click.BadParameter(f"{unknown[0]}: expected {', '.join(AGENTS)}")
     names = agents or [name for name, agent in AGENTS.items() if any(map(shutil.which, agent.programs))]
     if not names:
-        fail(f"no coding agent that I know is on this machine; name one: {', '.join(AGENTS)}")
+        fail(f"no supported coding agent is installed on this machine; name one: {', '.join(AGENTS)}")
     program = "swoosh" if shutil.which("swoosh") else str(Path(sys.argv[0]).absolute())
     try:
         top = run(home_of(Path.cwd())).top

@@ -52,6 +52,6 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     say("license.json beside it, and start it there:")
     for number, endpoint in enumerate(endpoints, 1):
         say(f"  swoosh serve --config {quote(str(directory / f'node-{number}' / 'swoosh.toml'))}    # {endpoint}")
-    say("Then `swoosh up` goes on here. Everybody who has joined types once:")
+    say("Then run `swoosh up` here as before. Everybody who has joined runs this once:")
     say(f"  swoosh up --join {quote(','.join(endpoints))} --key .git/swoosh/key.pem")
     say(f"The old nodes are kept in {former_nodes_folder(home)}.")

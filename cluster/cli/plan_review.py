@@ -117,7 +117,7 @@ class PlanReview:
 
     def _request_changes(self) -> bool:
         if self._edits.exists():
-            say("The agent gets its own plan and your words, but not your edits.")
+            say("The agent gets its own plan and your comments, but not your edits.")
         reason = scanner().redact_text(for_the_board(click.prompt("What must change", default="", show_default=False)))
         if not reason or not self.step(lambda board: board.judge(self.name, self.task.evidence, REJECT, reason)):
             return False

@@ -182,7 +182,10 @@ async def command(connection: Connection, key: Key, transition: str, inputs: dic
 
 
 def report(
-    connection: Connection, outcome: Outcome, *, again: str = "Check whether it was before you repeat it; its key is"
+    connection: Connection,
+    outcome: Outcome,
+    *,
+    again: str = "Before you repeat it, check whether it was applied; its key is",
 ) -> None:
     """Print an outcome, and exit with its code."""
     if connection.as_json:

@@ -331,7 +331,11 @@ def _open_store(settings: Config, place: DirectoryPlace) -> tuple[RocksKeyValue,
         lost = settings.witness_path.exists()
         exits.fatal(ExitCode.DAMAGED if lost else ExitCode.MISCONFIGURED, str(error), witness=lost)
     except FileNotFoundError:
-        exits.fatal(ExitCode.DAMAGED, "the witness file next to the store is missing", path=str(settings.witness_path))
+        exits.fatal(
+            ExitCode.DAMAGED,
+            "the witness file next to the store is missing; start the node with `swoosh serve --rejoin`",
+            path=str(settings.witness_path),
+        )
 
 
 def _transport(settings: Config, credentials: Credentials, clock: Clock, entropy: Entropy) -> PeerTransport:

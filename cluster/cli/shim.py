@@ -10,7 +10,9 @@ from cluster.cli.shared import endpoint_option, fail, say
 
 
 @click.command(epilog="Example: swoosh shim --endpoint http://127.0.0.1:8101")
-@click.option("--listen", default="127.0.0.1:8090", show_default=True, metavar="HOST:PORT")
+@click.option(
+    "--listen", default="127.0.0.1:8090", show_default=True, metavar="HOST:PORT", help="Where to listen for callers."
+)
 @endpoint_option
 @click.option(
     "--timeout",

@@ -67,11 +67,11 @@ def settings(clock: Clock, entropy: Entropy) -> Config:
 def _notices(asked: SingleNode, home: Path, found: Config, *, made_now: bool) -> Iterator[str]:
     made = "made now" if made_now else "as it was made"
     yield (
-        f"a group of one, {made} in {home}: what it acknowledges is on this disk alone; keys are in {home / 'keys'}; "
+        f"a cluster of one node, {made} in {home}: its data is only on this disk; keys are in {home / 'keys'}; "
         f"for three nodes, stop it and use swoosh init --from-store {quote(str(home / _NODE))}"
     )
     if asked.insecure and not found.genesis().insecure:
-        yield "SWOOSH_INSECURE_SIGNERS=1 is ignored: this group was made without it, and takes signed proposals only"
+        yield "SWOOSH_INSECURE_SIGNERS=1 is ignored: this cluster was made without it, and takes signed proposals only"
 
 
 def _check_first_start(asked: SingleNode) -> None:

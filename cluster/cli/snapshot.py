@@ -112,7 +112,7 @@ async def _save(connection: Connection, client: Client, *, wait: bool = True) ->
         if not wait or any(each["lastAppliedIndex"] >= wanted for each in listing["snapshots"]):
             return listing
         if clock.monotonic() >= deadline:
-            fail(f"{node} accepted the order but has no snapshot at index {wanted} yet; see swoosh snapshot list")
+            fail(f"{node} accepted the request but has no snapshot at index {wanted} yet; see swoosh snapshot list")
         await clock.sleep(ASK_SECONDS)
 
 
@@ -185,10 +185,10 @@ not_offered(
     "restore",
     "Not offered; run it to see how to restore instead. ¶ A node that was restored to an earlier state would "
     "have forgotten its votes.",
-    "a snapshot is never restored under a voting node: it would have forgotten votes and entries it acknowledged, "
-    "and two majorities could come of it. One lost or damaged node: `swoosh serve --rejoin`, and it fetches what "
-    "it lacks from its peers. A majority lost: a new cluster with the old state, `swoosh init DIRECTORY "
-    "--from-snapshot FILE`, or --from-store with what a node left.",
+    "a snapshot is never restored into a voting node: the node would forget votes and entries that it has "
+    "acknowledged, which could lead to two leaders. If one node is lost or damaged, start it with `swoosh serve "
+    "--rejoin`, and it fetches the data from the others. If a majority is lost, create a new cluster with the old "
+    "state: `swoosh init DIRECTORY --from-snapshot FILE`, or --from-store with the directory of a surviving node.",
 )
 
 

@@ -89,8 +89,10 @@ def next_step(found: Survey, chart: Chart) -> str:
     if lacking:
         return f"install this version on {lacking[0]} and restart it ({len(lacking)} of {len(found.reports)} lack it)"
     if any(said["chart_hash"] != chart.hash for said in found.reports.values()):
-        return f"`swoosh upgrade activate` puts chart {chart.version} into force; until then you can go back"
-    return "nothing: every node has this version, and its statechart is in force"
+        return (
+            f"`swoosh upgrade activate` switches the cluster to statechart {chart.version}; until then you can go back"
+        )
+    return "nothing: every node has this version, and its statechart is active"
 
 
 def _obstacles(found: Survey, chart: Chart) -> Iterator[str]:
@@ -110,9 +112,9 @@ def _obstacles(found: Survey, chart: Chart) -> Iterator[str]:
     for in_force in sorted({said["chart_hash"] for said in found.reports.values()}):
         old = chart.find(in_force)
         if old is None:
-            yield f"chart {short(in_force)} is in force, and this version lacks it; use a newer version"
+            yield f"chart {short(in_force)} is active, and this version lacks it; use a newer version"
         elif lost := lost_phases(old, chart):
-            yield f"chart {chart.version} lacks {', '.join(lost)}, where projects may be"
+            yield f"chart {chart.version} lacks {', '.join(lost)}, and projects may be in those phases"
 
 
 def _having(found: Survey, chart: Chart) -> list[str]:

@@ -291,7 +291,7 @@ def denied(code: Code, reason: str, do: str, challenge: str) -> web.Response:
     return response
 
 
-FAILED = "the handler failed; its log has the trace"
+FAILED = "the node failed while it handled the request; its log has the traceback"
 
 
 def internal(request: web.BaseRequest) -> web.Response:

@@ -31,4 +31,4 @@ class BackgroundTasks:
     def _ended(self, task: asyncio.Task[None]) -> None:
         self._tasks.pop(task, None)
         if not task.cancelled() and (error := task.exception()) is not None:
-            exits.unforeseen("a background task of the node raised", error)
+            exits.unforeseen("a background task of the node raised an unexpected exception", error)

@@ -77,7 +77,7 @@ class LookBack:
         project = await self._put_together(question.project, answer.rows) if answer.rows else None
         if project is not None and project.seq and not self._is_recorded(project):
             _log.error("an earlier state contradicts the records", project=project.id, seq=project.seq, at=answer.at)
-            return NotKept("what is kept does not lead to the recorded state; ask another node")
+            return NotKept("replaying this node's log does not give the recorded state; ask another node")
         return PastState(answer.at.index, project, answer.steps)
 
     async def _ask(self, question: Question) -> Answer:
@@ -90,11 +90,11 @@ class LookBack:
                 stdout=PIPE,
             )
         except OSError as error:
-            return NotKept(f"the process that computes it cannot be started: {error}")
+            return NotKept(f"the process that computes the earlier state cannot be started: {error}")
         try:
             return await self._converse(process, question)
         except (asyncio.IncompleteReadError, ConnectionError):
-            return NotKept("the process that computes it failed; the output of this node says why")
+            return NotKept("the process that computes the earlier state failed; the output of this node says why")
         finally:
             with suppress(ProcessLookupError):
                 process.kill()

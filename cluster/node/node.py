@@ -353,7 +353,7 @@ class Node:
         try:
             self._check()
         except Exception as error:
-            exits.unforeseen("the node's regular work raised", error)
+            exits.unforeseen("the node's periodic check raised an unexpected exception", error)
         self._check_timer = self.clock.call_later(CHECK_SECONDS, self._check_regularly)
 
     def _check(self) -> None:

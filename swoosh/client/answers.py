@@ -251,7 +251,7 @@ def _refusal(reply: Reply, idem_key: str) -> Refused:
     except UNREADABLE:
         text = reply.body[:200].decode("utf-8", "replace").strip()
         if "location" in reply.headers:
-            text = f"it was redirected to {reply.headers['location']}; make the client with the address of that server"
+            text = f"it was redirected to {reply.headers['location']}; give the client the address of that server"
         return Refused(f"HTTP_{reply.status}", (text,) if text else (), idem_key=idem_key)
     return msgspec.structs.replace(found, idem_key=idem_key)
 

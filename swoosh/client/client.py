@@ -288,7 +288,9 @@ class Client:
             return answers.read(delivery.reply, dict[str, Any])
         except answers.Rejected as refused:
             if delivery.doubt and refused.code not in SETTLING:
-                raise answers.Unavailable(f"an attempt may have been taken before this refusal: {refused}") from None
+                raise answers.Unavailable(
+                    f"an earlier attempt may have been accepted before this refusal: {refused}"
+                ) from None
             raise
 
     # --- facts --------------------------------------------------------------------------------------------------------
@@ -358,7 +360,7 @@ class Client:
             except (NotSent, Lost) as error:
                 raise answers.Unavailable(f"no answer to the order {name}: {error}") from None
             if retry.fate(reply) is Fate.IN_DOUBT:
-                raise answers.Unavailable(f"the order {name} may have been heard: {retry.says(reply)}")
+                raise answers.Unavailable(f"the order {name} may have been received: {retry.says(reply)}")
             is_set_right = self._stamps.corrected(retry.problem(reply).get("code"), reply, again=is_set_right)
             if not is_set_right:
                 return answers.read(reply, dict[str, Any])
@@ -711,9 +713,9 @@ def _unsettled(outcome: Outcome) -> Outcome:
 
 def _out_of_budget(key: str, delivery: _Delivery, doubt: bool) -> Refused | Unknown:
     if doubt:
-        return Unknown(key, f"no answer within the budget: {delivery.last}")
+        return Unknown(key, f"no answer within the time limit: {delivery.last}")
     code = retry.problem(delivery.heard).get("code") if delivery.heard is not None else None
-    reason = f"not admitted by any node within the budget: {delivery.last}"
+    reason = f"not admitted by any node within the time limit: {delivery.last}"
     return Refused(str(code or Code.NO_LEADER), (reason,), retryable=True, idem_key=key)
 
 

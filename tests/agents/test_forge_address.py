@@ -43,7 +43,7 @@ def test_the_address_follows_from_the_remote(row):
     ],
 )
 def test_a_remote_at_no_forge_is_refused_without_its_password(remote):
-    with pytest.raises(ValueError, match=r"is at no forge|not a valid URL") as refused:
+    with pytest.raises(ValueError, match=r"is not hosted at a forge|not a valid URL") as refused:
         address_of(ForgeKind.GITEA, remote)
     assert "secret" not in str(refused.value)
 

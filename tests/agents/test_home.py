@@ -100,5 +100,5 @@ async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monke
 
 
 async def test_a_folder_without_a_repository_is_named(tmp_path: Path) -> None:
-    with pytest.raises(GitError, match="is in no git repository; go to one"):
+    with pytest.raises(GitError, match="is not in a git repository; go to one"):
         await home_of(tmp_path)

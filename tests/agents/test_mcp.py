@@ -53,7 +53,7 @@ async def test_an_agent_finds_the_tools_and_their_descriptions(tmp_path: Path) -
 
 async def test_without_repository_or_cluster_the_answer_says_what_to_do(tmp_path: Path) -> None:
     async with connected(tmp_path) as client:
-        advice = "is in no git repository; go to one, or make one with `git init`"
+        advice = "is not in a git repository; go to one, or make one with `git init`"
         assert await said(client, "tasks") == (False, f"{tmp_path} {advice}")
     top = Repository(tmp_path / "atlas").path
     async with connected(top) as client:
@@ -74,7 +74,7 @@ async def address(tmp_path: Path) -> AsyncIterator[str]:
 async def test_over_http_each_agent_has_an_address(address: str, mode: str) -> None:
     async with Client(f"{address}/mcp/ada", mode=mode) as client:
         assert [tool.name for tool in (await client.list_tools()).tools] == TOOLS
-        assert "is in no git repository" in (await said(client, "tasks"))[1]
+        assert "is not in a git repository" in (await said(client, "tasks"))[1]
 
 
 async def test_over_http_web_pages_and_wrong_addresses_are_refused(address: str) -> None:

@@ -204,7 +204,7 @@ async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: 
     await merger.catch_up()
     await merger.catch_up()
     assert "it fails by itself: `sh ./check` ended with exit code 1:\nbroken" in (await story.tasks())["innocent"].delay
-    assert [f"only work that mends {TARGET} is merged now" in each for each in story.said] == [True]
+    assert [f"only work that fixes {TARGET} is merged now" in each for each in story.said] == [True]
     await story.work("mended", {"check": "true\n"})
     await merger.catch_up()
     assert story.merges() == ["mended", "innocent"]
@@ -391,7 +391,7 @@ async def test_work_of_agents_stays_when_a_person_takes_back_what_is_below_it(st
     await merger.catch_up()
     assert story.merges() == ["parser"]
     (said,) = story.said
-    assert f"on top of its old commits {old[:10]} (a story); taking it over brings them back" in said
+    assert f"on top of its old commits {old[:10]} (a story); merging it into your branch brings them back" in said
 
 
 async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(story: Story) -> None:

@@ -111,7 +111,7 @@ def test_a_stated_dependency_wins_over_the_nesting():
     text = "- [ ] top\n  - [ ] p\n    - [ ] q {after=x}\n    - [ ] r\n- [ ] x {after=p}\n"
     assert waits(text) == {"top": {"p", "q", "x"}, "p": {"r"}, "q": {"x", "r"}, "r": set(), "x": {"p", "r"}}
     assert notes(text) == [
-        "PLAN.md:2: the dependencies of p, q, x contradict their places in the plan; the dependencies count"
+        "PLAN.md:2: the dependencies of p, q, x contradict their places in the plan; the dependencies take precedence"
     ]
 
 

@@ -92,7 +92,7 @@ async def test_it_clones_makes_a_key_and_reads_without_the_nodes_token(team):
 
 async def test_what_is_wrong_on_this_machine_leaves_the_invitation_unused(team):
     invitation, other, clone = await team.invites(), Repository(team.folder / "other"), team.clone("clone", "-o", "up")
-    assert "is no clone of it" in await refusal(invitation, other.path)
+    assert "is not a clone of it" in await refusal(invitation, other.path)
     assert "has no remote origin" in await refusal(invitation, clone, "--remote", "origin")
     assert "damaged or cut off" in await refusal(invitation[:-7], clone)
     assert "begins with swoosh-invite-" in await refusal(invitation[3:], clone)

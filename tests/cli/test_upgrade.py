@@ -59,7 +59,7 @@ def test_the_nodes_are_upgraded_one_by_one_and_then_the_chart_is_activated(told:
         ([upgraded("n1"), upgraded("n2"), upgraded("n3", version="0")], "install this version on n3"),
         (
             [upgraded("n1"), upgraded("n2"), upgraded("n3")],
-            f"`swoosh upgrade activate` puts chart {next_chart().version} into force",
+            f"`swoosh upgrade activate` switches the cluster to statechart {next_chart().version}",
         ),
         ([upgraded(name, chart_hash=NEW) for name in ("n1", "n2", "n3")], "nothing: every node has this version"),
     ):

@@ -90,7 +90,7 @@ async def test_behind_a_load_balancer_one_endpoint_is_asked_again() -> None:
 async def test_a_missing_answer_means_unknown_after_the_time_limit() -> None:
     clock = LeapClock()
     outcome = await client(Script([Lost("timeout")]), budget=5.0, clock=clock).propose("T", idem_key="k")
-    assert outcome == Unknown("k", "no answer within the budget: timeout")
+    assert outcome == Unknown("k", "no answer within the time limit: timeout")
     assert clock.now <= 5.0
 
 

@@ -57,7 +57,7 @@ async def test_leadership_is_handed_over_by_order_and_before_a_stop(cluster: Liv
     assert await cluster.ready() == successor
     for options, whom, reason in (
         (("--to", successor), {}, "leads already"),
-        ((), {"via": [before]}, "none of the endpoints is its own"),
+        ((), {"via": [before]}, "none of the endpoints is its address"),
         ((), {"key": "operator"}, "NOT_AUTHORISED"),
     ):
         refused = await asyncio.to_thread(cluster.order, "leader", "transfer", *options, **whom)

@@ -129,7 +129,7 @@ async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
     await says(nemesis.cluster, "all clocks jumped 60 min ahead")
     book.quotes("all clocks jumped 60 min ahead")
     asked = await book.run("swoosh clock accept", answer="y\n")
-    assert "Is that the right time?" in asked.stderr
+    assert "show the right time?" in asked.stderr
     await says(nemesis.cluster, "faults left: 1")
     await nemesis.end(fault)
     await book.run("swoosh clock accept", answer="y\n")

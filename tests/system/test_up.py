@@ -275,7 +275,7 @@ def test_agents_on_several_machines_share_a_board(
 @pytest.mark.parametrize(
     ("prepare", "words", "sentence"),
     [
-        ("mkdir ../empty", ("up", "../empty"), "is in no git repository; go to one, or make one with `git init`"),
+        ("mkdir ../empty", ("up", "../empty"), "is not in a git repository; go to one, or make one with `git init`"),
         ("git init -q ../new", ("up", "../new"), "has no commit yet; agents need one to begin from"),
         ("git checkout -q --detach", ("up",), "has no branch checked out; name the one where agents begin with --base"),
         ("git branch -m swoosh", ("up",), "has a branch swoosh, so git cannot make swoosh/merged; rename it:"),

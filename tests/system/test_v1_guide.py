@@ -168,7 +168,11 @@ def test_the_unchanged_guide_works_with_one_more_variable(desk: Desk) -> None:
     assert repeated["duplicate"] is True and repeated["state_hash"] == found["state_hash"]
     assert desk.end() == [0]
     log = (desk.home / "log").read_text()
-    assert "a group of one, made now" in log and "a group of one, as it was made" in log and "INSECURE" in log
+    assert (
+        "a cluster of one node, made now" in log
+        and "a cluster of one node, as it was made" in log
+        and "INSECURE" in log
+    )
     desk.run(f"{SWOOSH} verify wal/group-of-one/node-1 --replay")
 
 

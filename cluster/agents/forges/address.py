@@ -92,7 +92,7 @@ def parse_remote(url: str) -> Remote:
     path = unquote(parts.path).strip("/").removesuffix(".git")
     if parts.scheme == "file" or not host or "/" not in path:
         shown = re.sub(r"(?<=://).*@", "", url)
-        raise ValueError(f"{shown} is at no forge, so there can be no pull requests")
+        raise ValueError(f"{shown} is not hosted at a forge, so there can be no pull requests")
     return Remote(parts.scheme, _ALIASES.get(host, host), port, path)
 
 

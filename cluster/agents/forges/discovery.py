@@ -66,7 +66,9 @@ async def find_remote(git_folder: Path, shared: str, base: str) -> GitRemote:
         raise GitError(
             f"name the remote that is at your forge: git config swoosh.remote NAME. There are {', '.join(remotes)}"
         )
-    raise GitError("the repository has no remote, so it is at no forge; add one with `git remote add origin URL`")
+    raise GitError(
+        "the repository has no remote, so it is not hosted at a forge; add one with `git remote add origin URL`"
+    )
 
 
 @dataclass(frozen=True, slots=True)

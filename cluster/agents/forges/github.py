@@ -128,7 +128,9 @@ class GitHub(GitHubStyleClient):
             (await self._http.request("POST", url, body={"query": query, "variables": variables})).body
         )
         if found["errors"] and not found["data"]:
-            raise ForgeError(f"{self._http.name} has not answered a GraphQL query. If that lasts, check its status.")
+            raise ForgeError(
+                f"{self._http.name} has not answered a GraphQL query. If that continues, check its status."
+            )
         return found["data"]
 
     async def _query_item(self, query: str, number: int) -> Document:

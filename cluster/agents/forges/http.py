@@ -337,7 +337,9 @@ class ForgeHttp:
         if reply.status in (*_REDIRECTS, 404, 410):
             return NotFound(f"{self.name} does not find {request} ({answer}). It may have been deleted or moved.")
         if reply.status >= 500:
-            return ForgeError(f"{self.name} has failed at {request} ({answer}). If that lasts, see the forge's log.")
+            return ForgeError(
+                f"{self.name} has failed at {request} ({answer}). If that continues, see the forge's log."
+            )
         return Rejected(f"{self.name} refuses {request} ({answer}).")
 
     def _said(self, text: str) -> str:

@@ -110,7 +110,7 @@ def _explained(error: Exception) -> str:
         case aiohttp.ClientHttpProxyError():
             return f"cannot be reached: the proxy answers HTTP {error.status}. Check HTTPS_PROXY and NO_PROXY."
         case aiohttp.ClientProxyConnectionError():
-            return "cannot be reached, because the proxy cannot. Check HTTPS_PROXY, HTTP_PROXY and NO_PROXY."
+            return "cannot be reached, because the proxy does not answer. Check HTTPS_PROXY, HTTP_PROXY and NO_PROXY."
         case aiohttp.ClientConnectorDNSError():
             return f"cannot be reached: its name is not found. {_CHECK_NETWORK}"
         case aiohttp.ClientConnectorError() | aiohttp.ConnectionTimeoutError():

@@ -59,7 +59,7 @@ async def greeting(
         lines.append("Paused:       no attempt begins until you type swoosh resume")
     lines += await (_with_pull_requests if rules.delivery else _with_merges)(home, rules)
     if home.top != home.git_folder and not await succeeds(home.top, "diff", "--quiet", "HEAD"):
-        lines.append("Not all of your changes are committed. Agents see only what is.")
+        lines.append("Not all of your changes are committed. Agents see only what is committed.")
     if detached:
         lines.append(f"Log:          {log_file(home)}")
         return [*lines, f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`."]

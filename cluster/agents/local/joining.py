@@ -90,9 +90,9 @@ async def _shared_remote(home: Home, invitation: Invitation, named: str | None) 
         ):
             return name
     raise ValueError(
-        f"the invitation is for {invitation.repository}, and {home.top} is no clone of it. It is still unused: run the "
-        "command in a clone, or outside any repository. If a remote here is that repository under another address, "
-        "name it with --remote"
+        f"the invitation is for {invitation.repository}, and {home.top} is not a clone of it. It is still "
+        "unused: run the command in a clone, or outside any repository. If a remote here is that repository under "
+        "another address, name it with --remote"
     )
 
 

@@ -66,8 +66,8 @@ async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
         if home.remote:
             rename = f"push {home.remote} {ends[1]}:refs/heads/OLD-NAME :{TARGET}"
         raise ValueError(
-            f"{TARGET} has {more} commits that {base} lacks, and would bring them there. Take them over first if you "
-            f"need them; then let agents begin anew on {base}: git {rename}"
+            f"{TARGET} has {more} commits that {base} lacks, and would bring them there. Merge them first if "
+            f"you need them; then let agents start again from {base}: git {rename}"
         )
 
 

@@ -259,7 +259,7 @@ class _Run:
         self.plans = await PlanSync.read(self.home, (), None, self.clock)
         self.log.say("This machine may only run agents. Another one merges their work.")
         if self.request != asked:
-            self.log.say("So the options for tasks, rules and budgets are ignored; those of the board count.")
+            self.log.say("So the options for tasks, rules and budgets are ignored; the board's settings apply.")
 
     async def work(
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]

@@ -84,7 +84,7 @@ class Batches:
             case queue.TargetBroken():
                 self._broken.all_tried()
                 why = f"because it fails by itself: {snapshot.queue.target_failure}"
-                self._notes.note(ALL, f"only work that mends {target.branch} is merged now, {why}")
+                self._notes.note(ALL, f"only work that fixes {target.branch} is merged now, {why}")
                 return Progress.BLOCKED
         return Progress.CHANGED
 

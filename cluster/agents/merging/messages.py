@@ -73,8 +73,8 @@ class Messages:
         if new := [each for each in uncertified(receipt) if each not in self._uncertified]:
             self._uncertified.update(new)
             self._say(
-                f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them. "
-                "For later merges, an admin mends that with `swoosh identity certify`"
+                f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them. For "
+                "later merges, an admin fixes that with `swoosh identity certify`"
             )
         text = f"{self._summary(name, task, rules)}\nChecked: {_checked(checked, index + 1)}"
         return with_receipt(text, receipt, tree, list(dict.fromkeys([parent, task.commit])), client.sign_statement)

@@ -107,7 +107,7 @@ class Reverter:
         author = (await self._board.names()).get(self._principal, "operator")
         try:
             if changes is None:
-                raise _NotClean("its commits cannot be told from others on the target")
+                raise _NotClean("its commits cannot be distinguished from others on the target")
             message = f"{title}\n\nThis reverts task {name}, merged in {task.merged}.\n\nTask: {own}\n"
             commit = await self._commit(tip, changes, message, author, rules)
             if commit is None:

@@ -243,8 +243,8 @@ class TargetKeeper:
         except _DoesNotFit as why:
             self._left_out = target
             self.why_left_out = (
-                f"agents go on without the newest commits of {base}: {why}\n"
-                f"To bring them in, merge {target.branch} into {base}, and mend there what conflicts or fails"
+                f"agents go on without the newest commits of {base}: {why}\nTo bring them in, merge "
+                f"{target.branch} into {base}, and fix the conflicts or failures there"
             )
             self._notes.warn_once((target.base_tip, target.rules.check_hash), self.why_left_out)
             return Progress.NOTHING
@@ -276,7 +276,7 @@ class TargetKeeper:
             self._notes.warn_once(
                 tuple(each.id for each in taken_back),
                 f"{target.rules.base} was rewritten, but {target.branch} has work of agents on top of its old "
-                f"commits {named_commits(taken_back)}; taking it over brings them back",
+                f"commits {named_commits(taken_back)}; merging it into your branch brings them back",
             )
         return bool(taken_back) and taken_back == own
 

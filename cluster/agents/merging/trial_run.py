@@ -71,14 +71,14 @@ async def _unignored(workspace: GitWorkspace) -> set[str]:
 
 
 async def _check_warning(home: Home, workspace: GitWorkspace, result: CheckResult) -> str:
-    lines = [f"the check fails in a new workspace, so only work that mends it would be merged: {result.text}"]
+    lines = [f"the check fails in a new workspace, so only work that fixes it would be merged: {result.text}"]
     if result.status is CheckStatus.PROGRAM_MISSING:
         lines.append("A program that it needs was not found there.")
     if missing := await _missing_ignored(home, workspace):
         lines.append(f"Your checkout has ignored files that a workspace lacks: {_named(missing)}.")
     lines.append(
-        "If it passes in your checkout, install what it needs with `--setup COMMAND`, or name the ignored files that "
-        "it needs in .worktreeinclude. Otherwise mend it, or choose another with `--check COMMAND`."
+        "If it passes in your checkout, install what it needs with `--setup COMMAND`, or name the ignored "
+        "files that it needs in .worktreeinclude. Otherwise fix it, or choose another with `--check COMMAND`."
     )
     return "\n".join(lines)
 

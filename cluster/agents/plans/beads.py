@@ -81,7 +81,7 @@ def _draft(issue: Record, titles: Mapping[str, str], notes: list[Note]) -> Draft
 def _reasons_to_wait(issue: Record) -> list[str]:
     """Why beads does not offer an open issue as work, apart from its dependencies."""
     kind = issue.text("issue_type")
-    reasons = [f"an issue of the type {kind} is no work"] if kind in _NO_WORK else []
+    reasons = [f"an issue of the type {kind} is not a task"] if kind in _NO_WORK else []
     return reasons + [
         f"it has {name}" for name in ("defer_until", "pinned", "is_template", "ephemeral") if issue.value(name)
     ]

@@ -19,7 +19,7 @@ async def add_goal(board: Board, goal: NewGoal) -> BoardTask:
     if known is None:
         _require(await board.add([goal.inputs()]), "the goal was not added")
     elif not known.goal:
-        raise ValueError(f"the board has a task {goal.id} that is no goal; put the goal into other words")
+        raise ValueError(f"the board has a task {goal.id} that is not a goal; reword the goal")
     elif goal.auto_accept and awaited_proposal(known):
         _require(await board.judge(goal.id, known.evidence, APPROVE), f"the plan for {goal.id} was not accepted")
     return (await board.excerpt(goal.id)).board.tasks[goal.id]

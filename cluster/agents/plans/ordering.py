@@ -115,7 +115,7 @@ def _add_implied(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]
         are_open = [items[key] for key in group if items[key].is_open]
         if len(are_open) > 1 and any(not members.isdisjoint(implied[key]) for key in group):
             first, names = are_open[0], listed([item.id for item in are_open], 5)
-            text = f"the dependencies of {names} contradict their places in the plan; the dependencies count"
+            text = f"the dependencies of {names} contradict their places in the plan; the dependencies take precedence"
             notes.append(Note(first.file, first.line, text))
         for item in (items[key] for key in group):
             room = max(limits.DEPENDENCIES_MAX - len(item.after), 0)

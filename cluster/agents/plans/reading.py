@@ -143,7 +143,7 @@ def _read_task_folder(folder: Path, files: Sequence[Path], name: str, root: Path
     if not plan.items:
         raise PlanError(name, None, "the folder has no task; write a Markdown file for each task, or name a list")
     others = (each for each in _entries(folder) if each not in names and not _NO_TASK.fullmatch(each.name))
-    skipped = (Note(plan_name(each, root), None, "it is not read, since it is no Markdown file") for each in others)
+    skipped = (Note(plan_name(each, root), None, "it is not read, since it is not a Markdown file") for each in others)
     return replace(plan, notes=(*plan.notes, *skipped))
 
 

@@ -182,7 +182,8 @@ def _add_relations(document: Document, numbers: _Numbers) -> Iterator[Note]:
                 draft.follows += names
             if any(len(names) < len(first) for names in earlier):
                 sentence = (
-                    "this contradicts the order of the items, which counts; move them, or add `(depends on T001)`"
+                    "this contradicts the order of the items, which takes precedence; move them, or add "
+                    "`(depends on T001)`"
                 )
                 yield Note(document.name, line, sentence)
 

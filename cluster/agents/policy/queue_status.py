@@ -214,5 +214,5 @@ def target_lines(status: QueueStatus) -> Iterator[str]:
         commits = listed([commit[:SHORT] for commit in reversed(status.foreign)], _TASKS_NAMED)
         yield f"Foreign: {commits} did not come through the merge queue; neither checked nor approved"
     if status.target_failure:
-        yield "The target fails the check by itself, so only work that mends it is merged:"
+        yield "The target fails the check by itself, so only work that fixes it is merged:"
         yield from (f"    {one_line(line)}" for line in status.target_failure.splitlines())

@@ -17,7 +17,10 @@ def is_chart_too_old(outcome: Outcome) -> bool:
 def why_not(outcome: Refused | Unknown) -> str:
     """Why a step about tasks was not taken, and what to do."""
     if is_chart_too_old(outcome):
-        return "this cluster's statechart is too old for that; an admin changes that: swoosh upgrade activate"
+        return (
+            "this cluster's statechart is too old for that; an admin must upgrade all nodes and then run: "
+            "swoosh upgrade activate"
+        )
     if isinstance(outcome, Refused) and outcome.failing_guard:
         return "; ".join(outcome.reasons)
     return f"{outcome}{f'. {outcome.help}' if isinstance(outcome, Refused) and outcome.help else ''}"

@@ -36,8 +36,8 @@ def parse_trust(texts: Sequence[str]) -> Trust:
         key = principal.key_of(name) or principal.key_of(principal.PREFIX + name)
         if key is None:
             raise ValueError(
-                f"{name[:100]!r} is no public key; expected {principal.CANONICAL} and 64 hex digits, "
-                "as `swoosh keys show FILE` prints them"
+                f"{name[:100]!r} is not a public key; expected {principal.CANONICAL} and 64 hex digits, as "
+                "`swoosh keys show FILE` prints them"
             )
         earlier = trust.get(principal.name_of(key), frozenset())
         trust[principal.name_of(key)] = earlier | set(roles.split(",")) if limited and earlier is not None else None

@@ -41,7 +41,10 @@ from swoosh.outcome import Code
 from swoosh.regions.tasks import REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, PullState, TaskState, Usage
 
-_OLD_CHART = "this cluster's statechart cannot hold a submission; an admin changes that: swoosh upgrade activate"
+_OLD_CHART = (
+    "this cluster's statechart cannot hold a submission for a person's approval; an admin must upgrade all "
+    "nodes and then run: swoosh upgrade activate"
+)
 _CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
 
 

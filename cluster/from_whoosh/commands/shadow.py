@@ -14,6 +14,7 @@ from cluster.cli.shared import (
     fail,
     in_one_line,
     need,
+    output_option,
     print_json,
     print_table,
     read_text,
@@ -66,7 +67,7 @@ def report(connection: Connection, html: Path | None) -> None:
 @click.argument("url")
 @html_option
 @token_option
-@click.option("-o", "--output", type=click.Choice(["table", "json"]), default="table", show_default=True)
+@output_option
 def replay(file: Path, url: str, html: Path | None, token: str | None, output: str) -> None:
     """Replay recorded requests, and compare with WHOOSH.
 

@@ -173,7 +173,7 @@ export class Review {
         summary,
         "The next attempt gets this. Ctrl+Enter sends it.",
       ),
-      this.#page.plan.edits && notice("warn", "The agent gets its own plan and your words, but not your edits."),
+      this.#page.plan.edits && notice("warn", "The agent gets its own plan and your comments, but not your edits."),
       comments.length > 0 && [element("h3", {}, plural(comments.length, "comment")), commentList(comments)],
     ];
     const onSubmit = ({ reason }) => this.#judge("reject", submission, { reason, comments });

@@ -96,7 +96,7 @@ def _workspaces(home: Home, clock: Clock) -> Iterator[Item]:
     for old in old_worktrees(home):
         folders[_was_free(hold_name(agents, old.agent))].append(old.folder)
     yield files(
-        "left workspaces, once their work is saved", Use.UNNEEDED, folders[True], partial(_recover, home, clock)
+        "abandoned workspaces, once their work is saved", Use.UNNEEDED, folders[True], partial(_recover, home, clock)
     )
     yield files("workspaces in use", Use.KEPT, folders[False])
 

@@ -369,7 +369,7 @@ def _target(source: Source) -> Iterator[Need]:
         Kind.TARGET,
         f"{queue.commit}:{source.board.rules.check_hash}",
         f"{source.board.rules.target or TARGET} fails the check by itself",
-        "Only work that mends it is merged. Add a task for that, or commit a fix.",
+        "Only work that fixes it is merged. Add a task for that, or commit a fix.",
         since_ms=failed[-1].ended_ms if failed else None,
         detail=visible(queue.target_failure),
         actions=(Action.ADD,),
