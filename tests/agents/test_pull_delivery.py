@@ -216,6 +216,27 @@ async def test_a_request_from_a_fork_is_not_the_tasks(team):
     assert team.task("parser").pull_request.number != fork.number
 
 
+@pytest.mark.parametrize("case", ["open", "closed", "during rework"])
+def test_a_strangers_request_from_the_tasks_branch_is_not_the_tasks(case):
+    async def run(team):
+        await team.begin("parser")
+        await team.work("parser")
+        theirs = team.forge.open_pull("eve", "swoosh/tasks/parser", text="Task: parser")
+        if case == "closed":
+            team.forge.close("eve", theirs)
+        if case == "during rework":
+            sure(await team.operator.reopen("parser", "Once more"))
+        team.helper()
+        await team.until(lambda: not team.forge.is_open(theirs))
+        if case == "during rework":
+            await team.work("parser")
+        await team.until(lambda: team.task("parser").is_delivered)
+        assert [each["number"] for each in team.taken("TASK_DELIVERED")] == [theirs + 1]
+        assert len(team.taken("CHECK_FINISHED")) == 1
+
+    on_virtual_time(run)
+
+
 @story
 async def test_two_helpers_write_once_and_a_duplicate_is_closed(team):
     await team.begin("parser")

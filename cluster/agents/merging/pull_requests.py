@@ -18,6 +18,7 @@ from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import ALL, Notes
+from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_conflicts import PullConflicts
 from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.target import Progress
@@ -151,6 +152,9 @@ class Deliveries:
             return Progress.NOTHING  # the watcher reports what has become of it
         found = await self._forge.find_pull(task_branch(name), target.rules.base)
         if found is None or found.is_from_fork:
+            return None
+        if await is_from_stranger(self._forge, found):
+            await close_with_notice(self._forge, found, description.stranger_notice())
             return None
         if found.state == PullState.OPEN:
             return found

@@ -17,6 +17,7 @@ from cluster.agents.merging.base_branch import BaseBranch
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded
 from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.pull_reader import PullReader
 from cluster.agents.policy.forge import description, polling, pulls
@@ -141,15 +142,13 @@ class PullWatcher:
         pull, board = await self._reader.fresh(number), await self._board.read()
         task = board.tasks[name]
         match pull and pulls.for_unrecorded(name, task, pull, board.rules.base):
+            case Record() if pull and await is_from_stranger(self._forge, pull):
+                await close_with_notice(self._forge, pull, description.stranger_notice())
             case Record() as record if pull:
                 await self._log.delivered(name, task, number, pull.url, record)
-            case Close() if task.pull_request:
+            case Close() if pull and task.pull_request:
                 if (await self._forge.pull(task.pull_request.number)).state != PullState.CLOSED:  # else it is the next
-                    await self._forge.close_pull(number)
-                    with suppress(Forbidden):
-                        await self._forge.comment_on_pull(
-                            number, marked(*description.duplicate_notice(task.pull_request))
-                        )
+                    await close_with_notice(self._forge, pull, description.duplicate_notice(task.pull_request))
 
     # --- recorded requests --------------------------------------------------------------------------------------------
 

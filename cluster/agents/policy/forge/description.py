@@ -107,6 +107,11 @@ def duplicate_notice(recorded: PullRequest) -> Notice:
     return Notice("duplicate", f"SWOOSH has closed this request, because it duplicates {recorded.url}")
 
 
+def stranger_notice() -> Notice:
+    """For a request from a task's branch that somebody without rights has opened."""
+    return Notice("stranger", "SWOOSH has closed this request, because it opens the one for this branch itself.")
+
+
 def is_drop_notice(marker: str | None) -> bool:
     """Whether this is the marker of a ``drop_notice``."""
     return marker is not None and marker.startswith(_DROPPED)
