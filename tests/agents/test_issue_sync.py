@@ -216,6 +216,29 @@ def test_closing_drops_a_task_with_a_pull_request_unless_that_is_merged(followed
     assert followed.task().state == state
 
 
+def test_a_declined_task_is_not_dropped_if_its_request_was_merged_after_all(followed):
+    pull = followed.deliver()
+    followed.does("pam", "TASK_DECLINED", number=pull, reason="Not now")
+    followed.forge.merge("grace", pull)
+    followed.forge.close("grace", 1)
+    followed.wait(15)
+    assert followed.task().state == "STUCK"
+
+
+def test_an_issue_that_was_reopened_before_its_merge_was_reported_stays_open_and_is_retried(followed):
+    pull = followed.deliver()
+    followed.kill()
+    followed.forge.merge("grace", pull)
+    followed.forge.close("grace", 1)
+    followed.wait(60)
+    followed.forge.reopen("grace", 1)
+    followed.start()
+    followed.wait(15)
+    followed.does("pam", "TASK_MERGED", commit=COMMIT, merged=MERGE, pull_request=pull)
+    followed.wait(15)
+    assert (followed.forge.is_open(1), followed.task().state) == (True, "OPEN")
+
+
 @pytest.mark.parametrize(("by", "state"), [("grace", "OPEN"), ("eve", "MERGED")])
 def test_an_issue_that_a_merge_has_left_open_is_closed_once(site, by, state):
     site.labelled("eve")

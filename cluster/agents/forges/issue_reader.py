@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.agents.forges.interface import Forge, ForgeError, NotFound
+from cluster.agents.policy.forge.issue_tasks import unmerged_pull
 from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.items import Event, Issue, Repository
 from cluster.network.received_text import clean
@@ -111,11 +112,11 @@ class IssueReader:
             return replace(view, is_unedited=not await self._forge.may_be_edited_since(issue, view.labelling.at_ms))
         return view
 
-    async def is_merged(self, task: BoardTask | None) -> bool:
-        """Whether the forge has merged the pull request that the board has as open."""
-        if task is None or task.open_pull_request is None:
+    async def is_merged(self, task: BoardTask) -> bool:
+        """Whether the forge has merged the pull request whose merge the board lacks."""
+        if (record := unmerged_pull(task)) is None:
             return False
         try:
-            return (await self._forge.pull(task.open_pull_request.number)).state == PullState.MERGED
+            return (await self._forge.pull(record.number)).state == PullState.MERGED
         except NotFound:
             return False

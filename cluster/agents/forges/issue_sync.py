@@ -226,7 +226,7 @@ class IssueSync:
             return
         task = board.tasks.get(issue.name)
         view = await self._reader.view(issue.number, task)
-        issue.is_pull_merged = (view is None or view.counts_as_closed(task)) and await self._reader.is_merged(task)
+        issue.is_pull_merged = bool(task and issues.depends_on_merge(view, task) and await self._reader.is_merged(task))
         if view and view.has_news_since(issue.view):
             self._news_at = self._clock.monotonic()
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None

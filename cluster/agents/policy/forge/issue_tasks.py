@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from enum import Enum, StrEnum, auto
 
 from swoosh.hashing import digest_hex
-from swoosh.state import BoardTask, HandledEvents, TaskRules, TaskState
+from swoosh.state import BoardTask, HandledEvents, PullRequest, PullState, TaskRules, TaskState
 from swoosh.task_ids import task_id
 
 CLOSED, REOPENED = "its issue was closed", "its issue was opened again"
@@ -46,8 +46,18 @@ def on_close(task: BoardTask, rules: TaskRules) -> OnClose:
     if task.is_finished:
         return OnClose.KEEP
     if rules.delivery and not rules.delivery.reopens:
-        return OnClose.DROP_UNLESS_MERGED if task.open_pull_request else OnClose.DROP
+        return OnClose.DROP_UNLESS_MERGED if unmerged_pull(task) else OnClose.DROP
     return OnClose.KEEP if task.state == TaskState.ACCEPTED else OnClose.DROP
+
+
+def unmerged_pull(task: BoardTask) -> PullRequest | None:
+    """The task's pull request, unless the log has its merge. People can reopen and merge one that it has as closed."""
+    return task.pull_request if task.pull_request and task.pull_request.state != PullState.MERGED else None
+
+
+def is_merged_at_forge(task: BoardTask) -> bool:
+    """Whether the task has ended with the merge of its pull request."""
+    return task.state == TaskState.MERGED and bool(task.pull_request and task.pull_request.state == PullState.MERGED)
 
 
 def takes_new_text(task: BoardTask) -> bool:

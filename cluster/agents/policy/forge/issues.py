@@ -18,12 +18,14 @@ from cluster.agents.policy.forge.issue_tasks import (
     OnClose,
     Topic,
     is_label_off,
+    is_merged_at_forge,
     note,
     noted,
     on_close,
     takes_new_text,
     text_hash,
     undated,
+    unmerged_pull,
 )
 from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.items import Comment, Event
@@ -75,8 +77,9 @@ def steps(
 ) -> Iterator[Step]:
     """The steps that are due for an issue and its task, the most urgent first.
 
-    ``view`` is None if the issue was deleted or moved. ``is_pull_merged`` says that the forge has merged the pull
-    request which the board has as open. Each closing drops a task only once, so a person can retry it on the board.
+    ``view`` is None if the issue was deleted or moved. ``is_pull_merged`` says that the forge has merged the task's
+    pull request; closing and reopening then wait until the board has that merge. Each closing drops a task only once,
+    so a person can retry it on the board.
     """
     if task is None:
         if view and view.is_released and not view.counts_as_closed(None):
@@ -85,11 +88,18 @@ def steps(
     what = on_close(task, rules)
     may_drop = what is OnClose.DROP or (what is OnClose.DROP_UNLESS_MERGED and not is_pull_merged)
     if view:
-        yield from _closing_and_reopening(view, task, may_drop=may_drop)
+        awaits_merge = is_pull_merged and unmerged_pull(task) and not task.is_finished
+        if may_drop or not awaits_merge:
+            yield from _closing_and_reopening(view, task, may_drop=may_drop)
         yield from _text(view, task)
         yield from _comments(view, task)
     elif may_drop and not _has_handled(task, gone := undated(task, "gone")):
         yield Steer(SteeringAction.DROP, gone, text=GONE)
+
+
+def depends_on_merge(view: IssueView | None, task: BoardTask) -> bool:
+    """Whether ``steps`` needs to know if the task's pull request is merged."""
+    return view is None or view.counts_as_closed(task) or bool(_unhandled(task, view.reopening))
 
 
 def why_too_long(step: Step) -> str | None:
@@ -140,9 +150,12 @@ def _closing_and_reopening(view: IssueView, task: BoardTask, *, may_drop: bool) 
 def _retries(task: BoardTask, reopening: Event) -> bool:
     """Whether the task had come to rest before its issue was opened again. If not, a webhook may have acted on that.
 
-    The forge's clock is compared with the log's only if nothing else shows the order.
+    The forge's clock is compared with the log's only if nothing else shows the order. A merge at the forge may have
+    been reported long after it happened, but a helper that followed the task would have handled an earlier reopening.
     """
     if task.state == TaskState.DROPPED and task.note == CLOSED:
+        return True
+    if is_merged_at_forge(task) and noted(task, Topic.TEXT) is not None:
         return True
     is_at_rest = task.is_finished or task.state == TaskState.STUCK
     return is_at_rest and (is_followed_to_end(task) or reopening.at_ms > task.since_ms)

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 from cluster.agents.policy import status
 from cluster.agents.policy.forge import issues
 from cluster.agents.policy.forge.comments import marked
-from cluster.agents.policy.forge.issue_tasks import takes_new_text
+from cluster.agents.policy.forge.issue_tasks import is_merged_at_forge, takes_new_text
 from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.items import Comment
 from cluster.agents.policy.forge.text import block_quote, inert_markdown
 from cluster.agents.policy.text import SHORT, one_line, short_line
-from swoosh.state import BoardTask, PullState, TaskState, WaitCause
+from swoosh.state import BoardTask, TaskState, WaitCause
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -70,7 +70,7 @@ def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] 
         text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield ShowStatus(text, shown)
-    if task and view.issue.is_open and _is_merged_at_forge(task) and not issues.is_followed_to_end(task):
+    if task and view.issue.is_open and is_merged_at_forge(task) and not issues.is_followed_to_end(task):
         yield CloseIssue()
 
 
@@ -79,10 +79,6 @@ def new_comment(write: Write) -> str | None:
     if isinstance(write, AskQuestion):
         return write.marker
     return STATUS if isinstance(write, ShowStatus) and write.comment is None else None
-
-
-def _is_merged_at_forge(task: BoardTask) -> bool:
-    return task.state == TaskState.MERGED and bool(task.pull_request and task.pull_request.state == PullState.MERGED)
 
 
 def _status(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal]) -> Iterator[str]:
@@ -162,15 +158,18 @@ def _advice(view: IssueView, name: str, board: Seen) -> str | None:
         return None
     if needs_terminal or (task.state == TaskState.DONE and status.waits_for_person(task, board.rules)):
         return f"This cannot be decided here. In a clone of the repository, run `swoosh task show {name}`."
-    if task.state == TaskState.MERGED and view.issue.is_open and not _is_merged_at_forge(task):
+    if task.state == TaskState.MERGED and view.issue.is_open and not is_merged_at_forge(task):
         return "The forge closes this issue when that commit reaches the default branch."
     if task.is_finished:
         how = "Comment `/swoosh retry`" if view.issue.is_open else "Open the issue again"
-        return f"{how} to have an agent take it up once more."
+        return f"{how} to have an agent work on it again."
     if task.state == TaskState.STUCK:
         return f"Comment `/swoosh retry`, with advice if you have any, or close the issue to drop the task. {_WHO}"
     if task.is_delivered:
-        return "To have the work changed, review the pull request. Comments here only go along with that."
+        return (
+            "To have the work changed, review the pull request. Comments here reach an agent only together "
+            "with such a review."
+        )
     if task.state in (TaskState.DONE, TaskState.ACCEPTED):
         return "Comments here reach an agent only if the work is sent back."
     return f"Comment to tell the agent something, or close the issue to drop the task. {_WHO}"
@@ -201,8 +200,8 @@ def _why_other_text(view: IssueView, task: BoardTask) -> Iterator[str]:
 
 def _how_to_release(view: IssueView) -> str:
     return (
-        f"To release the present text, a person with rights reads it, takes the label {_line(view.label)} off "
-        "and puts it on again."
+        f"To approve the new text, a person with rights reads it, takes the label {_line(view.label)} off and "
+        "puts it on again."
     )
 
 
