@@ -48,11 +48,10 @@ def test_issues_that_were_labelled_beforehand_are_tasks_after_the_first_comparis
     site.labelled(text="One\r\ntwo ")
     site.labelled("eve")
     site.forge.open_issue("grace", "Without the label")
-    site.loop.run_until_complete(site.start().compared())
+    site.loop.run_until_complete(site.helper().catch_up())
     found = {name: (task.text, task.outside) for name, task in site.tasks.items()}
     assert found == {"issue-1": ("One\ntwo", False), "issue-2": ("It lacks maps.", True)}
     assert site.task().source.endswith("/issues/1")
-    site.wait(15)
     assert "waits for an agent" in site.status() and site.forge.comments(3) == []
 
 
@@ -128,7 +127,7 @@ def test_without_the_label_a_task_stays_and_follows_no_edit(followed):
     followed.kill()
     followed.forge.close("ada", 1)
     followed.wait(3_600)
-    followed.loop.run_until_complete(followed.start().compared())
+    followed.loop.run_until_complete(followed.helper().catch_up())
     assert followed.task().state == "DROPPED"
 
 
@@ -393,7 +392,9 @@ def test_two_hundred_issues_at_rest_cost_few_requests(site):
     for _ in range(200):
         site.forge.open_issue("grace", "Mend the index", labels=["swoosh"])
     site.wait(100)
-    site.loop.run_until_complete(site.start().compared())
+    site.start()
+    while "issue-200" not in site.tasks:
+        site.wait(1)
     site.ask("Which?", 200)
     site.wait(30)
     assert site.comments("question", 200) and len(site.forge.writes) < WRITES_AT_ONCE + 10
@@ -449,6 +450,18 @@ def test_a_token_that_may_not_comment_is_said_once_and_tasks_are_still_made(site
     site.forge.close("ada", 2)
     site.wait()
     assert [task.state for task in site.tasks.values()] == ["OPEN", "DROPPED"] and len(site.said) == 1
+
+
+def test_two_helpers_that_may_not_comment_do_not_take_turns_for_ever(site):
+    site.labelled()
+    site.forge.interfere = lambda request: reply_of(403, {}) if request.url.endswith("/comments") else None
+    site.start("ada")
+    site.start("grace")
+    site.wait(4 * 3_600)
+    assert len(site.said) == 2 and len(site.sent) < 15
+    site.forge.interfere = lambda request: None
+    site.wait(1_900)
+    assert site.status()
 
 
 def test_an_issue_for_which_the_forge_never_answers_stops_no_other(site):

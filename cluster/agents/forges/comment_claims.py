@@ -17,6 +17,9 @@ from swoosh.state import BoardTask, SteeringAction
 
 CLAIM_SECONDS = 45.0
 """How long another helper's claim holds. That is longer than a request to the forge may take."""
+_LONGER = 4
+"""By what factor it holds longer for each claim that this helper has made for the same comment. Otherwise helpers
+would take turns for ever at a comment that the forge lets nobody post."""
 
 
 class CommentClaims:
@@ -36,7 +39,8 @@ class CommentClaims:
             now, last = self._clock.monotonic(), (name, _event(comment, number - 1))
             if last in self._own:
                 return True
-            if now < self._seen_at.setdefault(last, now) + CLAIM_SECONDS:
+            own = sum((name, _event(comment, each)) in self._own for each in range(1, number))
+            if now < self._seen_at.setdefault(last, now) + CLAIM_SECONDS * _LONGER**own:
                 return False
             del self._seen_at[last]
         events = undated(task, _event(comment, number))

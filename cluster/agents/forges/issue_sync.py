@@ -48,6 +48,10 @@ _NUMBER = re.compile(r"issue-(\d{1,10})\b")
 """The start of the id of an issue's task."""
 
 
+class _ClaimedByAnother(Exception):
+    """Another helper posts the issue's next comment, and what comes after it."""
+
+
 @dataclass(slots=True)
 class _Failure:
     """What has gone wrong with one issue, and when it is tried again."""
@@ -105,16 +109,12 @@ class IssueSync:
         self._passes, self._allowance = 0, WriteAllowance()
         self._trouble: type[Exception] | None = None
         self._news_at = self._paused_until = clock.monotonic()
-        self._bell, self._compared, self._is_idle = Bell(), asyncio.Event(), asyncio.Event()
+        self._bell, self._is_idle = Bell(), asyncio.Event()
         self._is_idle.set()
 
     async def run(self) -> None:
         """Follow the issues until this is cancelled."""
         await until_one_ends(self._listen(), self._poll())
-
-    async def compared(self) -> None:
-        """Return once the first pass has taken its steps on the board, or has failed."""
-        await self._compared.wait()
 
     async def catch_up(self) -> None:
         """Make one pass now, also while ``run`` runs. It updates even a status that was written a moment ago."""
@@ -147,7 +147,6 @@ class IssueSync:
             due = await self._look()
             for each in due:
                 await self._by_itself(each, self._take_steps)
-            self._compared.set()
             await self._write_all(due, is_urgent=is_urgent)
         except (ForgeError, ClientError) as error:
             if isinstance(error, ForgeUnusable):
@@ -160,7 +159,6 @@ class IssueSync:
                 self._say("issues are followed again")
             self._trouble = None
         finally:
-            self._compared.set()
             self._is_idle.set()
 
     async def _by_itself(self, issue: _Followed, work: Callable[[_Followed], Awaitable[None]]) -> None:
@@ -170,6 +168,9 @@ class IssueSync:
             return
         try:
             await work(issue)
+        except _ClaimedByAnother:
+            if before:  # nothing shows that the trouble is over
+                before.until = self._clock.monotonic() + before.seconds
         except ForgeError as error:
             if not before and self._is_worth_saying(error):
                 self._say(f"issue {issue.number} is left out for now: {error}")
@@ -309,7 +310,7 @@ class IssueSync:
         for write in list(_writes(issue, board)):
             marker = status_comment.new_comment(write)
             if task and marker and not await self._claims.claim(issue.name, task, marker):
-                return  # another helper posts it, and what comes after it
+                raise _ClaimedByAnother
             now = self._clock.monotonic()
             self._allowance, issue.is_outdated = self._allowance.after_write(now), True
             match write:
