@@ -12,6 +12,7 @@ from swoosh.state import (
     AgentRequest,
     BoardTask,
     Check,
+    Delivery,
     MergeQueue,
     ProjectUsage,
     TaskRules,
@@ -71,6 +72,11 @@ def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
     assert "  accepted: is merged when `swoosh up` runs again" in lines
     assert "Take over: git merge x   (2 commits wait)" in lines
     assert any(line.startswith("Go on:     swoosh up --agent 'claude --model opus'") for line in lines)
+
+
+def test_where_a_forge_merges_it_promises_a_pull_request_and_no_merge():
+    lines = report_lines(report(state=RunState.STOPPED, rules=TaskRules("main", delivery=Delivery("github"))))
+    assert "  accepted: gets its pull request when `swoosh up` runs again" in lines
 
 
 def test_the_command_to_go_on_follows_the_same_plans():

@@ -236,7 +236,8 @@ def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Ite
             yield Need(name, why or "waits to be merged")
         elif task.state == TaskState.ACCEPTED:
             if task.delay or record.state is not RunState.RUNNING:
-                why = f"waits to be merged: {why}" if why else "is merged when `swoosh up` runs again"
+                then = "gets its pull request" if record.rules.delivery else "is merged"
+                why = f"waits to be merged: {why}" if why else f"{then} when `swoosh up` runs again"
                 yield Need(name, why, (f"swoosh task show {name}",) if task.delay else ())
         elif task.state == TaskState.DONE:
             if unattended or waits_for_person(task, record.rules):
