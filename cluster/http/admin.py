@@ -207,8 +207,10 @@ def _verified(node: Node, wanted: str, document: Any) -> Order | Refused:
     except msgspec.ValidationError as error:
         raise Malformed(f"order: {error}") from None
     if (order.order, order.node) != (wanted, node.config.node_id):
-        seen = f"got {order.order[:40]} on {order.node[:40]}"
-        raise Malformed(f"this is for order {wanted} on {node.config.node_id}; {seen}")
+        raise Malformed(
+            f"expected the order {wanted} for {node.config.node_id}, got {order.order[:40]} for {order.node[:40]}. "
+            "An order is signed for one node, so send it to that node's own address, and not to a load balancer"
+        )
     signer = principal.normalise(order.signer)
     key, identity = principal.key_of(signer), node.machine.registry.identity(signer)
     if key is None or identity is None:

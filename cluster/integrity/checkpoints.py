@@ -283,7 +283,8 @@ def refuse_diverged(store: Store) -> None:
     if found is not None:
         exits.fatal(
             ExitCode.DIVERGED,
-            "this node computed another state than the majority; it returns with a peer's checkpoint in its place",
+            "this node computed a different state than the majority; it runs again once a peer's snapshot has "
+            "replaced that state",
             at=found.at,
             ours=found.ours,
             agreed=found.agreed,

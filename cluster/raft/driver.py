@@ -210,7 +210,7 @@ class Raft:
         try:
             return self._machine.apply(index, term, payload)
         except Exception as error:
-            exits.unforeseen("the state machine raised", error, index=index)
+            exits.unforeseen("unexpected exception in the state machine", error, index=index)
 
     # --- ticks --------------------------------------------------------------------------------------------------------
 
@@ -225,7 +225,7 @@ class Raft:
         try:
             self._on_written()  # the writer's signal can get lost between two writes
         except Exception as error:
-            exits.unforeseen("the timer of consensus raised", error)
+            exits.unforeseen("unexpected exception in Raft's timer", error)
         self._tick()
 
     def _set_timer(self) -> None:
@@ -253,7 +253,7 @@ class Raft:
             elif stalled < self._timing.election_min:
                 self._core.keep_alive()
         except Exception as error:
-            exits.unforeseen("a tick of consensus raised", error)
+            exits.unforeseen("unexpected exception in a tick of Raft", error)
         self._set_timer()
 
     def _watch_clocks(self) -> None:
@@ -285,7 +285,7 @@ class Raft:
             for peer, message in waiting:
                 self.on_message(peer, message)
         except Exception as error:
-            exits.unforeseen("a message that waited for the disk raised", error)
+            exits.unforeseen("unexpected exception in handling a message that waited for the disk", error)
         self._tick()
 
     def _advance(self) -> None:

@@ -35,7 +35,7 @@ import msgspec
 import pysyncobj.journal
 
 from cluster.runtime import exits
-from cluster.runtime.exits import ExitCode
+from cluster.runtime.exits import RUNBOOK, ExitCode
 from cluster.storage import layout
 from cluster.storage.kv import Batch, Family, KeyValue
 from cluster.storage.sync_marker import Mark, Witness
@@ -50,7 +50,6 @@ SLICE_ENTRIES = 1024
 MEMORY_BYTES = 64 << 20
 MEMORY_ENTRIES = 1 << 14
 
-RUNBOOK = "docs/troubleshooting.md#a-node-does-not-start"
 REJOIN = "swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
 
 META_KEY = b"raft"

@@ -299,7 +299,7 @@ class PeerTransport(Transport):
         try:
             return callback(*args, **kwargs)
         except Exception as error:
-            exits.unforeseen("the receiver of peer messages raised", error)
+            exits.unforeseen("unexpected exception in handling a peer's message", error)
 
     @property
     def running(self) -> bool:
@@ -449,4 +449,4 @@ async def _addresses(host: str) -> list[str]:
 def _fatal_if_failed(dial: asyncio.Task[None]) -> None:
     """End the process if a dialling task failed: its peer would stay disconnected for ever, without an error."""
     if not dial.cancelled() and (error := dial.exception()) is not None:
-        exits.unforeseen("dialling a peer raised", error, task=dial.get_name())
+        exits.unforeseen("unexpected exception in connecting to a peer", error, task=dial.get_name())

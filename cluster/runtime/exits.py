@@ -26,6 +26,9 @@ from typing import Any, NoReturn
 
 from swoosh.errors import Corrupt
 
+RUNBOOK = "docs/troubleshooting.md#a-node-does-not-start"
+"""Where the last log line sends the operator, unless the caller of `fatal` names another place as ``next``."""
+
 
 class ExitCode(IntEnum):
     """Why the process ended. The codes 64 to 78 follow sysexits(3) where it has a matching one."""
@@ -64,7 +67,7 @@ class Stopped(BaseException):
 
 
 def _end_process(code: ExitCode, reason: str, facts: dict[str, object]) -> None:
-    _log_last_line({"event": "fatal", "code": code.name, "exit": int(code), "reason": reason, **facts})
+    _log_last_line({"event": "fatal", "code": code.name, "exit": int(code), "reason": reason, "next": RUNBOOK, **facts})
     os._exit(code)
 
 

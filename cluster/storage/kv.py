@@ -328,7 +328,7 @@ def _end_if_ours(path: Path, error: Exception) -> None:
     """End the process unless RocksDB, which raises a plain `Exception`, or the system has reported the error. A bug or
     a lack of memory must not make an operator replace a sound store or disk."""
     if type(error) is not Exception and not isinstance(error, OSError | DbClosedError):
-        exits.unforeseen("an error that is not the store's came while it was used", error, path=str(path))
+        exits.unforeseen("unexpected exception while the store was in use", error, path=str(path))
 
 
 class MemoryKeyValue:

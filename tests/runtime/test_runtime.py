@@ -95,6 +95,7 @@ finally:
         "the store is damaged",
         7,
     )
+    assert said["next"] == "docs/troubleshooting.md#a-node-does-not-start"
 
 
 def test_the_text_of_a_fatal_fault_is_redacted() -> None:
