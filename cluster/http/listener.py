@@ -22,7 +22,7 @@ from cluster.http.fast_path import FastPath, Head, parse_head
 from cluster.http.request import Limits
 from cluster.http.request_admission import RequestAdmission
 from cluster.network.closing import close_port
-from cluster.network.opening import open_port
+from cluster.network.opening import open_port, with_more_acceptors
 from cluster.runtime.clock import Clock, Handle
 from cluster.runtime.eager import run_eagerly
 
@@ -45,21 +45,22 @@ class Listener:
         self._clock = clock
         self._limits = limits
         self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
-        self._server: asyncio.Server | None = None
+        self._servers: list[asyncio.Server] = []
         self._connections: set[GuardedConnection] = set()
         self._fast_path, self._admission = FastPath(app), RequestAdmission(clock)
 
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
         await self._runner.setup()
-        self._server = await open_port(self._new_connection, host, port)
+        server = await open_port(self._new_connection, host, port)
+        self._servers = await with_more_acceptors(server, self._new_connection)
 
     @property
     def port(self) -> int:
         """The port listened on. Only between `start` and `stop`."""
-        if self._server is None:
+        if not self._servers:
             raise RuntimeError("the listener is not open: await start() first")
-        return cast(int, self._server.sockets[0].getsockname()[1])
+        return cast(int, self._servers[0].sockets[0].getsockname()[1])
 
     async def end_streams(self) -> None:
         """End the event streams. Other requests are still served."""
@@ -67,16 +68,14 @@ class Listener:
 
     async def drain(self, seconds: float) -> None:
         """Accept no new connections, and return once every current request is answered, or after `seconds`."""
-        if self._server is not None:
-            await close_port(self._server)
+        await asyncio.gather(*map(close_port, self._servers))
         deadline = self._clock.monotonic() + seconds
         while any(connection.busy for connection in self._connections) and self._clock.monotonic() < deadline:
             await self._clock.sleep(DRAIN_SECONDS)
 
     async def stop(self) -> None:
         """Accept no new connections, finish the current requests, and close."""
-        if self._server is not None:
-            await close_port(self._server)
+        await asyncio.gather(*map(close_port, self._servers))
         await self._runner.cleanup()
 
     def _new_connection(self) -> GuardedConnection:

@@ -8,6 +8,7 @@ from typing import Any
 WAITING_MAX = socket.SOMAXCONN
 """The listen backlog: this many connections may wait to be accepted; the system ignores further ones. asyncio's 100 are
 too few: a load balancer opens hundreds at once when a flood begins, and would take a busy node for dead."""
+ACCEPTORS = 16
 
 
 async def open_port(
@@ -15,3 +16,19 @@ async def open_port(
 ) -> asyncio.Server:
     """Bind and listen; ``options`` are those of `create_server`. Raises OSError if the address cannot be bound."""
     return await asyncio.get_running_loop().create_server(protocol, host, port, backlog=WAITING_MAX, **options)
+
+
+async def with_more_acceptors(
+    server: asyncio.Server, protocol: Callable[[], asyncio.BaseProtocol]
+) -> list[asyncio.Server]:
+    """The server, and more that accept from the same sockets. The port is closed once all of them are.
+
+    A uvloop server accepts one connection in each iteration of the loop. On a busy node that is some fifty a second, so
+    a new connection would wait for seconds behind those that a flood opens.
+    """
+    servers, loop = [server], asyncio.get_running_loop()
+    for listening in server.sockets:
+        for _ in range(ACCEPTORS - 1):
+            copy = socket.fromfd(listening.fileno(), listening.family, listening.type)
+            servers.append(await loop.create_server(protocol, sock=copy, backlog=WAITING_MAX))
+    return servers

@@ -12,6 +12,8 @@ import uvloop
 from aiohttp import web
 
 from cluster.http.connections import listening
+from cluster.network.closing import close_port
+from cluster.network.opening import ACCEPTORS, open_port, with_more_acceptors
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import port_of
 
@@ -41,6 +43,30 @@ def test_hundreds_connect_while_the_process_is_busy(opened: Callable[[], Port], 
                 last.sendall(b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n")
                 last.setblocking(False)
                 assert await asyncio.wait_for(loop.sock_recv(last, 8), 30) == b"HTTP/1.1"
+
+    run(connect_all())
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
+def test_many_connections_are_accepted_in_few_iterations_of_the_loop(run: Callable[..., None]) -> None:
+    accepted = []
+
+    class Closing(asyncio.Protocol):
+        def connection_made(self, transport):
+            accepted.append(transport)
+            transport.close()
+
+    async def connect_all() -> None:
+        servers = await with_more_acceptors(await open_port(Closing, "127.0.0.1", 0), Closing)
+        address = servers[0].sockets[0].getsockname()
+        with ExitStack() as stack:
+            for _ in range(4 * ACCEPTORS):
+                stack.enter_context(socket.create_connection(address, 10))
+            for _ in range(ACCEPTORS):
+                await asyncio.sleep(0)
+            count = len(accepted)
+            await asyncio.gather(*map(close_port, servers))
+        assert count == 4 * ACCEPTORS
 
     run(connect_all())
 
