@@ -84,6 +84,8 @@ def helper(
     async def go() -> None:
         if forge_token_file:
             HELD.add(tokens.read_file().value)
+        if kind and not (forge_api or projects):
+            say("The token goes to whatever host a project names. To prevent that, name your forge with --forge-api.")
         settings = Settings(projects, check_timeout, await choose(SandboxMode(sandbox), SandboxMode.OFF, say), access)
         async with connection.client(key) as client:
             await until_one_ends(stop_signal(), Helper(client, projects_of, settings, SystemClock(), say).run())

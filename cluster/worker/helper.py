@@ -16,7 +16,7 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 from cluster.agents.forges import discovery
-from cluster.agents.forges.discovery import LABEL, GitRemote
+from cluster.agents.forges.discovery import LABEL, Connection, GitRemote
 from cluster.agents.forges.issue_sync import IssueSync
 from cluster.agents.forges.tokens import NamedBy, Tokens
 from cluster.agents.home import Home, clone_of, home_of
@@ -176,8 +176,7 @@ class Helper:
             await merger().run()
             return
         remote, kind = GitRemote(home.git_folder, home.remote or "origin"), access.only_pull_requests
-        named_by = NamedBy.USER if access.api or self.settings.projects else NamedBy.PROJECT
-        connection = await discovery.connect(remote, kind, access.api, access.tokens, named_by, self.clock)
+        connection = await self._connect(remote, access)
         forge, issues = connection.forge, list[IssueSync]()
         if kind is None:
             found = await discovery.check_rights(connection)
@@ -187,6 +186,14 @@ class Helper:
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         delivery = Delivery(forge.kind.value, reopens=kind is not None)
         await until_one_ends(merger(forge=forge, delivery=delivery).run(), *(each.run() for each in issues))
+
+    async def _connect(self, remote: GitRemote, access: ForgeAccess) -> Connection:
+        """With ``--pull-requests``, the token is for the host of any project. It may lack the right to push."""
+        kind = access.only_pull_requests
+        named_by = NamedBy.USER if kind or access.api or self.settings.projects else NamedBy.PROJECT
+        return await discovery.connect(
+            remote, kind, access.api, access.tokens, named_by, self.clock, for_git=kind is None
+        )
 
 
 def _needed(phases: Mapping[str, str]) -> list[Service]:

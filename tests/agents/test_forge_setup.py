@@ -114,11 +114,19 @@ async def test_a_project_cannot_have_a_token_sent_over_plain_http(user, monkeypa
 
 
 async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_names(user):
-    user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
-    access, asked = ForgeAccess(Tokens(user.home_folder / "token", CLOCK), None, GITEA), client(Script())
+    user.sh(f"git remote add origin https://team.ghe.com/team/atlas.git; echo {TOKEN} > ~/token")
+    access, asked = ForgeAccess(Tokens(user.home_folder / "token", CLOCK)), client(Script())
     helper = Helper(asked, projects_of, Settings(forge=access), CLOCK, print)
     with pytest.raises(NoToken, match="only a project names"):
         await helper._merge(_SharedStreamBoard(asked, "atlas", print), await user.home())
+
+
+async def test_the_released_option_serves_any_host_and_leaves_git_its_own_login(user):
+    user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
+    access = ForgeAccess(Tokens(user.home_folder / "token", CLOCK), None, GITEA)
+    helper = Helper(client(Script()), projects_of, Settings(forge=access), CLOCK, print)
+    connection = await helper._connect(GitRemote(user.top / ".git", "origin"), access)
+    assert (connection.address.url, connection.git_uses_token) == ("https://git.example/team/atlas", False)
 
 
 @pytest.mark.parametrize(("make", "variable"), [(GitHubServer, "GH_ENTERPRISE_TOKEN"), (GitLabServer, "GITLAB_TOKEN")])

@@ -88,11 +88,18 @@ class Connection:
 
 
 async def connect(
-    remote: GitRemote, kind: ForgeKind | None, api: str | None, tokens: Tokens, named_by: NamedBy, clock: Clock
+    remote: GitRemote,
+    kind: ForgeKind | None,
+    api: str | None,
+    tokens: Tokens,
+    named_by: NamedBy,
+    clock: Clock,
+    *,
+    for_git: bool = True,
 ) -> Connection:
     """Find the forge of a remote, and its token. The forge is asked only if the arguments leave its API open.
 
-    If git has no credentials for the remote, this process fetches and pushes with the token from now on.
+    With ``for_git``, this process fetches and pushes with the token from now on, if git has no credentials of its own.
 
     Raises:
         NoToken: there is none for this forge.
@@ -109,7 +116,8 @@ async def connect(
         )
     token = await tokens.find(address.kind, host, named_by)
     found = parse_remote(url)
-    git_needs_it = found.is_web and found.origin == f"{scheme}://{host}" and not await _has_credentials(remote, url)
+    fits_git = for_git and found.is_web and found.origin == f"{scheme}://{host}"
+    git_needs_it = fits_git and not await _has_credentials(remote, url)
 
     def use(current: Token) -> None:
         if git_needs_it:

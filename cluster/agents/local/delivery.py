@@ -125,7 +125,10 @@ def without_forge(use: ForgeUse, rule: Delivery | None) -> str | None:
         return None
     waits = "Agents work here, and nothing is merged: accepted work waits for"
     if not is_of_forge_option(rule):
-        return f"This project delivers pull requests. {waits} `swoosh helper --pull-requests`."
+        return (
+            f"This project delivers pull requests. {waits} `swoosh helper --pull-requests`. To merge here again, stop "
+            "that helper and add --no-forge."
+        )
     if not use.home.remote:
         return "This project delivers pull requests now. Stop `swoosh up` and start it again, so that it takes part."
     if use.connection is None:
