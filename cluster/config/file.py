@@ -32,27 +32,27 @@ _TIMING = Timing()
 
 
 class Http(Section, frozen=True):
-    """The port for callers."""
+    """The HTTP port, on which the node serves clients."""
 
     listen: str
-    """Address where callers are served: `host:port`, or `:port` for every interface."""
+    """Address to listen on for clients: `host:port`, or `:port` for every interface."""
     forward_wait_ms: NotNegative = 2_000
     """How long a request waits for a leader to be elected before it is refused."""
     rate_per_signer: NotNegative = 5_000
-    """Proposals per second that one signer may send to this node; 0 means unlimited."""
+    """Proposals per second that one signing key may send to this node; 0 means unlimited."""
     rate_per_project: NotNegative = 0
-    """Proposals per second that this node takes for one project; 0 means unlimited."""
+    """Proposals per second that this node accepts for one project; 0 means unlimited."""
     rate_per_ip: NotNegative = 10_000
-    """Proposals per second that one address may send to this node; 0 means unlimited."""
+    """Proposals per second that one IP address may send to this node; 0 means unlimited."""
     read_tokens: Live[str] = ""
-    """Sealed file of bearer tokens, one of which every read needs; without it, reads are open."""
+    """Sealed file with bearer tokens, one per line. If this is set, every read needs a token."""
     readers: Literal["anybody", "keys"] = "anybody"
-    """Who may read if there are no `read_tokens`: `anybody`, or with `keys` only admins and invited keys."""
+    """Who may read if `read_tokens` is not set: `anybody`, or `keys` to allow only admins and invited keys."""
     hosts: str = ""
-    """Host names, separated by commas. If there are any, a request for another name needs a token, unless it is a
-    proposal or a webhook. IP addresses are always admitted."""
+    """The host names by which clients reach this node, separated by commas. If this is set, a request for any other
+    name needs a token, unless it is a proposal or a webhook. Requests for an IP address are always allowed."""
     trusted_proxies: tuple[str, ...] = ()
-    """Addresses or networks of proxies whose `X-Forwarded-For` header names the real caller."""
+    """IP addresses or networks of your load balancers. The node believes their `X-Forwarded-For` header."""
 
     def host_names(self) -> list[str]:
         """The names in ``hosts``, in lower case and without a dot at the end."""
@@ -70,12 +70,12 @@ class Http(Section, frozen=True):
 
 
 class Peer(Section, frozen=True):
-    """The port for the other members."""
+    """The port on which the nodes talk to each other, with mutual TLS."""
 
     listen: str
-    """Address where members are served: `host:port`, or `:port` for every interface."""
+    """Address to listen on for the other nodes: `host:port`, or `:port` for every interface."""
     certificates: str = "."
-    """Directory of the authority's certificate, this node's certificate and the sealed key to it."""
+    """Directory with the cluster's CA certificate, this node's certificate, and its sealed private key."""
 
     def faults(self) -> Iterator[str]:
         if not is_listen_address(self.listen):
@@ -83,17 +83,17 @@ class Peer(Section, frozen=True):
 
 
 class Raft(Section, frozen=True):
-    """Timing of elections, and how far clocks may differ."""
+    """The timing of leader elections, and how far the nodes' clocks may differ."""
 
     heartbeat_ms: AtLeastOne = round(_TIMING.heartbeat * 1000)
-    """Time between two heartbeats of a leader that has news, otherwise up to 167 ms. It must be less than a third of
-    election_min_ms."""
+    """Time between two heartbeats of a busy leader. An idle leader waits longer, by default up to 167 ms. It must be
+    less than a third of `election_min_ms`."""
     election_min_ms: AtLeastOne = round(_TIMING.election_min * 1000)
     """Shortest time without a heartbeat after which a follower calls an election."""
     election_max_ms: AtLeastOne = round(_TIMING.election_max * 1000)
     """Longest time without a heartbeat after which a follower calls an election."""
     skew_max_ms: NotNegative = _TIMING.skew_max_us // 1000
-    """A leader hands over when its clock is further than this from the median of all members."""
+    """A leader hands its leadership over when its clock is further than this from the median of all nodes' clocks."""
     ahead_max_ms: NotNegative = _TIMING.ahead_max_us // 1000
     """A follower refuses entries whose time stamp is further than this ahead of its own clock."""
 
@@ -103,28 +103,30 @@ class Raft(Section, frozen=True):
 
 
 class Log(Section, frozen=True):
-    """How much of the log stays behind the newest snapshot, for peers that are a little behind."""
+    """How many log entries a node keeps although a snapshot covers them. A node that is a little behind can catch up
+    from these entries, and need not download a snapshot."""
 
     keep_entries: AtLeastOne = KEEP.entries
-    """Entries that stay in the log behind the newest snapshot."""
+    """Number of entries to keep from before the newest snapshot."""
     keep_mib: AtLeastOne = KEEP.size // MIB
-    """Size in MiB above which fewer than keep_entries stay in the log."""
+    """Limit on the size of those entries in MiB. If they are larger, the node keeps fewer."""
 
 
 class History(Section, frozen=True):
-    """How much of what was proposed is kept after the log is cut, so that earlier states can be shown."""
+    """How many old proposals a node keeps after it has deleted them from the log. It needs them to show earlier
+    states."""
 
     keep_mib: NotNegative = LIMITS.size // MIB
-    """Size in MiB above which the oldest is removed; 0 keeps nothing."""
+    """Size in MiB above which the oldest proposals are deleted; 0 keeps none."""
     keep_days: AtLeastOne = LIMITS.age_us // DAY_US
-    """Age in days above which the oldest is removed."""
+    """Age in days after which proposals are deleted."""
 
 
 class Install(Section, frozen=True):
-    """Fetching a snapshot from a peer."""
+    """How a node that is far behind downloads a snapshot from another node."""
 
     mib_per_second: AtLeastOne = 32
-    """Highest rate in MiB per second at which a snapshot is fetched from a peer."""
+    """Highest download rate, in MiB per second."""
 
 
 class Disk(Section, frozen=True):
@@ -135,21 +137,21 @@ class Disk(Section, frozen=True):
 
 
 class Policy(Section, frozen=True):
-    """The rules for secrets in requests."""
+    """The policy, which says what may not appear in requests, such as secrets."""
 
     file: str = ""
     """File with the policy; without it, the built-in policy applies."""
 
 
 class Outbound(Section, frozen=True):
-    """How outside systems are reached."""
+    """How the node connects to outside systems, such as a license authority or a record sink."""
 
     proxy: str = ""
     """URL of an HTTP proxy for requests to outside systems."""
     authorities: str = ""
-    """File of certificates to trust in place of the machine's own."""
+    """File with CA certificates to trust instead of the system's."""
     allow: Live[tuple[str, ...]] = ()
-    """Addresses (`host:port`) that may be reached in addition to those other sections name."""
+    """Further addresses (`host:port`) that the node may connect to, besides those in other tables of this file."""
 
     def faults(self) -> Iterator[str]:
         for text in self.allow:
@@ -161,7 +163,7 @@ class Traces(Section, frozen=True):
     """Where accepted transitions are reported as OpenTelemetry spans. Needs the extra `otel`."""
 
     url: str = ""
-    """Where to send them, such as `http://collector:4318/v1/traces`; without it, nowhere."""
+    """URL of the collector, such as `http://collector:4318/v1/traces`; without it, no spans are sent."""
 
     def faults(self) -> Iterator[str]:
         if self.url and not is_http_url(self.url):
@@ -172,29 +174,29 @@ class File(Section, frozen=True, kw_only=True):
     """The whole file, and its keys outside of any table."""
 
     node: str
-    """Name of this node, as `members` and the genesis spell it."""
+    """Name of this node, exactly as in `members` and in the genesis."""
     cluster_id: str
     """Id of the cluster; it must match the genesis."""
     genesis: str
-    """Genesis document that the cluster began with."""
+    """The file `genesis.json`, which `swoosh init` wrote. It defines the cluster's nodes and first identities."""
     license: str
-    """License file; not read where `[kaching]` names an authority, and it need not exist."""
+    """The license file. If `[kaching]` names a license authority, the file is not read and need not exist."""
     key: str = "node.pem.age"
     """Sealed file with the Ed25519 key this node signs with."""
     identity: str = "age.key"
-    """AGE identity that opens every sealed file; may be a descriptor such as `/dev/fd/3`."""
+    """File with the age key that decrypts this node's sealed files; may be a descriptor such as `/dev/fd/3`."""
     data: str = "."
     """Directory for the store and, by default, the snapshots."""
     snapshots: str = ""
     """Directory for snapshots; by default `snapshots` below `data`."""
     scrub_seconds: AtLeastOne = 86_400
-    """Time in which the node reads everything it stores once and checks its hashes."""
+    """The node keeps rereading its stored data to detect corruption. This is the time for one full pass."""
     projects_per_signer: Live[NotNegative] = 1_000
-    """Projects that one signer may create in the life of the cluster; 0 means unlimited."""
+    """Number of projects that one signing key may ever create; 0 means unlimited."""
     http: Http
     peer: Peer
     members: dict[str, str]
-    """Peer address (`host:port`) of every member, by node name."""
+    """For each node's name, the address (`host:port`) at which the other nodes reach its `peer.listen`."""
     raft: Raft = Raft()
     log: Log = Log()
     history: History = History()

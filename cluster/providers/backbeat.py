@@ -66,7 +66,7 @@ _log = structlog.get_logger(__name__)
 
 
 class Settings(System, frozen=True):
-    """The NATS servers that carry beats, and the names of subjects and headers there."""
+    """BACKBEAT, CHORUS's shared clock: the NATS servers that carry its beats, and the subjects and headers to use."""
 
     url: str = ""
     """NATS servers (`nats://host:port` or `tls://host:port`), separated by commas and tried in turn."""
@@ -83,7 +83,7 @@ class Settings(System, frozen=True):
     certificate_key: SealedFile = ""
     """Sealed file with the key to the client certificate."""
     handshake_first: bool = False
-    """Encrypt before the broker's greeting, as its setting `handshake_first` requires."""
+    """Start TLS before the server's greeting. Set this if the NATS server has `handshake_first` turned on."""
     beat_subject: str = "backbeat.{cluster}.beat"
     """Subject on which beats arrive."""
     report_subject: str = "backbeat.{cluster}.report"

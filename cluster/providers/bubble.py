@@ -46,6 +46,6 @@ class Decisions(Records):
 
 
 class Bubble(Copies, frozen=True):
-    """Where Decision Records are sent."""
+    """Where to send Decision Records, which describe accepted transitions: to a file, or to a URL such as BUBBLE's."""
 
     records: ClassVar[type[Records]] = Decisions

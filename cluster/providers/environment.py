@@ -53,7 +53,7 @@ T = TypeVar("T")
 
 
 class Hook(System, frozen=True):
-    """The effect receiver, which provisions and takes back environments."""
+    """The effect receiver: your service that creates and removes a project's assets, such as virtual machines."""
 
     url: str = ""
     """URL of the effect receiver; without it, environments are not provisioned."""
@@ -62,10 +62,10 @@ class Hook(System, frozen=True):
     timeout_ms: AtLeastOne = 5_000
     """Longest time one call to the receiver may take."""
     every_ms: AtLeastOne = 5_000
-    """Time between two looks at capacity and health."""
+    """Time between two requests for the receiver's capacity and health."""
     cluster_id: str = ""
-    """The `cluster_id` by which the receiver knows this cluster; by default its own. After a restore, that of the
-    earlier cluster, so that the receiver does nothing twice."""
+    """The `cluster_id` to send to the receiver; by default this cluster's. After a restore, set the old cluster's id,
+    so that the receiver does not repeat its effects."""
 
     def faults(self) -> Iterator[str]:
         if self.url and not is_http_url(self.url):

@@ -13,7 +13,8 @@ from swoosh.inputs import is_printable
 
 
 class Issues(Section, frozen=True):
-    """Issues of Gitea, GitHub and GitLab that become tasks."""
+    """Webhooks that turn issues at Gitea, GitHub and GitLab into tasks. `swoosh up --forge` needs none of these
+    keys."""
 
     github_secret: SealedFile = ""
     """Sealed file with the secret of GitHub's webhooks."""
@@ -22,9 +23,9 @@ class Issues(Section, frozen=True):
     gitea_secret: SealedFile = ""
     """Sealed file with the secret of Gitea's and Forgejo's webhooks."""
     label: str = "swoosh"
-    """Label that releases an issue as a task."""
+    """Label that turns an issue into a task."""
     authors: tuple[str, ...] = ()
-    """Whose issues are tasks without a label: `NAME`, or `github:NAME` for one forge only."""
+    """Users whose issues become tasks even without the label: `NAME`, or `github:NAME` for one forge only."""
 
     def faults(self) -> Iterator[str]:
         if not self.label.strip():

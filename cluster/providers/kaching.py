@@ -64,29 +64,29 @@ class NoAnswer(Exception):
 
 
 class RequestFields(Section, frozen=True):
-    """Names of the members in the JSON request for a token."""
+    """Names of the fields in the JSON request for a token."""
 
-    cluster_id: str = "cluster_id"  # Name of the member that holds the cluster's id.
-    node_id: str = "node_id"  # Name of the member that holds the node's id.
-    nonce: str = "nonce"  # Name of the member that holds a random number.
+    cluster_id: str = "cluster_id"  # Field that holds the cluster's id.
+    node_id: str = "node_id"  # Field that holds the node's id.
+    nonce: str = "nonce"  # Field that holds a random number.
 
 
 class Claims(Section, frozen=True):
-    """Names of the members in a token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
+    """Names of the claims in a token. Times are seconds since 1970 UTC (RFC 7519 §2) or RFC 3339 text."""
 
     license_id: str = "license_id"  # Claim that holds the license's id.
     cluster_id: str = "sub"  # Claim that holds the cluster's id.
     nonce: str = "nonce"  # Claim that repeats the random number of the request.
     issued_at: str = "iat"  # Claim that says when the token was issued.
-    valid_until: str = "exp"  # Claim that says how long the license is valid.
+    valid_until: str = "exp"  # Claim that says when the license expires.
     status: str = "status"  # Claim that holds the status of the license.
-    grace_until: str = "grace_until"  # Claim that says how long grace lasts.
+    grace_until: str = "grace_until"  # Claim that says when the grace period ends.
     features: str = "features"  # Claim that lists the licensed features.
     max_nodes: str = "max_nodes"  # Claim that holds the licensed number of nodes.
 
 
 class Terms(System, frozen=True):
-    """The license authority, and the names it uses."""
+    """KACHING, the license authority, and the details of its API."""
 
     url: str = ""
     """URL of the license authority; without it, the license file is read."""
@@ -103,11 +103,11 @@ class Terms(System, frozen=True):
     secret_prefix: str = "Bearer "
     """Text in that header before the client secret."""
     reply_token: str = "token"
-    """Member of the JSON answer that holds the token; empty if the answer itself is the token."""
+    """Field of the JSON response that holds the token; empty if the whole response is the token."""
     request: RequestFields = RequestFields()
     claims: Claims = Claims()
     statuses: dict[str, str] = field(default_factory=dict)
-    """What the authority's own words for a status mean, such as `REVOKED = "denied"`."""
+    """Maps the authority's names for a license status to SWOOSH's, such as `REVOKED = "denied"`."""
 
     def faults(self) -> Iterator[str]:
         if self == Terms():

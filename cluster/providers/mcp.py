@@ -35,7 +35,7 @@ _log = structlog.get_logger(__name__)
 
 
 class Server(Section, frozen=True):
-    """One tool server, by the name that the operator gives it."""
+    """One tool server. Replace `*` with a name of your choice."""
 
     url: str
     """URL of this tool server."""
@@ -44,7 +44,7 @@ class Server(Section, frozen=True):
 
 
 class Servers(System, frozen=True):
-    """The tool servers whose health and versions are probed."""
+    """The MCP tool servers whose health and versions the leader probes."""
 
     interval_ms: AtLeastOne = 5_000
     """Time between two probes of a tool server."""

@@ -130,7 +130,7 @@ class Copies(System, frozen=True):
     path: NamedFile = ""
     """File that records are appended to, one JSON object per line."""
     path_mib: NotNegative = 1_024
-    """Size in MiB at which the file is moved to `PATH.1`, in place of an earlier one; 0: never."""
+    """Size in MiB at which the file is renamed to `PATH.1`, which replaces the previous one; 0 means never."""
     url: str = ""
     """URL that each record is sent to; `{project}` and `{id}` in it are filled in."""
     method: str = "POST"
@@ -138,7 +138,7 @@ class Copies(System, frozen=True):
     token: SealedFile = ""
     """Sealed file with the bearer token for `url`."""
     fields: dict[str, str] = field(default_factory=dict)
-    """Which member of the record each sent field holds; by default, all as they are."""
+    """Maps each field to send to the record's field that fills it; by default, the whole record is sent."""
 
     records: ClassVar[type[Records]]
 

@@ -40,6 +40,6 @@ class Submissions(Records):
 
 
 class Slurp(Copies, frozen=True):
-    """Where submission records are sent."""
+    """Where to send the records of submissions: to a file, or to a URL such as SLURP's."""
 
     records: ClassVar[type[Records]] = Submissions

@@ -26,7 +26,7 @@ PREFIX = "whoosh:"
 
 
 class WhooshTable(Section, frozen=True):
-    """Callers that use the WHOOSH-compatible routes, and agents that are asked to join councils."""
+    """The WHOOSH-compatible API: who may call it, and how agents are invited to councils."""
 
     anonymous: Live[tuple[str, ...]] = ()
     """Roles of callers without a token: any of `admin`, `developer`, `service`, `agent`."""
@@ -53,7 +53,7 @@ class WhooshTable(Section, frozen=True):
     formation_seconds: AtLeastOne = 1_800
     """How long agents are asked to join a council, if the request does not say."""
     rebroadcast_seconds: AtLeastOne = 30
-    """Time between two rounds of asking."""
+    """Time after which agents are asked again to join a council."""
     agent_seconds: AtLeastOne = 900
     """How long an agent counts as present after its last message."""
     legacy_url: str = ""
