@@ -17,7 +17,7 @@ from cluster.from_whoosh.plugin import Plugin
 from cluster.from_whoosh.record import Record
 from cluster.from_whoosh.simulated import CHANGES, Behaviour, Whoosh
 from cluster.from_whoosh.simulated_records import Event, Records
-from cluster.http.members import Roll
+from cluster.http.members import MemberReports
 from cluster.network.outbound import Http
 from cluster.providers.whoosh_settings import CLOSED
 from cluster.runtime.clock import ManualClock
@@ -106,7 +106,7 @@ async def serve() -> AsyncIterator[Serve]:
     async with serving() as start:
 
         async def settled(desk: Any, peers: Any = None) -> Caller:
-            desk.plugins = [Plugin(desk, Roll(desk, peers), sockets, peers)]
+            desk.plugins = [Plugin(desk, MemberReports(desk, peers), sockets, peers)]
             return await start(desk)
 
         yield settled

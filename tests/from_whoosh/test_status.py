@@ -32,7 +32,7 @@ class Peers:
         if peer not in self.calls:
             raise Unreachable(peer)
         told = msgspec.Raw(msgspec.msgpack.encode(self.calls[peer]))
-        return 200, msgspec.msgpack.encode(Report("follower", 1, 0, 0, told=told))
+        return 200, msgspec.msgpack.encode(Report("follower", 1, 0, 0, plugin_data=told))
 
 
 async def served(serve: Serve, url: str, **others: Calls) -> Caller:
