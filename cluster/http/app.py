@@ -46,6 +46,7 @@ from cluster.http.request import (
     Handler,
     Limits,
 )
+from cluster.http.short_waits import SHORT_WAITS, ShortWaits
 from cluster.node.node import Node
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import CONTENT_TYPE, Metrics
@@ -93,6 +94,7 @@ def public_app(
     watchers = app[watch.WATCHERS] = watch.Watchers(limits.watchers)
     node.on_applied += [watchers.see, *(each.on_applied for each in (metrics, traces) if each), logs.transitions]
     board.follow(app, node)
+    app[SHORT_WAITS] = ShortWaits(limits.answer)
     key_readers.follow(app, node)
     node.on_leader.append(lambda: watchers.on_leader(node.raft.leader))
     metrics.observe(lambda: health.gauges(node, watchers=watchers.count))

@@ -16,6 +16,7 @@ from cluster.http import access, health, hosts, key_readers, page, parameters, r
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.rate import charge, client_address, delay_refusals
 from cluster.http.request import METRICS, NODE, PASSED_ON, Handler, context_of, head_of
+from cluster.http.short_waits import SHORT_SECONDS, SHORT_WAITS
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.security.bearer_tokens import token_in
@@ -47,7 +48,11 @@ async def check_and_handle(request: web.Request, handler: Handler) -> web.Stream
         if request.method == "OPTIONS":
             access.answer_preflight(request)
         _check_access(request)
-        response = await handler(request)
+        if request.method == "POST" and context_of(request).wait < SHORT_SECONDS:
+            with request.app[SHORT_WAITS].counted(context_of(request)):
+                response = await handler(request)
+        else:
+            response = await handler(request)
     except responses.Ended as ended:
         if isinstance(ended.answer, web.Response):
             response = ended.answer

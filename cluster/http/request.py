@@ -75,6 +75,7 @@ class RequestContext:
 
     Attributes:
         due: when the answer is due, on the node's monotonic clock. All steps of a request share it.
+        wait: for how many seconds the caller wants to wait.
         preferences: the `Prefer` header (RFC 7240) as {name: value}; a preference without a value has an empty one.
         project: what it is about, once that is known. `X-Swoosh-State-Hash` shows the state of this project.
         consistency: how recent the state must be that a read shows.
@@ -85,6 +86,7 @@ class RequestContext:
     """
 
     due: float
+    wait: float
     preferences: Mapping[str, str] = field(default_factory=dict)
     project: str = ""
     consistency: str = LINEARIZABLE
@@ -106,7 +108,8 @@ def context_of(request: web.Request) -> RequestContext:
     preferences, wait = _preferences(",".join(request.headers.getall("Prefer", ())))
     if request.method == "POST":
         wait = max(wait, WAIT_SECONDS_MIN)
-    found = request[CONTEXT] = RequestContext(app[NODE].clock.monotonic() + min(wait, app[LIMITS].answer), preferences)
+    wait = min(wait, app[LIMITS].answer)
+    found = request[CONTEXT] = RequestContext(app[NODE].clock.monotonic() + wait, wait, preferences)
     return found
 
 

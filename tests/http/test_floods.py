@@ -6,7 +6,8 @@ import json
 import pytest
 
 from cluster.http.rate import OVERLOAD_PAUSE_SECONDS
-from cluster.http.request import WAIT_SECONDS_MIN
+from cluster.http.request import WAIT_SECONDS_MIN, Limits
+from cluster.http.short_waits import SHORT_WAITS_MAX
 from cluster.proposals import batch_limit
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, not_admitted
@@ -56,6 +57,17 @@ async def test_a_step_with_no_wait_still_gets_time_to_be_decided(desk, ask, monk
     reply = await ask.post(path, step if path == "/transition" else [step], headers=NO_WAIT)
     assert reply.status == 200 and desk.head("apollo") in reply.text
     assert seconds == [WAIT_SECONDS_MIN]
+
+
+async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(desk, ask, monkeypatch):
+    decide, seconds = hold_submissions(desk, monkeypatch)
+    steps = [desk.created(f"p{number}") for number in range(SHORT_WAITS_MAX + 3)]
+    sent = asyncio.gather(*(ask.post("/transition", step, headers=NO_WAIT) for step in steps[1:]))
+    await until(lambda: len(seconds) == SHORT_WAITS_MAX + 2)
+    decide.set()
+    assert {reply.status for reply in await sent} == {200}
+    await ask.post("/transition", steps[0], headers=NO_WAIT)
+    assert seconds == [WAIT_SECONDS_MIN] * SHORT_WAITS_MAX + [Limits().answer] * 2 + [WAIT_SECONDS_MIN]
 
 
 async def test_no_wait_does_not_shorten_the_delay_of_a_refusal(desk, ask, monkeypatch):
