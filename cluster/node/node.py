@@ -78,7 +78,7 @@ _log = structlog.get_logger(__name__)
 def installer(config: Config, genesis: Genesis, place: Place, peers: Peers, clock: Clock) -> Installer:
     """Fetches snapshots from the other members."""
     others = [node for node in genesis.nodes if node != config.node_id]
-    return Installer(others, place, peers, clock, bytes_per_second=config.file.install.mib_per_second * MIB)
+    return Installer(others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * MIB))
 
 
 class Node:
