@@ -1580,7 +1580,7 @@ components:
       name: Prefer
       in: header
       schema: {type: string}
-      description: "Preferences as in RFC 7240. `wait=SECONDS` limits how long the node waits for an outcome; a POST may always wait 1 s. On /transition, `respond-async` asks for the status 202. `turn` makes callers that are refused with STALE_STATE get the new hash one at a time, so that their retries do not collide"
+      description: "Preferences as in RFC 7240. `wait=SECONDS` limits how long the node waits for an outcome; a POST may always wait 1 s, and as long as usual while the node has eight others with a wait below 5 s. On /transition, `respond-async` asks for the status 202. `turn` makes callers that are refused with STALE_STATE get the new hash one at a time, so that their retries do not collide"
     signature: {name: X-HMMM-Signature, in: header, schema: {type: string}, description: "The signature, if it is not in the body"}
     idemKeyHeader: {name: X-Swoosh-Idem-Key, in: header, schema: {type: string}, description: "Optional. Must equal `idem_key` in the body. The header may also be named `Idempotency-Key` or `idem_key`"}
     hlcHeader: {name: X-Swoosh-HLC, in: header, schema: {type: string}, description: "Optional. Must equal `hlc` in the body. The header may also be named `hlc`"}
