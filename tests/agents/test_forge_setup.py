@@ -8,20 +8,20 @@ import pytest
 
 from cluster.agents.credentials import HELD, TOKEN_VARIABLES, GitLogin, Held
 from cluster.agents.forges.discovery import GitRemote, check_rights, connect, find_remote
+from cluster.agents.forges.interface import Forbidden
 from cluster.agents.forges.tokens import NamedBy, NoToken, Tokens
 from cluster.agents.git.command import GitError
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import forge_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, use_in_command
-from cluster.agents.forges.interface import Forbidden
 from cluster.cli.shared import projects_of
+from cluster.runtime import system
+from cluster.runtime.clock import SystemClock
 from cluster.worker.helper import ForgeAccess, Helper, Settings, _SharedStreamBoard
+from swoosh.state import Delivery, ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.script import Script, client
-from cluster.runtime import system
-from cluster.runtime.clock import SystemClock
-from swoosh.state import Delivery, ForgeKind
 from tests.helpers.scripted_claude import script
 from tests.helpers.workspaces import attempt_to, inside, user
 
@@ -193,7 +193,8 @@ def test_git_gives_the_token_to_its_host_alone_and_stores_it_nowhere(user):
         return subprocess.run(words, input=text, env=environment, capture_output=True, text=True, check=False).stdout
 
     assert TOKEN not in " ".join(options)
-    assert f"password={TOKEN}" in (filled := credential("fill", "url=https://git.example/team/atlas.git\n"))
+    filled = credential("fill", "url=https://git.example/team/atlas.git\n")
+    assert f"password={TOKEN}" in filled
     assert credential("fill", "url=https://other.example/\n") == credential("fill", "url=http://git.example/\n") == ""
     credential("approve", filled)
     assert not (user.home_folder / ".git-credentials").exists()
@@ -225,7 +226,8 @@ async def test_an_agent_that_looks_for_the_token_does_not_find_it(user, monkeypa
     for name in ("GITEA_TOKEN", "MY_OWN_NAME"):
         monkeypatch.setenv(name, TOKEN)
     user.sh(
-        f"git remote add origin https://ada:{TOKEN}@git.example/team/atlas.git; mkdir -p ~/.config/gh ~/.config/glab-cli;"
+        f"git remote add origin https://ada:{TOKEN}@git.example/team/atlas.git;"
+        "mkdir -p ~/.config/gh ~/.config/glab-cli;"
         f"git config http.extraHeader 'Authorization: token {TOKEN}';"
         f"git config --global url.https://{TOKEN}@git.example/.insteadOf work:;"
         f"echo {TOKEN} | tee ~/token ~/.config/gh/hosts.yml ~/.config/glab-cli/config.yml ~/.git-credentials;"
@@ -239,4 +241,7 @@ async def test_an_agent_that_looks_for_the_token_does_not_find_it(user, monkeypa
     found = attempt_to(workspace, f"grep -rl {TOKEN} {user.folder}").stdout.splitlines()
     assert len(found) == (6 if mode is SandboxMode.OFF else 0), found
     if mode is SandboxMode.PROTECT:
-        assert inside(workspace, "cat ~/.netrc; git config user.name").splitlines() == ["machine packages.example", "Pat"]
+        assert inside(workspace, "cat ~/.netrc; git config user.name").splitlines() == [
+            "machine packages.example",
+            "Pat",
+        ]
