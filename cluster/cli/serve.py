@@ -41,11 +41,11 @@ from cluster.node.identity import members_of
 from cluster.node.node import Node, installer
 from cluster.node.parts import Parts
 from cluster.raft.install import finish
-from cluster.raft.journal import RUNBOOK, Journal
+from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
-from cluster.runtime.exits import ExitCode
+from cluster.runtime.exits import RUNBOOK, ExitCode
 from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.process import allow_files, no_core_dumps, prefer_short_waits, stop_signal
 from cluster.runtime.randomness import Entropy, SystemEntropy

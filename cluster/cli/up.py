@@ -243,8 +243,8 @@ def up(
     This runs a local cluster that holds the board (the list of tasks), a web page, the merge queue, and with --agent,
     the agents. Ctrl-C stops it, and the next `swoosh up` continues from there.
 
-    Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups and the
-    budgets.
+    Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups, --forge,
+    --listen and the budgets.
     """
     from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.membership import Join, OwnCluster
