@@ -304,8 +304,10 @@ class World:
         """Note that the log has accepted a reset."""
         reset = self.resetting
         assert reset is not None
+        kept = self.objects.history(reset.commit)  # the user may choose a commit that an earlier reset had discarded
+        self.resets = [each._replace(discarded=each.discarded - kept) for each in self.resets]
         self.resets.append(reset._replace(entries=len(self.boards)))
-        self.foreign &= self.objects.history(reset.commit)
+        self.foreign &= kept
 
     def note(self, who: str, text: str) -> None:
         """Add an event to the run's log and to its digest."""
