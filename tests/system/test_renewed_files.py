@@ -59,8 +59,8 @@ async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
         async with cluster.client("proposer") as client:
             inputs = {"brief": "b"}
             await client.propose("PROJECT_CREATED", inputs=inputs, project="before", idem_key="acme_12345678")
-        log = cluster.log("node-1").read_text()
-        assert "[REDACTED]" in log and "acme_12345678" not in log, "a new rule covers the log, too"
+        await says(cluster, "[REDACTED]")  # the answer leaves before the step is logged
+        assert "acme_12345678" not in cluster.log("node-1").read_text(), "a new rule covers the log, too"
         await cluster.wait_for("the sink to refuse the old token", lambda: "old" in sink.seen)
         seal_for(home, "bubble.age", "new")
         seal_for(home, "node.pem.age", key.pem().decode())
