@@ -10,9 +10,9 @@ from __future__ import annotations
 from itertools import count
 
 from cluster.agents.policy.forge.issue_tasks import undated
+from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.runtime.clock import Clock
-from swoosh.client import Accepted, Board, Refused
-from swoosh.outcome import Code
+from swoosh.client import Accepted, Board
 from swoosh.state import BoardTask, SteeringAction
 
 CLAIM_SECONDS = 45.0
@@ -48,7 +48,7 @@ class CommentClaims:
         if isinstance(outcome, Accepted):
             self._own.add((name, _event(comment, number)))
             return True
-        return isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION  # before statechart 5
+        return is_chart_too_old(outcome)  # such a cluster keeps no claims
 
 
 def _event(comment: str, number: int) -> str:

@@ -14,7 +14,7 @@ from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
 from cluster.agents.merging.takeover import people_made
-from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.policy.rules import LOWERED, approved_enough
 from cluster.agents.policy.target import TARGET
 from cluster.network.repositories import repository_of
@@ -131,7 +131,7 @@ async def store_delivery(board: Board, delivery: Delivery | None) -> None:
         ValueError: the cluster refused it.
     """
     outcome = await board.set_delivery(delivery)
-    if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
+    if is_chart_too_old(outcome):
         raise ValueError(
             "this cluster runs an older statechart, which cannot store --forge. Leave it out, or have an admin upgrade "
             "all nodes and then run `swoosh upgrade activate`"
