@@ -61,7 +61,7 @@ test: $(STAMP) ## Run the fast tests; about five minutes on two cores
 
 .PHONY: test-system
 test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and killed leaders
-	@$(BIN)/python -m pytest -m system --ignore tests/real_agents
+	@$(BIN)/python -m pytest -m 'system and not extended' --ignore tests/real_agents
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix

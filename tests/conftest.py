@@ -1,10 +1,11 @@
-"""Marks everything below tests/system as slow, so that a plain `pytest` leaves it out.
+"""Sorts the tests into suites. A plain `pytest` leaves out tests/system, and the marks `system` and `extended`.
 
 Fixtures for single packages belong next to the tests that use them, not here.
 """
 
 import gc
 import logging
+import os
 import signal
 import sys
 from collections.abc import Generator, Iterator
@@ -26,8 +27,16 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Python's container images forbid writing bytecode. Each program that a test starts would then compile SWOOSH again.
 sys.dont_write_bytecode = False
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+
+# Programs that `make test-tools` installs from conda-forge, unless the machine has them.
+os.environ["PATH"] += os.pathsep + str(Path.home() / ".cache" / "swoosh-test-tools" / "go" / "bin")
 
 SYSTEM = Path(__file__).parent / "system"
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "extended: too expensive for CI; implies `system`; `make test-all` runs it")
 
 
 @pytest.fixture(autouse=True)
@@ -55,5 +64,5 @@ def pytest_collection() -> Generator[None, object, object]:
 @pytest.hookimpl(tryfirst=True)  # before pytest itself deselects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
-        if SYSTEM in item.path.parents:
+        if SYSTEM in item.path.parents or item.get_closest_marker("extended"):
             item.add_marker(pytest.mark.system)
