@@ -6,11 +6,12 @@ from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 from cluster.agents.home import home_of
 from cluster.agents.local.dry_run import dry_run
+from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import LOOK_SECONDS, RETRY_SECONDS, PlanSync
 from cluster.agents.policy.views.needs import Kind, Needs
 from cluster.agents.policy.views.source import Source
 from cluster.runtime.clock import ManualClock
-from swoosh.client import Accepted, Board
+from swoosh.client import Accepted, Board, Unavailable
 from swoosh.client.transport import SystemEntropy
 from tests.helpers.charts import released_chart
 from tests.helpers.gits import Repository
@@ -36,7 +37,7 @@ class Run:
     async def start(self, base=None, path=None, **how):
         home = await home_of(self.repository.path)
         home.folder.mkdir(exist_ok=True)
-        self.plans = await PlanSync.read(home, [path or self.file], base, self.clock)
+        self.plans = await PlanSync.read(await PlanCheckout.of(home), [path or self.file], base, self.clock)
         await self.plans.start(self.board, self.said.append, **how)
 
     async def look(self, seconds=LOOK_SECONDS):
@@ -90,6 +91,20 @@ async def test_a_broken_file_changes_nothing_and_is_reported_once(run, content, 
     assert need.kind is Kind.PLAN_FILE and why in need.sentence
     run.file.write_text(SHORTER)
     assert "dropped walrus" in await run.look() and not run.plans.notices
+
+
+async def test_a_plan_that_changes_while_it_is_read_is_not_followed(run, monkeypatch):
+    def read_while_an_editor_saves(checkout, path):
+        monkeypatch.undo()
+        path.write_text(SHORTER)
+        half_saved = checkout.read(path)
+        path.write_text(f"{PLAN}- [ ] Otter\n")
+        return half_saved
+
+    run.file.write_text(f"{PLAN}\n")
+    monkeypatch.setattr(PlanCheckout, "read", read_while_an_editor_saves)
+    assert not await run.look() and await run.unfinished() == ALL
+    assert await run.look() == "The board follows PLAN.md: added otter."
 
 
 async def test_a_commit_confirms_that_the_last_items_are_gone(run):
@@ -173,6 +188,42 @@ async def test_no_further_attempt_goes_on_with_the_old_text(run, is_claimed_at_o
     await run.look()
     paint = (await run.board.read()).tasks["paint"]
     assert (paint.state, paint.title) == ("OPEN", "Paint it blue")
+
+
+async def claim_again_with_the_old_text(run):
+    await run.agent.claim("paint", agent="a", seconds=60)
+    run.file.write_text(PLAN.replace("red", "blue"))
+    await run.look()
+    await run.agent.give_back("paint", "no")
+    await run.agent.claim("paint", agent="a", seconds=60)
+
+
+async def test_a_task_that_was_stopped_for_its_change_is_opened_after_a_restart(run, monkeypatch):
+    async def away(*_):
+        raise Unavailable("no node answers")
+
+    await claim_again_with_the_old_text(run)
+    with monkeypatch.context() as patch:
+        patch.setattr(Board, "reopen", away)
+        await run.look()
+    assert (await run.board.read()).tasks["paint"].state == "STUCK"
+    await run.start()
+    assert (await run.board.read()).tasks["paint"].state == "OPEN"
+    await run.board.stop("paint", "not today")
+    await run.start()
+    assert (await run.board.read()).tasks["paint"].state == "STUCK"
+
+
+async def test_a_task_that_a_person_stops_at_the_same_moment_stays_stopped(run, monkeypatch):
+    async def stop_second(board, task, reason):
+        monkeypatch.undo()
+        await board.stop(task, "not today")
+        return await board.stop(task, reason)
+
+    await claim_again_with_the_old_text(run)
+    monkeypatch.setattr(Board, "stop", stop_second)
+    await run.look()
+    assert (await run.board.read()).tasks["paint"].wait.reason == "not today"
 
 
 async def test_a_cluster_with_statechart_4_gets_the_new_items_and_says_that_it_follows_nothing(tmp_path):

@@ -9,6 +9,7 @@ from cluster.agents.forges.discovery import LABEL
 from cluster.agents.home import home_of
 from cluster.agents.local import project, records
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, describe
+from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.policy.text import short_line
 from cluster.runtime.clock import Clock
@@ -22,7 +23,7 @@ async def dry_run(repository: Path, paths: Sequence[Path], base: str | None, clo
         RepositoryError: there is no repository.
     """
     home = await home_of(repository)
-    plans = await PlanSync.read(home, paths, base, clock)
+    plans = await PlanSync.read(await PlanCheckout.of(home), paths, base, clock)
     lines = plans.how_read(all_notes=True)
     if not home.file.exists():
         return [*lines, *plans.preview({})]

@@ -1,23 +1,28 @@
-"""Finds out whether a plan file should be followed now. It may be half saved, or git may have changed it for a while.
+"""The files and git behind plan sync. A plan may be half saved, or git may have changed it for a while.
 
-It only reads. Git is asked when a file has changed, and never takes a lock in the user's repository for that.
+It changes no file of the user. Git is asked when a file has changed, and takes no lock for that.
 """
 
 from __future__ import annotations
 
 import os
+import platform
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
 import msgspec
 
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
-from cluster.agents.plans.reading import plan_files
-from cluster.agents.policy.plan import PlanError
+from cluster.agents.local.files import nodes_folder, plans_file
+from cluster.agents.plans.reading import plan_files, read_plan
+from cluster.agents.policy.plan import Plan, PlanError
+from cluster.agents.policy.sync_matching import short_hash
+from cluster.runtime.durable import new_file
 
 _OPERATIONS = {
     "rebase-merge": "a rebase",
@@ -47,9 +52,46 @@ class Copy(msgspec.Struct, frozen=True):
     is_committed: bool = False
 
 
+class PlanFiles(Protocol):
+    """All that ``PlanSync`` needs from disk and git. The simulation has a fake of it."""
+
+    @property
+    def has_board(self) -> bool:
+        """Whether the repository belongs to a cluster already."""
+
+    @property
+    def place(self) -> str:
+        """As ``Checkout.place``."""
+
+    def load(self) -> bytes:
+        """What ``store`` was last given. Raises an OSError if there is nothing."""
+
+    def store(self, data: bytes) -> None:
+        """Keep this for the next run. Raises an OSError if it cannot be written."""
+
+    def read(self, path: Path) -> Plan:
+        """Parse a plan. Raises a PlanError if it is not valid."""
+
+    def stamp(self, plans: Iterable[Path]) -> object:
+        """A value that changes with the plans, and with all that the other methods ask git. It starts no process."""
+
+    async def copy_of(self, path: Path, name: str) -> Copy:
+        """The plan at ``path`` as it is now. ``name`` is its path in the repository, or an absolute one.
+
+        Raises:
+            OSError: a file cannot be read.
+        """
+
+    async def is_on_other_branch(self, now: Copy, before: Copy) -> bool:
+        """Whether another branch is checked out than when the plan was last followed, and that one still exists."""
+
+    async def why_unsettled(self, name: str, now: Copy, before: Copy | None) -> str | None:
+        """Why the plan should not be followed as it is ``now``, if it was last followed as it was ``before``."""
+
+
 @dataclass(frozen=True, slots=True)
 class PlanCheckout:
-    """The user's checkout. ``git_folder`` is its own, which differs from the repository's in a linked worktree."""
+    """The ``PlanFiles`` of the user's checkout. In a linked worktree, ``git_folder`` is that of the worktree."""
 
     home: Home
     git: Git
@@ -60,8 +102,25 @@ class PlanCheckout:
         git = Git(home.top, variables={"GIT_OPTIONAL_LOCKS": "0", "GIT_LITERAL_PATHSPECS": "1"})
         return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")))
 
+    @property
+    def has_board(self) -> bool:
+        return self.home.file.exists()
+
+    @property
+    def place(self) -> str:
+        return "" if nodes_folder(self.home).exists() else short_hash([platform.node(), ascii(self.home.folder)])
+
+    def load(self) -> bytes:
+        return plans_file(self.home).read_bytes()
+
+    def store(self, data: bytes) -> None:
+        with new_file(plans_file(self.home)) as draft:
+            draft.write_bytes(data)
+
+    def read(self, path: Path) -> Plan:
+        return read_plan(path, self.home.top)
+
     def stamp(self, plans: Iterable[Path]) -> list[object]:
-        """A value that changes with the plans, and with all that the other methods ask git. It starts no process."""
         paths = [self.git_folder / name for name in ("HEAD", "logs/HEAD", *_OPERATIONS)]
         paths.append(self.home.git_folder / "logs/refs/stash")
         for plan in plans:
@@ -75,11 +134,6 @@ class PlanCheckout:
         return found
 
     async def copy_of(self, path: Path, name: str) -> Copy:
-        """The plan at ``path`` as it is now. ``name`` is its path in the repository, or an absolute one.
-
-        Raises:
-            OSError: a file cannot be read.
-        """
         files = {os.path.relpath(each, path): each.read_bytes() for each in plan_files(path)}
         try:
             if not await self.git("ls-files", "--", name):
@@ -93,7 +147,6 @@ class PlanCheckout:
         return await self.git("for-each-ref", "--format=%(objectname)", "refs/stash") or None
 
     async def is_on_other_branch(self, now: Copy, before: Copy) -> bool:
-        """Whether another branch is checked out than when the plan was last followed, and that one still exists."""
         if not before.branch or now.branch == before.branch:
             return False
         if now.branch is None and await self.git("branch", "--show-current") == before.branch:
@@ -101,7 +154,6 @@ class PlanCheckout:
         return (await self.git.answer("show-ref", "--quiet", "--verify", f"refs/heads/{before.branch}"))[0]
 
     async def why_unsettled(self, name: str, now: Copy, before: Copy | None) -> str | None:
-        """Why the plan should not be followed as it is ``now``, if it was last followed as it was ``before``."""
         for file, what in _OPERATIONS.items():
             if now.branch is not None and (self.git_folder / file).exists():
                 return f"{what} is in progress"

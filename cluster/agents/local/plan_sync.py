@@ -7,7 +7,6 @@ the start, nothing that goes wrong here ends the run: the user is told once, and
 from __future__ import annotations
 
 import asyncio
-import platform
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -15,23 +14,19 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import nodes_folder, plans_file
-from cluster.agents.local.plan_checkout import Copy, PlanCheckout
+from cluster.agents.local.plan_checkout import Copy, PlanFiles
 from cluster.agents.plans.applying import add_items, take
-from cluster.agents.plans.reading import read_plan
 from cluster.agents.policy import plan_summary
 from cluster.agents.policy.plan import Plan, PlanError
 from cluster.agents.policy.plan_validation import validate
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.policy.sync import Checkout, Notice, Sync, follow, only_add
-from cluster.agents.policy.sync_matching import short_hash
 from cluster.runtime.clock import Clock, within
 from cluster.runtime.together import until_one_ends
-from swoosh.client import Board, ClientError
+from swoosh.client import Accepted, Board, ClientError, Refused
 from swoosh.errors import UNREADABLE
-from swoosh.state import BoardTask, TaskState
+from swoosh.state import BoardTask, TaskState, WaitCause
 
 LOOK_SECONDS = 1.0
 RETRY_SECONDS = 15.0
@@ -42,10 +37,14 @@ _OUTDATED = "the plan has changed this task, and the attempt had begun with its 
 
 
 class _Followed(msgspec.Struct, frozen=True):
-    """What is stored about a plan's last sync. ``versions`` is its part of ``Checkout.before``."""
+    """What is stored about a plan's last sync. ``versions`` is its part of ``Checkout.before``.
+
+    ``stopped`` are the tasks that a sync has stopped in order to change them, and must open again even after a crash.
+    """
 
     copy: Copy
     versions: dict[str, tuple[str, ...]]
+    stopped: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +64,7 @@ class _Reading:
 class PlanSync:
     """The plans of one run. ``notices`` says where the board does not follow them now."""
 
-    checkout: PlanCheckout
+    checkout: PlanFiles
     paths: Sequence[Path]
     clock: Clock
     notices: Sequence[Notice] = ()
@@ -81,7 +80,7 @@ class PlanSync:
     _is_chart_too_old: bool = False
 
     @classmethod
-    async def read(cls, home: Home, paths: Sequence[Path], base: str | None, clock: Clock) -> PlanSync:
+    async def read(cls, checkout: PlanFiles, paths: Sequence[Path], base: str | None, clock: Clock) -> PlanSync:
         """Read the plans, and check them as far as that needs no board. It writes nothing.
 
         If the user has named the branch that is checked out as ``base``, the plans are followed there from now on.
@@ -89,15 +88,15 @@ class PlanSync:
         Raises:
             PlanError: a plan is not valid.
         """
-        sync = cls(await PlanCheckout.of(home), list(dict.fromkeys(path.absolute() for path in paths)), clock)
+        sync = cls(checkout, list(dict.fromkeys(path.absolute() for path in paths)), clock)
         with suppress(OSError, *UNREADABLE):  # without it, only a little caution is lost
-            sync._followed = msgspec.json.decode(plans_file(home).read_bytes(), type=dict[str, _Followed])
-        sync._latest_stamp = sync.checkout.stamp(sync.paths)
+            sync._followed = msgspec.json.decode(checkout.load(), type=dict[str, _Followed])
+        sync._latest_stamp = checkout.stamp(sync.paths)
         sync._reading = await sync._read(base)
         plans = sync._reading.plans
         may_be_on_board = {name for plan in plans for item in plan.items for name in (item.id, *item.after)}
-        validate(plans, may_be_on_board if home.file.exists() else ())
-        for plan in () if home.file.exists() else plans:
+        validate(plans, may_be_on_board if checkout.has_board else ())
+        for plan in () if checkout.has_board else plans:
             if not any(item.is_open for item in plan.items):
                 raise PlanError(
                     "", None, f"{plan.name} has no open item: write a line like `- [ ] Do this` for each task"
@@ -188,7 +187,7 @@ class PlanSync:
         self._tell(say, [Notice(f"The board does not follow the plan for now: {why}")])
 
     async def _read(self, base: str | None = None) -> _Reading:
-        plans = [read_plan(path, self.checkout.home.top) for path in self.paths]
+        plans = [self.checkout.read(path) for path in self.paths]
         copies = {
             plan.name: await self.checkout.copy_of(path, plan.name)
             for path, plan in zip(self.paths, plans, strict=True)
@@ -230,12 +229,11 @@ class PlanSync:
         )
 
     def _decide(self, board: Mapping[str, BoardTask]) -> Sync:
-        home, copies = self.checkout.home, self._reading.copies
+        copies = self._reading.copies
         known = [self._followed[name].versions for name in copies if name in self._followed]
         before = {item: version for versions in known for item, version in versions.items()} if known else None
         unconfirmed = [name for name, copy in copies.items() if "." in copy.files and not copy.is_committed]
-        place = "" if nodes_folder(home).exists() else short_hash([platform.node(), ascii(home.folder)])
-        return follow(self._reading.plans, board, Checkout(place, before, unconfirmed))
+        return follow(self._reading.plans, board, Checkout(self.checkout.place, before, unconfirmed))
 
     async def _sync(self, board: Board, say: Callable[[str], None], *, tells_changes: bool) -> None:
         """Raises a ValueError if the plans are not valid for the board, or the cluster keeps refusing a step."""
@@ -247,7 +245,7 @@ class PlanSync:
                 if late := [name for name in sync.outdated if name not in stopped and self._is_late(name, tasks[name])]:
                     for name in late:
                         stopped.append(name)
-                        await board.stop(name, _OUTDATED)
+                        await self._stop(board, name)
                 elif (failure := await take(board, sync.steps)) is None:
                     break
                 elif is_chart_too_old(failure):
@@ -256,15 +254,31 @@ class PlanSync:
                 elif (failures := failures + 1) == _TRIES:
                     raise ValueError(why_not(failure))
         finally:
-            for name in stopped:
-                task = (await board.read()).tasks[name]
-                if task.state == TaskState.STUCK and task.wait and task.wait.reason == _OUTDATED:
-                    await board.reopen(name, _OUTDATED)
+            await self._reopen_stopped(board)
         self._waiting, self._outdated = {name: tasks[name] for name in sync.waiting}, sync.outdated
         if tells_changes and (changes := plan_summary.changes_text(sync)):
             say(f"The board follows {', '.join(self.names)}: {changes}.")
         self._tell(say, sync.notices, sync.remarks)
-        self._store(sync)
+        self._store_versions(sync)
+
+    @property
+    def _stopped(self) -> frozenset[str]:
+        return frozenset(name for each in self._followed.values() for name in each.stopped)
+
+    async def _stop(self, board: Board, name: str) -> None:
+        before = self._stopped
+        self._store_stopped(before | {name})
+        if isinstance(await board.stop(name, _OUTDATED), Refused):  # a person may have stopped it first
+            self._store_stopped(before)
+
+    async def _reopen_stopped(self, board: Board) -> None:
+        for name in sorted(self._stopped):
+            task = (await board.read()).tasks.get(name)
+            if task and task.state == TaskState.STUCK and task.wait and task.wait.outcome == WaitCause.STOPPED:
+                outcome = await board.reopen(name, _OUTDATED)
+                if not isinstance(outcome, Accepted):
+                    raise ValueError(why_not(outcome))
+            self._store_stopped(self._stopped - {name})
 
     def _is_late(self, name: str, task: BoardTask) -> bool:
         """Whether a task was open again, and an agent has claimed it before its change could be applied."""
@@ -287,13 +301,18 @@ class PlanSync:
             say(line)
         self.notices, self._said = notices, set(lines)
 
-    def _store(self, sync: Sync) -> None:
-        before = dict(self._followed)
+    def _store_versions(self, sync: Sync) -> None:
+        followed = dict(self._followed)
         for plan in self._reading.plans:
             versions = {item.id: sync.versions[item.id] for item in plan.items if item.id in sync.versions}
-            self._followed[plan.name] = _Followed(self._reading.copies[plan.name], versions)
-        if self._followed != before:
-            path = plans_file(self.checkout.home)
+            followed[plan.name] = _Followed(self._reading.copies[plan.name], versions)
+        self._store(followed)
+
+    def _store_stopped(self, tasks: frozenset[str]) -> None:
+        self._store({name: msgspec.structs.replace(each, stopped=tasks) for name, each in self._followed.items()})
+
+    def _store(self, followed: dict[str, _Followed]) -> None:
+        if followed != self._followed:
+            self._followed = followed
             with suppress(OSError):
-                path.with_suffix(".new").write_bytes(msgspec.json.encode(self._followed))
-                path.with_suffix(".new").replace(path)
+                self.checkout.store(msgspec.json.encode(followed))

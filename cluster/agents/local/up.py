@@ -28,6 +28,7 @@ from cluster.agents.local.greeting import greeting
 from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes
 from cluster.agents.local.monitor import Display, Log, Monitor
 from cluster.agents.local.nodes import LocalNodes, NodeFailed
+from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import last_base, load, report_on
 from cluster.agents.local.remote import wait_for_remote, why_away
@@ -105,7 +106,8 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     refuse_agents(home, "up")
     if request.notify:
         await check_urls(request.notify, clock)
-    plans, on_sandbox = await PlanSync.read(home, request.plans, request.rules.base, clock), list[str]()
+    on_sandbox = list[str]()
+    plans = await PlanSync.read(await PlanCheckout.of(home), request.plans, request.rules.base, clock)
     base = await project.default_base(home, request.rules.base)
     sandbox = await choose(
         request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, on_sandbox.append
@@ -256,7 +258,7 @@ class _Run:
             asked, plans=(), rules=RuleOptions(), task_budget=None, day_budget=None, follow_ups=UNSET, goal=None
         )
         self.forge.options = replace(self.forge.options, wanted=None)
-        self.plans = await PlanSync.read(self.home, (), None, self.clock)
+        self.plans = PlanSync(self.plans.checkout, (), self.clock)
         self.log.say("This machine may only run agents. Another one merges their work.")
         if self.request != asked:
             self.log.say("So the options for tasks, rules and budgets are ignored; the board's settings apply.")
