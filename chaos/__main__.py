@@ -35,6 +35,7 @@ from chaos.power import scenario as power
 from chaos.power.disk import KINDS
 from chaos.soak import scenario as soak
 from chaos.soak.acts import DEFAULT_RELEASE
+from chaos.whoosh_traffic import scenario as whoosh_traffic
 
 Options = argparse.Namespace
 MEASURED = ("bench", "floods", "pages", "steady")
@@ -206,6 +207,13 @@ def _parser() -> argparse.ArgumentParser:
     option("--each", type=at_least_one, default=10, help="generated requests for each operation and node")
     option("--seed", type=int, default=1)
     add("rehearsal", lambda o, d: rehearsal.conduct(d, say=print), "replace a simulated WHOOSH part by part")
+    option = add(
+        "whoosh-traffic", lambda o, d: whoosh_traffic.conduct(whoosh_traffic.SIZES[o.size], o.seed, d),
+        "a forge and many agents use WHOOSH's routes, while leaders are killed",
+    )  # fmt: skip
+    option("--size", choices=whoosh_traffic.SIZES, default="full")
+    option("--seed", type=int, default=0, help="chooses the issues and the bursts")
+    option("--keep", action="store_true", help="keep logs and stores")
     option = add(
         "bench", lambda o, d: throughput.conduct(o.only, o.rounds, o.seconds, o.pairs, d),
         "rates of the SDK's requests, beside Restate and etcd and on each path into a cluster",

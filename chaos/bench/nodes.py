@@ -12,8 +12,6 @@ from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from chaos.live.outside import Haproxy
 from chaos.live.programs import LOOPBACK
-from cluster.cli.keys import RECIPIENTS
-from cluster.security import secret_files
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER
 
@@ -47,20 +45,16 @@ class Nodes(Requests):
         self._cluster = cluster = LiveCluster.create(directory, "--windows", "always_open")
         cluster.apart = apart
         if read_token:
-            self._seal("read-tokens.age", read_token)
+            cluster.seal("read-tokens.age", read_token)
             self._configure_http('read_tokens = "read-tokens.age"')
         if whoosh_token:
-            self._seal("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
+            cluster.seal("whoosh-tokens.age", f"bench service,agent {whoosh_token}")
             cluster.configure('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
         if trusts_proxy:
             self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')
         cluster.start(environment=ENVIRONMENT)
         form = RequestForm.of_sdk(token=read_token)
         super().__init__(cluster.key("operator"), cluster.key("policy"), cluster.cluster_id, form)
-
-    def _seal(self, name: str, text: str) -> None:
-        for home in map(self._cluster.home, self._cluster.nodes):
-            (home / name).write_bytes(secret_files.seal(text.encode(), secret_files.recipients_in(home / RECIPIENTS)))
 
     def _configure_http(self, line: str) -> None:
         for home in map(self._cluster.home, self._cluster.nodes):

@@ -21,7 +21,9 @@ from typing import Any, TypeVar, overload
 
 from chaos.live.programs import SWOOSH, Program, Trouble, free_base_port, ordered, swoosh
 from cluster.cli.inspect import Report, Survey, survey
+from cluster.cli.keys import RECIPIENTS
 from cluster.cli.keys import replace as replace_file
+from cluster.security import secret_files
 from swoosh.client import Client, Key
 
 ASK_SECONDS = 0.2
@@ -86,6 +88,11 @@ class LiveCluster:
         """Add a section to the configuration of every node, for good: its disk may lose power."""
         for path in self._configs.values():
             replace_file(path, f"{path.read_text()}\n{section}\n".encode())
+
+    def seal(self, name: str, text: str) -> None:
+        """Give every node a sealed file, as ``swoosh keys seal`` does."""
+        for home in map(self.home, self.nodes):
+            (home / name).write_bytes(secret_files.seal(text.encode(), secret_files.recipients_in(home / RECIPIENTS)))
 
     def start(self, *nodes: str, environment: Mapping[str, str] | None = None, options: Sequence[str] = ()) -> None:
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""

@@ -1,0 +1,90 @@
+"""An HTTP client for WHOOSH's routes. It retries as the manual says, and records every refusal."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections.abc import Mapping
+from http import HTTPStatus
+from typing import Any, NamedTuple
+
+import aiohttp
+
+NO_RESPONSE = 0
+"""The status of a request whose connection broke or timed out."""
+RETRIED = (NO_RESPONSE, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE)
+TIMEOUT = aiohttp.ClientTimeout(total=15)
+RETRY_SECONDS = 1.0
+
+
+class Response(NamedTuple):
+    """The status, the JSON body, and the seconds to wait before a retry."""
+
+    status: int
+    body: dict[str, Any]
+    retry_after: float = RETRY_SECONDS
+
+    @property
+    def ok(self) -> bool:
+        """Whether the request succeeded."""
+        return HTTPStatus.OK <= self.status < HTTPStatus.MULTIPLE_CHOICES
+
+
+class Refusal(NamedTuple):
+    """One try that did not succeed. The times are monotonic."""
+
+    action: str
+    response: Response
+    sent: float
+    answered: float
+
+    @property
+    def kind(self) -> str:
+        """What refusals are counted by, such as ``claim 409 GUARD_REJECTED``."""
+        return f"{self.action} {self.response.status} {self.response.body.get('code')}"
+
+
+class Api:
+    """The requests of all callers to one base URL, which ``session`` has."""
+
+    def __init__(self, session: aiohttp.ClientSession) -> None:
+        self._session = session
+        self.requests = 0
+        self.refusals: list[Refusal] = []
+
+    async def call(self, action: str, path: str, headers: Mapping[str, str], body: bytes | None = None) -> Response:
+        """GET the path, or POST the body, until the request is decided. ``action`` names it in the refusals."""
+        while True:
+            self.requests += 1
+            sent = time.monotonic()
+            response = await self._try(path, headers, body)
+            if not response.ok:
+                self.refusals.append(Refusal(action, response, sent, time.monotonic()))
+            if response.status not in RETRIED:
+                return response
+            await asyncio.sleep(response.retry_after)
+
+    async def _try(self, path: str, headers: Mapping[str, str], body: bytes | None) -> Response:
+        method = "GET" if body is None else "POST"
+        if body is not None:
+            headers = {**headers, "Content-Type": "application/json"}
+        try:
+            async with self._session.request(method, path, data=body, headers=headers, timeout=TIMEOUT) as response:
+                retry_after = float(response.headers.get("Retry-After", RETRY_SECONDS))
+                return Response(response.status, json.loads(await response.read()), retry_after)
+        except (aiohttp.ClientError, TimeoutError) as error:
+            return Response(NO_RESPONSE, {"code": type(error).__name__, "error": str(error)})
+
+
+def bearer(token: str) -> dict[str, str]:
+    """The header for a service token."""
+    return {"Authorization": f"Bearer {token}"}
+
+
+def encode(document: Mapping[str, Any]) -> bytes:
+    """JSON as Go's encoder writes it, since WHOOSH's callers are Go programs."""
+    text = json.dumps(document, ensure_ascii=False, separators=(",", ":"))
+    for character in "<>&\u2028\u2029":
+        text = text.replace(character, f"\\u{ord(character):04x}")
+    return f"{text}\n".encode()
