@@ -12,9 +12,9 @@ from cluster.agents.git.command import GitError
 from cluster.agents.home import Home, home_of
 from cluster.agents.local.invitation import SEED_BYTES, Invitation, issue
 from cluster.agents.local.project import address_of
-from cluster.agents.local.rights import Rights
 from cluster.agents.local.sharing import endpoints_for_others
 from cluster.agents.names import word_of
+from cluster.agents.policy.start import Rights
 from cluster.cli.join import address_option
 from cluster.cli.shared import Connection, connected, fail, key_option, print_json, project_option, say, state_of
 from cluster.runtime.randomness import SystemEntropy

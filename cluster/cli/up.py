@@ -287,12 +287,13 @@ def up(
     if dry_run:
         _dry_run(repository, lists, base, at_forge)
         return
-    rules = RuleOptions(base, check, approvals, tries, setup, protect or None, cache or None)
+    rules = RuleOptions(
+        base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
+    )
     mode = SandboxMode(sandbox) if sandbox else None
     request = Request(
         repository, lists, rules, cluster, agents, mode, detach, page_port,
-        on_terminal=sys.stderr.isatty(), task_budget=task_budget, day_budget=day_budget, notify=notify,
-        follow_ups=follow_ups, goal=new_goal, plan_only=plan_only, forge=at_forge,
+        on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
     )  # fmt: skip
     _run(request)
 

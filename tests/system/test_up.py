@@ -205,7 +205,7 @@ def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     there = ("--join", f"127.0.0.1:{base + 1}", "--key", key)
     assert up(*there, "--setup", "").interrupt() == 0
     done = swoosh("up", "--protect", "deploy", cwd=top, XDG_CACHE_HOME=str(tmp_path / "cache"))
-    assert done.returncode == 1 and "older statechart, which cannot store --setup, --protect or --cache" in done.stderr
+    assert done.returncode == 1 and "cannot store --setup, --protect or --cache: this cluster" in done.stderr
 
 
 def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[..., Program]) -> None:

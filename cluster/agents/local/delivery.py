@@ -105,7 +105,7 @@ async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -
     if use.options.wanted is not None:
         rule = Delivery(use.connection.address.kind.value) if use.options.wanted and use.connection else None
     if rule != stored:
-        await project.store_delivery(board, rule)
+        project.require_stored("--forge" if rule else "--no-forge", await board.set_delivery(rule))
         if rule is None:
             say(_after_last_request(before))
     if not is_of_forge_option(rule) and (use.options.token_file or use.options.api):

@@ -11,9 +11,10 @@ from typing import Annotated
 
 import msgspec
 
-from cluster.agents.local.rights import Rights
 from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.start import Rights
 from cluster.agents.receipts.registry import with_certificate
+from cluster.agents.receipts.trust import OPERATOR
 from cluster.network.repositories import repository_of
 from swoosh import delegation
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
@@ -23,6 +24,7 @@ from swoosh.outcome import Code
 from swoosh.state import Identity
 
 PREFIX = "swoosh-invite-"
+_ROLES = {Rights.COLLEAGUE: (OPERATOR, delegation.REGISTRAR), Rights.AGENTS: (delegation.REGISTRAR,)}
 SEED_BYTES = 32
 
 
@@ -74,7 +76,7 @@ class Invitation(msgspec.Struct, frozen=True, array_like=True):
     @property
     def identity(self) -> Identity:
         """How the cluster knows that key."""
-        return delegation.invitation(self.name, self.rights.roles, self.project)
+        return delegation.invitation(self.name, _ROLES[self.rights], self.project)
 
 
 async def issue(client: Client, invitation: Invitation, valid_ms: int) -> None:
@@ -85,7 +87,7 @@ async def issue(client: Client, invitation: Invitation, valid_ms: int) -> None:
         Unavailable: the outcome is unknown.
     """
     key = invitation.key.principal
-    inputs: dict[str, object] = {"principal": key, "name": invitation.name, "roles": invitation.rights.roles}
+    inputs: dict[str, object] = {"principal": key, "name": invitation.name, "roles": _ROLES[invitation.rights]}
     inputs |= {"project": invitation.project, "valid_ms": valid_ms}
     step = partial(client.propose, "INVITATION_ISSUED", inputs=inputs, on_stale="resubmit")
     outcome = await with_certificate(client, key, invitation.identity, step)

@@ -13,16 +13,17 @@ from cluster.agents.home import Home, Membership, cache_folder
 from cluster.agents.local.files import nodes_folder
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.project import address_of, create_project
-from cluster.agents.local.rights import rights_of
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import choose_address
+from cluster.agents.policy.start import Rights
 from cluster.agents.receipts.registry import read_identities
-from cluster.agents.receipts.trust import ADMIN
+from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
 from cluster.network.ports import is_taken
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock
 from cluster.security.key_tokens import claimed_key, token_for
 from swoosh.client import Client, Key, Policy, Rejected
+from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
@@ -99,6 +100,14 @@ def refuse_own_cluster(home: Home) -> None:
             "their signed history"
         )
     shutil.rmtree(nodes_folder(home), ignore_errors=True)  # what an interrupted first start has left
+
+
+async def rights_of(client: Client, project: str) -> Rights:
+    """The rights of the client's key. A key that was not invited counts as a colleague's; the cluster refuses what it
+    may not do."""
+    identity = (await read_identities(client)).get(client.principal)
+    may_merge = any(holds(identity, role, project) for role in MERGING_ROLES)
+    return Rights.AGENTS if holds(identity, REGISTRAR, project) and not may_merge else Rights.COLLEAGUE
 
 
 async def admins_of(client: Client) -> list[str]:

@@ -6,22 +6,20 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from msgspec import UNSET
-from msgspec.structs import replace
-
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
 from cluster.agents.merging.takeover import people_made
-from cluster.agents.policy.refusals import is_chart_too_old, why_not
+from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.rules import LOWERED, approved_enough
+from cluster.agents.policy.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
 from cluster.agents.policy.target import TARGET
 from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.state import Budget, Delivery, TaskRules
+from swoosh.state import TaskRules
 
 
 async def default_base(home: Home, wanted: str | None) -> str:
@@ -104,61 +102,29 @@ async def address_of(home: Home) -> str:
     return repository_of(str(home.top))
 
 
-async def store_rules(board: Board, stored: TaskRules, rules: TaskRules) -> None:
-    """Put the rules on the board, as far as they differ from the stored ones.
+async def store_rules(board: Board, rights: Rights, before: TaskRules, wanted: TaskRules) -> None:
+    """Take the steps that ``rule_steps`` asks for.
 
     Raises:
-        ValueError: the cluster refused them.
+        ValueError: the cluster refused one.
     """
-    if (rules.setup, rules.protected, rules.caches) != (stored.setup, stored.protected, stored.caches):
-        outcome = await board.change_rules(
-            setup=rules.setup or "", protected=rules.protected or (), caches=rules.caches or ()
-        )
-        if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
-            raise ValueError(
-                "this cluster runs an older statechart, which cannot store --setup, --protect or --cache. Leave them "
-                "out, or have an admin upgrade all nodes and then run `swoosh upgrade activate`"
-            )
-        _require(outcome)
-    if replace(rules, setup=stored.setup, protected=stored.protected, caches=stored.caches) != stored:
-        _require(await board.configure(rules))
+    for step in rule_steps(rights, before, wanted, (await board.read()).rules):
+        match step:
+            case Configure(rules):
+                _require(await board.configure(rules))
+            case ChangeRules(setup, protected, caches):
+                outcome = await board.change_rules(setup=setup, protected=protected, caches=caches)
+                require_stored("--setup, --protect or --cache", outcome)
+            case SetBudgets(task, day):
+                require_stored("--task-budget or --day-budget", await board.set_budgets(task=task, day=day))
+            case LimitFollowUps(most):
+                require_stored("--follow-ups", await board.limit_follow_ups(most))
 
 
-async def store_delivery(board: Board, delivery: Delivery | None) -> None:
-    """Record that accepted work becomes pull requests, or with None that SWOOSH merges it.
-
-    Raises:
-        ValueError: the cluster refused it.
-    """
-    outcome = await board.set_delivery(delivery)
-    if is_chart_too_old(outcome):
-        raise ValueError(
-            "this cluster runs an older statechart, which cannot store --forge. Leave it out, or have an admin upgrade "
-            "all nodes and then run `swoosh upgrade activate`"
-        )
-    _require(outcome)
-
-
-async def store_budgets(board: Board, stored: TaskRules, task: Budget | None, day: Budget | None) -> None:
-    """Set the budgets that are given, as far as they differ from the stored ones.
-
-    Raises:
-        ValueError: the cluster refused them.
-    """
-    task = None if task == (stored.task_budget or Budget()) else task
-    day = None if day == (stored.day_budget or Budget()) else day
-    if task or day:
-        _require(await board.set_budgets(task=task, day=day))
-
-
-async def store_follow_ups(board: Board, stored: TaskRules, most: int | None) -> None:
-    """Limit how many tasks agents may add in all, or lift the limit with None.
-
-    Raises:
-        ValueError: the cluster refused it.
-    """
-    if most != (None if stored.follow_ups is UNSET else stored.follow_ups):
-        _require(await board.limit_follow_ups(most))
+def require_stored(options: str, outcome: Outcome) -> None:
+    """Raise a ValueError that names these options, unless the step that stores them was accepted."""
+    if not isinstance(outcome, Accepted):
+        raise ValueError(f"cannot store {options}: {why_not(outcome)}")
 
 
 async def accept_approved(client: Client, board: Board, say: Callable[[str], None]) -> None:

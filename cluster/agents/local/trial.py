@@ -15,11 +15,11 @@ from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import git
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.local.files import no_check_file
 from cluster.agents.merging.interfaces import Conflict
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.merging.trial_run import trial_run
 from cluster.agents.policy.rules import CHECK_SECONDS, RuleOptions
+from cluster.agents.policy.start import Start
 from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
@@ -36,9 +36,7 @@ class TriedRules:
     warnings: tuple[str, ...] = ()
 
 
-async def try_rules(
-    workspaces: Workspaces, rules: TaskRules, options: RuleOptions, say: Callable[[str], None]
-) -> TriedRules:
+async def try_rules(workspaces: Workspaces, rules: TaskRules, start: Start, say: Callable[[str], None]) -> TriedRules:
     """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
 
     Raises:
@@ -46,9 +44,9 @@ async def try_rules(
         RepositoryError: no workspace can be made.
     """
     home, commit = workspaces.home, await first_commit(workspaces, rules)
-    needs_check = not rules.check and options.check is None and not no_check_file(home).exists()
+    needs_check = start.finds_check and not rules.check
     found = await find_check(home, commit) if needs_check else None
-    tried = _with_found(rules, found, options, say) if found else rules
+    tried = _with_found(rules, found, start.options.rules, say) if found else rules
     commands = " and ".join(f"`{command}`" for command in (tried.setup, tried.check) if command)
     say(f"Trying {commands or 'a workspace'} once before the agents start.")
     try:

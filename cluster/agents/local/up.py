@@ -14,8 +14,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from msgspec import UNSET, UnsetType, structs
-
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
@@ -25,14 +23,13 @@ from cluster.agents.local.delivery import Deliverer, settle_rule, without_forge
 from cluster.agents.local.files import no_check_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
 from cluster.agents.local.greeting import greeting
-from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes
+from cluster.agents.local.membership import START_SECONDS, Join, OwnCluster, join, own_nodes, rights_of
 from cluster.agents.local.monitor import Display, Log, Monitor
 from cluster.agents.local.nodes import LocalNodes, NodeFailed
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import last_base, load, report_on
 from cluster.agents.local.remote import wait_for_remote, why_away
-from cluster.agents.local.rights import Rights, rights_of
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.local.teams import Agents
@@ -48,6 +45,7 @@ from cluster.agents.policy.goals import NewGoal, standing
 from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
+from cluster.agents.policy.start import BoardOptions, Start, decide
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.usage import cost_warning
 from cluster.agents.runner.pool import OnlyGoal, Options
@@ -60,7 +58,7 @@ from cluster.runtime.process import stop_signal
 from cluster.runtime.together import end_all, end_in_order, until_one_ends
 from swoosh.budgets import day_of
 from swoosh.client import Board, Client, ClientError, Policy
-from swoosh.state import Budget, TaskRules
+from swoosh.state import TaskRules
 
 LOOK_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
@@ -72,9 +70,8 @@ class Request:
     """What the user has asked for. ``plans`` are the files and folders with tasks.
 
     ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
-    ``notify`` are the URLs for notifications, which hold secrets. ``follow_ups`` is how many tasks agents may add:
-    None for any number, and unset to keep the stored limit. With ``plan_only``, the id of a goal, one agent plans for
-    that goal, and no other work is done or merged.
+    ``notify`` are the URLs for notifications, which hold secrets. With ``plan_only``, the id of a goal, one agent plans
+    for that goal, and no other work is done or merged.
     """
 
     repository: Path
@@ -86,10 +83,7 @@ class Request:
     detached: bool = False
     page_port: int | None = None
     on_terminal: bool = False
-    task_budget: Budget | None = None
-    day_budget: Budget | None = None
     notify: Sequence[str] = field(default=(), repr=False)
-    follow_ups: int | UnsetType | None = UNSET
     goal: NewGoal | None = None
     plan_only: str | None = None
     forge: ForgeOptions = field(default_factory=ForgeOptions)
@@ -169,7 +163,7 @@ class _Run:
     notifier: Notifier
     plans: PlanSync
     merger_has_spoken: bool = False
-    rights: Rights = Rights.COLLEAGUE
+    start: Start = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
@@ -186,32 +180,26 @@ class _Run:
         home, board, say = self.home, self.board, self.log.say
         if nodes:
             await project.activate_chart(self.client, self.server, nodes.names)
-        self.rights = await rights_of(self.client, board.project)
-        if self.rights.may_merge:
+        start = self.start = await self._decide()
+        if start.rights.may_merge:
             await project.create_project(self.client, home, board.project)
-        else:
-            await self._keep_to_agents()
-        options, agents = self.request.rules, self.request.agents
+        options, agents = start.options.rules, self.request.agents
         stored, warnings = await self._settle_delivery(warnings)
         home = self.page.home = self.home
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
-        tried = TriedRules(structs.replace(tried.rules, delivery=stored.delivery))
         if tried.rules.base != stored.base and not stored.delivery:
             await project.check_new_base(home, stored, tried.rules.base)
-        if agents and not self.request.plan_only and self.remote_is_usable.is_set():
-            tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, options, say)
-        await project.store_rules(board, stored, tried.rules)
-        await project.store_budgets(board, stored, self.request.task_budget, self.request.day_budget)
-        if warning := cost_warning(self.request.task_budget, self.request.day_budget):
+        if start.tries_rules and self.remote_is_usable.is_set():
+            tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, start, say)
+        await project.store_rules(board, start.rights, stored, tried.rules)
+        if warning := cost_warning(options.task_budget, options.day_budget):
             say(warning)
-        if self.request.follow_ups is not UNSET:
-            await project.store_follow_ups(board, stored, self.request.follow_ups)
         if options.check == "":
             no_check_file(home).touch()
-        if self.rights.may_merge:  # before the merger starts, so that they share a batch
+        if start.rights.may_merge:  # before the merger starts, so that they share a batch
             await project.accept_approved(self.client, board, say)
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
-        if goal := self.request.goal:
+        if goal := start.options.goal:
             say(standing(goal.id, await add_goal(board, goal)))
         seen = await board.read()
         url = page_url(self.page_port)
@@ -230,6 +218,23 @@ class _Run:
             warnings=(*warnings, *tried.warnings),
         )
 
+    async def _decide(self) -> Start:
+        """Ask the policy what this run does, and take from forge and plans what the key may not do."""
+        request = self.request
+        start = decide(
+            BoardOptions(request.rules, request.forge.wanted, bool(request.plans), request.goal),
+            await rights_of(self.client, self.board.project),
+            has_agents=request.agents is not None,
+            only_plans=request.plan_only is not None,
+            wants_no_check=no_check_file(self.home).exists(),
+        )
+        self.forge.options = replace(self.forge.options, wanted=start.options.forge)
+        if not start.options.has_plans:
+            self.plans = PlanSync(self.plans.checkout, (), self.clock)
+        for remark in start.remarks:
+            self.log.say(remark)
+        return start
+
     async def _settle_delivery(self, warnings: Sequence[str]) -> tuple[TaskRules, Sequence[str]]:
         """Record --forge or --no-forge, and obey the rule. Returns the rules, and ``warnings`` with those on the forge.
 
@@ -238,30 +243,18 @@ class _Run:
         """
         say, must_end = self.log.say, bool(self.request.agents and self.request.agents.until_done)
         rules = await settle_rule(self.board, self.forge, say)
-        if self.rights.may_merge and (warning := without_forge(self.forge, rules.delivery or None)):
+        if self.start.rights.may_merge and (warning := without_forge(self.forge, rules.delivery or None)):
             say(warning)
             warnings = (*warnings, warning)
         if rules.delivery and (why := await why_away(self.home, self.clock)):
             if must_end:
                 raise RepositoryError(why)
-            is_unsaid = self.forge.why_not and not self.rights.may_merge
+            is_unsaid = self.forge.why_not and not self.start.rights.may_merge
             hint = f" Git may need a token, and {self.forge.why_not}." if is_unsaid else ""
             say(f"{why}. The work goes on when that is over.{hint}")
         else:
             self.remote_is_usable.set()
         return rules, warnings
-
-    async def _keep_to_agents(self) -> None:
-        """Take from the request all that a key may not do if it may only run agents, and say so."""
-        asked = self.request
-        self.request = replace(
-            asked, plans=(), rules=RuleOptions(), task_budget=None, day_budget=None, follow_ups=UNSET, goal=None
-        )
-        self.forge.options = replace(self.forge.options, wanted=None)
-        self.plans = PlanSync(self.plans.checkout, (), self.clock)
-        self.log.say("This machine may only run agents. Another one merges their work.")
-        if self.request != asked:
-            self.log.say("So the options for tasks, rules and budgets are ignored; the board's settings apply.")
 
     async def work(
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
@@ -274,7 +267,7 @@ class _Run:
         self.page.why_left_out = deliverer.why_left_out
         self.page.plan_notices = lambda: self.plans.notices
         parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
-        if self.rights.may_merge and not self.request.plan_only:
+        if self.start.merges:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._explain),
                 self._deliver(deliverer, record.rules),
@@ -338,11 +331,11 @@ class _Run:
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await first_commit(Workspaces(self.home, self.clock, self.sandbox), rules)
             teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))
-        elif self.rights.may_merge and await missing_commit(self.home, rules):
+        elif self.start.merges and await missing_commit(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
             while not self.merger_has_spoken and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)
-        if self.rights.may_merge and not self.request.plan_only:
+        if self.start.merges:
             await deliverer.has_compared.wait()
 
         def observe(status: AgentStatus) -> None:

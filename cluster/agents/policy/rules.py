@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType, structs
 
 from swoosh.client.tasks import Seen
-from swoosh.state import TaskRules, TaskState
+from swoosh.state import Budget, TaskRules, TaskState
 
 WORKERS, WORKERS_PER_REVIEWER = 3, 4
 ATTEMPT_SECONDS, CHECK_SECONDS = 3_600.0, 1_800.0
@@ -21,7 +21,10 @@ LOWERED = "fewer approvals are needed now"
 
 @dataclass(frozen=True, slots=True)
 class RuleOptions:
-    """The rules that the user has named. None keeps what the board has; an empty text or list removes a rule."""
+    """The rules that the user has named. None keeps what the board has; an empty value removes a rule.
+
+    ``follow_ups`` differs, since 0 is a limit: None removes that limit, and unset keeps it.
+    """
 
     base: str | None = None
     check: str | None = None
@@ -30,6 +33,9 @@ class RuleOptions:
     setup: str | None = None
     protected: tuple[str, ...] | None = None
     caches: tuple[str, ...] | None = None
+    task_budget: Budget | None = None
+    day_budget: Budget | None = None
+    follow_ups: int | UnsetType | None = UNSET
 
 
 def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: str) -> TaskRules:
@@ -38,7 +44,9 @@ def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: st
     caches = (
         stored.caches if options.caches is None else tuple(dict.fromkeys(map(_folder, filter(None, options.caches))))
     )
-    return TaskRules(
+    follow_ups = stored.follow_ups if options.follow_ups is UNSET else options.follow_ups
+    return structs.replace(
+        stored,
         base=options.base or stored.base or base,
         target=stored.target or target,
         check=stored.check if options.check is None else options.check,
@@ -47,7 +55,14 @@ def rules_with(options: RuleOptions, stored: TaskRules, *, base: str, target: st
         setup=(stored.setup if options.setup is None else options.setup) or UNSET,
         protected=protected or UNSET,
         caches=caches or UNSET,
+        task_budget=_budget(options.task_budget or stored.task_budget),
+        day_budget=_budget(options.day_budget or stored.day_budget),
+        follow_ups=UNSET if follow_ups is None else follow_ups,
     )
+
+
+def _budget(budget: Budget | UnsetType) -> Budget | UnsetType:
+    return UNSET if budget == Budget() else budget
 
 
 def _folder(path: str) -> str:

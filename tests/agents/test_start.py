@@ -1,0 +1,136 @@
+"""The start of `swoosh up`: each kind of rights against each kind of rule, on the real statechart."""
+
+import pytest
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from chaos.workload.steer import drive
+from cluster.agents.local.project import store_rules
+from cluster.agents.policy.goals import NewGoal
+from cluster.agents.policy.rules import RuleOptions, rules_with
+from cluster.agents.policy.start import BoardOptions, ChangeRules, Rights, SetBudgets, decide, rule_steps
+from swoosh.client import Accepted, Board
+from swoosh.client.transport import SystemEntropy
+from swoosh.state import AnsweredQuestion, Budget, Delivery, TaskRules
+from tests.helpers.worker_world import PROJECT, World, sdk
+
+STORED = {
+    "base": "trunk",
+    "check": "make test",
+    "approvals": 2,
+    "tries": 5,
+    "setup": "npm ci",
+    "protected": ("deploy",),
+    "caches": ("build",),
+    "task_budget": Budget(tokens=1),
+    "day_budget": Budget(cost_micros=50),
+    "follow_ups": 4,
+}
+CHANGED = {
+    "base": "next",
+    "check": "",
+    "approvals": 0,
+    "tries": 1,
+    "setup": "make",
+    "protected": ("docs",),
+    "caches": ("out",),
+    "task_budget": Budget(tokens=2),
+    "day_budget": Budget(tokens=3),
+    "follow_ups": 0,
+}
+REMOVED = {
+    "setup": "",
+    "protected": ("",),
+    "caches": ("",),
+    "task_budget": Budget(),
+    "day_budget": Budget(),
+    "follow_ups": None,
+}
+
+
+def start_of(options, rights, **how):
+    return decide(options, rights, **{"has_agents": True, "only_plans": False, "wants_no_check": False} | how)
+
+
+def wanted(stored, rights=Rights.COLLEAGUE, **options):
+    start = start_of(BoardOptions(RuleOptions(**options)), rights)
+    return rules_with(start.options.rules, stored, base="main", target="swoosh/merged")
+
+
+@pytest.fixture
+async def boards():
+    """{rights: the board for such a key}. Every rule is set, also those for which `swoosh up` has no option."""
+    world = World()
+    drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
+    world.busy = False
+    board, of_agent = (Board(sdk(world, who, SystemEntropy()), PROJECT) for who in ("op", "alice"))
+    await store_rules(board, Rights.COLLEAGUE, TaskRules(), wanted(TaskRules(), **STORED))
+    assert isinstance(await board.pause(), Accepted)
+    assert isinstance(await board.share_answers([AnsweredQuestion("Which colour?", "Red.")]), Accepted)
+    assert isinstance(await board.set_delivery(Delivery("gitea")), Accepted)
+    return {Rights.COLLEAGUE: board, Rights.AGENTS: of_agent}
+
+
+@pytest.mark.parametrize("rights", Rights)
+@pytest.mark.parametrize("rule", RuleOptions.__slots__)
+async def test_an_option_changes_its_own_rule_if_the_key_may_and_nothing_else(boards, rights, rule):
+    board, cases = boards[rights], [(CHANGED[rule], CHANGED[rule])]
+    for option, result in cases + ([(REMOVED[rule], UNSET)] if rule in REMOVED else []):
+        before = (await board.read()).rules
+        rules = wanted(before, rights, **{rule: option})
+        assert len(rule_steps(rights, before, rules, before)) == rights.may_merge
+        await store_rules(board, rights, before, rules)
+        after = (await board.read()).rules
+        assert after == (replace(before, **{rule: result}) if rights.may_merge else before)
+        assert not rule_steps(rights, after, wanted(after, rights, **{rule: option}), after)
+
+
+@pytest.mark.parametrize("rights", Rights)
+@pytest.mark.parametrize("options", [{}, STORED])
+async def test_rules_that_are_stored_already_are_not_sent(boards, rights, options):
+    stored = (await boards[rights].read()).rules
+    assert not rule_steps(rights, stored, wanted(stored, rights, **options), stored)
+
+
+def test_a_step_names_only_the_rules_that_change():
+    stored = wanted(TaskRules(), **STORED)
+    steps = rule_steps(Rights.COLLEAGUE, stored, wanted(stored, setup="", day_budget=Budget()), stored)
+    assert steps == [ChangeRules(setup=""), SetBudgets(day=Budget())]
+
+
+async def test_what_a_colleague_changes_during_the_trial_run_stays(boards):
+    board = boards[Rights.COLLEAGUE]
+    before = (await board.read()).rules
+    await board.configure(replace(before, approvals=7))
+    await store_rules(board, Rights.COLLEAGUE, before, wanted(before, tries=9))
+    assert (await board.read()).rules == replace(before, approvals=7, tries=9)
+
+
+def test_a_machine_that_only_runs_agents_gives_a_new_board_neither_branches_nor_a_check():
+    start = start_of(BoardOptions(), Rights.AGENTS)
+    assert start.tries_rules and not start.finds_check and not start.merges and len(start.remarks) == 1
+    assert not rule_steps(Rights.AGENTS, TaskRules(), wanted(TaskRules()), TaskRules())
+
+
+@pytest.mark.parametrize(
+    "option",
+    [{"forge": True}, {"forge": False}, {"has_plans": True}, {"goal": NewGoal.of("Add a search", auto_accept=False)}],
+)
+def test_options_that_a_key_may_not_use_are_ignored_with_a_remark(option):
+    colleague, agents = (start_of(BoardOptions(**option), rights) for rights in (Rights.COLLEAGUE, Rights.AGENTS))
+    assert colleague.options == BoardOptions(**option) and not colleague.remarks
+    assert agents.options == BoardOptions() and "are ignored" in agents.remarks[-1]
+
+
+@pytest.mark.parametrize(
+    ("how", "left_out"),
+    [
+        ({}, set()),
+        ({"has_agents": False}, {"tries_rules"}),
+        ({"only_plans": True}, {"tries_rules", "merges"}),
+        ({"wants_no_check": True}, {"finds_check"}),
+    ],
+)
+def test_what_a_run_leaves_out(how, left_out):
+    start = start_of(BoardOptions(), Rights.COLLEAGUE, **how)
+    assert {part for part in ("merges", "tries_rules", "finds_check") if not getattr(start, part)} == left_out
