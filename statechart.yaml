@@ -21,7 +21,7 @@
 #   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
-version: "5"
+version: "6"
 
 # How the statechart is drawn. A box with `region` contains that region's phases.
 tree:
@@ -437,7 +437,7 @@ project:
       inputs: TaskName
       entry: tasks.task
       unseen: true
-      effect: claim_task
+      effect: claim_task_v2
       window: work
       why: A council member claims one open task of the plan, for the time that the plan allows.
     EXECUTION_TASK_COMPLETED:
@@ -446,13 +446,25 @@ project:
       to: WORK
       by: [agent, operator]
       guards: [pins_hold, task_owner]
-      inputs: TaskResult
+      inputs: DescribedResult
       entry: tasks.task
       unseen: true
-      effect: complete_task
+      effect: complete_task_v2
       window: work
       aliases: [EXECUTION_TASK_COMPLETE]
       why: The task's owner reports that it is done, and says where the evidence is.
+    EXECUTION_TASK_COMPLETED_LATE:
+      region: execution
+      from: [WORK]
+      to: WORK
+      by: [agent]
+      guards: [pins_hold, task_owned_last, agent_seated]
+      inputs: DescribedResult
+      entry: tasks.task
+      unseen: true
+      effect: complete_task_v2
+      window: work
+      why: A member whose claim was released reports that the task is done. That counts if nobody has claimed it since.
     EXECUTION_TASK_RELEASED:
       region: execution
       from: [WORK]
@@ -462,7 +474,7 @@ project:
       inputs: TaskName
       entry: tasks.task
       unseen: true
-      effect: release_task
+      effect: release_task_v2
       why: Makes a claimed task open again, because its owner gives it back, the claim has expired, or an operator says so.
     EXECUTION_REVIEW_OPENED:
       region: execution
@@ -512,6 +524,7 @@ project:
       by: [agent, proposer, operator]
       guards: [pins_hold, artifact_hashes]
       inputs: Artifacts
+      unseen: true
       effect: record_submission
       window: reverb
       why: Submits the plan's results for curation. Each artifact is identified by its hash.
@@ -531,10 +544,10 @@ project:
       to: OPEN
       by: [proposer:execution, agent, operator]
       guards: [tasks_fit_v2, follow_ups_allowed]
-      inputs: PlannedTasks
+      inputs: AddedTasks
       unseen: true
       logged: [tasks.id]
-      effect: add_tasks_v2
+      effect: add_tasks_v3
       why: Adds tasks to the board. Agents may claim each one as soon as the tasks that it depends on are finished.
     TASK_EDITED:
       region: tasks
@@ -542,11 +555,11 @@ project:
       to: OPEN
       by: [proposer:execution, operator]
       guards: [task_unbegun]
-      inputs: TaskText
+      inputs: EditedTask
       entry: entries.task
       unseen: true
       logged: [task]
-      effect: edit_task
+      effect: edit_task_v2
       why: Changes the description of a task that nobody is working on or has done.
     TASKS_REVISED:
       region: tasks
@@ -613,6 +626,18 @@ project:
       logged: [task, commit]
       effect: finish_task_v2
       why: The agent hands in its work, as a commit or as a link to the result.
+    TASK_DONE_LATE:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent]
+      guards: [signed_for_caller, task_held_last]
+      inputs: TaskWork
+      entry: entries.task
+      unseen: true
+      logged: [task, commit]
+      effect: finish_task_late
+      why: A caller of WHOOSH's routes hands in its work after its claim has ended. That counts if nobody has claimed the task since.
     TASK_RETURNED:
       region: tasks
       from: [OPEN]
@@ -623,7 +648,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, outcome, cause, failed]
-      effect: return_task_v2
+      effect: return_task_v3
       why: An attempt has ended without a submission, or its claim has expired. Only a failure costs the task a try.
     TASK_ATTEMPT_RECORDED:
       region: tasks
@@ -635,7 +660,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, role, outcome]
-      effect: record_attempt
+      effect: record_attempt_v2
       why: An agent reports a review, or an attempt whose claim had already ended. The task keeps its state.
     TASK_ANSWERED:
       region: tasks
@@ -668,6 +693,7 @@ project:
       by: [proposer:execution, operator]
       guards: [task_accepted]
       inputs: TaskDelay
+      unseen: true
       logged: [task]
       effect: delay_merge
       why: Records why an accepted task cannot be merged yet, so that everybody can see the reason.

@@ -1153,8 +1153,8 @@ paths:
     post:
       tags: [whoosh]
       operationId: whooshClaimTask
-      summary: Claim a task for a member of the council
-      description: "Proposes EXECUTION_TASK_CLAIMED."
+      summary: Claim a task
+      description: "Proposes TASK_CLAIMED, or EXECUTION_TASK_CLAIMED for a task of a council's plan."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1164,8 +1164,8 @@ paths:
     post:
       tags: [whoosh]
       operationId: whooshCompleteTask
-      summary: Complete a task
-      description: "Proposes EXECUTION_TASK_COMPLETED. The task keeps the address of the first artifact as its evidence, or the hash of the result if there is no artifact."
+      summary: Complete a task, report a failure, or give the task back
+      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. A `result` that has more than 4,096 characters or a likely secret is kept as a hash, and `warnings` says so. The task keeps the address of the first artifact as its evidence, or the hash of the result if there is no artifact."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1186,8 +1186,8 @@ paths:
     post:
       tags: [whoosh]
       operationId: whooshIngest
-      summary: "Set the sources of a project's content"
-      description: "Proposes INGESTION_SOURCES_RESOLVED for the project with the given id or repository."
+      summary: "Add an issue as a task, or add sources to a project's content"
+      description: "Proposes TASKS_ADDED for the project with the given id or repository, and INGESTION_SOURCES_RESOLVED if `sources` or the repository are new."
       security: [{}, {whooshToken: []}]
       requestBody: *whooshBody
       responses: *whooshPost
@@ -1949,8 +1949,11 @@ components:
         project_id: {type: string}
         issue_url: {type: [string, "null"]}
         labels: {type: array, items: {type: string}}
+        created_at: {type: [string, "null"], description: When its issue arrived}
         claimed_by: {type: [string, "null"]}
         evidence: {type: [string, "null"]}
+        result: {type: [string, "null"], description: "The result of a completed task, or its hash"}
+        reason: {type: [string, "null"], description: Why it was last opened again}
         ucxl_address: {type: string}
       additionalProperties: false
 

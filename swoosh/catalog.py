@@ -63,6 +63,7 @@ class Context(NamedTuple):
     registry: Registry
     transition: Transition
     chart_hash: str
+    chart_version: int
     inputs: Any
     signer: str
     principal: str

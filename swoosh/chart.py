@@ -33,6 +33,7 @@ _TRANSITION = {
 _DEFAULT_SIGNERS = ("proposer", "operator")
 _PARTS_SINCE = 3
 """The first version under which a proposal may name a part of its project in place of HEAD (parts.py)."""
+_WHOOSH_DETAILS_SINCE = 6
 _LICENSE_KEPT_SINCE = 4
 """The first version under which the word of the license authority stays on the board of facts until a newer one."""
 _FIRST_RELEASED = "sha256-58b61bc8e6f4a696c0df3e24e7f16c7f35d0de7a2edd7c1770116034a9a9b0f7"
@@ -135,6 +136,11 @@ class Chart(NamedTuple):
     def keeps_license(self) -> bool:
         """Whether facts about licenses are never outdated."""
         return int(self.version) >= _LICENSE_KEPT_SINCE
+
+    @property
+    def keeps_whoosh_details(self) -> bool:
+        """Whether tasks keep the labels and priority of an issue and the text of any result, and take late results."""
+        return int(self.version) >= _WHOOSH_DETAILS_SINCE
 
     def every(self) -> tuple[Chart, ...]:
         """All charts of the build: this one first."""

@@ -137,5 +137,5 @@ def _collections_are_bounded(before: ProjectRegions, after: ProjectRegions) -> I
 def _added_tasks_fit(before: Tasks, after: Tasks) -> Iterator[str]:
     """Finished tasks do not count, and they may be opened again on a full board."""
     has_grown = len(after.entries) > max(len(before.entries), limits.TASKS_MAX)
-    if has_grown and after.unfinished_count > limits.TASKS_MAX:
-        yield f"{after.unfinished_count} unfinished tasks, at most {limits.TASKS_MAX} can be added"
+    if has_grown and after.count_against_limit > limits.TASKS_MAX:
+        yield f"{after.count_against_limit} unfinished tasks, at most {limits.TASKS_MAX} can be added"

@@ -102,6 +102,7 @@ def _context(chart: Chart, project: Project, registry: Registry, transition: Tra
         registry=registry,
         transition=transition,
         chart_hash=chart.hash,
+        chart_version=int(chart.version),
         inputs=_Inputs(),
         signer="",
         principal="",

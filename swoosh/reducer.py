@@ -121,6 +121,7 @@ def reduce(
         registry=view.registry,
         transition=transition,
         chart_hash=chart.hash,
+        chart_version=int(chart.version),
         inputs=inputs,
         signer=proposal.signer,
         principal=proposal.principal,

@@ -31,6 +31,7 @@ from swoosh import canonical
 from swoosh.hashing import PREFIX, digest_hex
 from swoosh.hlc import ZERO
 from swoosh.merkle import MerkleMap
+from swoosh.principal import WHOOSH_CALLER
 from swoosh.proposal import CLUSTER
 
 PIECE_ENTRIES = 64
@@ -211,7 +212,10 @@ class Verdict(Item, frozen=True):
 
 
 class Task(Item, frozen=True):
-    """One task of the plan. ``state``: OPEN, CLAIMED or DONE. A claim expires by beat, by stamp (ms), or never (0)."""
+    """One task of the plan. ``state``: OPEN, CLAIMED or DONE. A claim expires by beat, by stamp (ms), or never (0).
+
+    Statechart 6 adds the text of its ``result``, and ``last_owner``, whose claim was released, until the next claim.
+    """
 
     title: str
     state: str = "OPEN"
@@ -222,6 +226,8 @@ class Task(Item, frozen=True):
     verdicts: dict[str, Verdict] = {}
     rejections: tuple[str, ...] = ()
     releases: int = 0
+    result: str | msgspec.UnsetType = msgspec.UNSET
+    last_owner: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Plan(Item, frozen=True):
@@ -695,6 +701,17 @@ class MergeQueue(Item, frozen=True):
     resets: int = 0
 
 
+class IssueDetails(Item, frozen=True):
+    """When a task's issue arrived, and its labels and priority as they were sent.
+
+    They only inform. The ``labels`` of the task itself decide which agents may take it.
+    """
+
+    added_ms: int
+    labels: tuple[str, ...] = ()
+    priority: str | None = None
+
+
 class BoardTask(Item, frozen=True):
     """One task on the board of a project. Tasks are numbered in the order in which they were added.
 
@@ -725,6 +742,8 @@ class BoardTask(Item, frozen=True):
 
     Where work is delivered to a forge, it has a ``pull_request``. ``handled`` says which events of that request, and of
     the task's issue, have been acted on.
+
+    Statechart 6 adds ``issue``.
     """
 
     title: str
@@ -776,6 +795,7 @@ class BoardTask(Item, frozen=True):
     goal: Goal | msgspec.UnsetType = msgspec.UNSET
     pull_request: PullRequest | msgspec.UnsetType = msgspec.UNSET
     handled: HandledEvents | msgspec.UnsetType = msgspec.UNSET
+    issue: IssueDetails | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def effective_priority(self) -> int:
@@ -820,6 +840,18 @@ class BoardTask(Item, frozen=True):
     def is_finished(self) -> bool:
         """Whether nothing more happens to it: merged, dropped, or accepted without a commit that could be merged."""
         return self.state in ("MERGED", "DROPPED") or (self.state == "ACCEPTED" and not self.commit)
+
+    @property
+    def counts_against_limit(self) -> bool:
+        """Whether it is one of the at most ``TASKS_MAX`` tasks. A finished task is not. Nor is one that a caller of
+        WHOOSH's routes has completed, because those callers know no further step."""
+        is_completed = self.state in ("DONE", "ACCEPTED") and self.owner.startswith(WHOOSH_CALLER)
+        return not (self.is_finished or is_completed)
+
+    @property
+    def ended_claim(self) -> Attempt | None:
+        """The record of its latest claim, if that has ended."""
+        return next((each for each in self.attempts or () if (each.role, each.number) == ("work", self.claims)), None)
 
     def waits_for(self, board: Mapping[str, BoardTask]) -> list[str]:
         """The tasks that must be finished before this one can begin."""
@@ -877,8 +909,13 @@ class Tasks(Region, frozen=True):
 
     @property
     def unfinished_count(self) -> int:
-        """How many tasks are not finished. Only these count against ``TASKS_MAX``."""
+        """How many tasks are not finished."""
         return self.entries.count(_is_unfinished)
+
+    @property
+    def count_against_limit(self) -> int:
+        """How many tasks count against ``TASKS_MAX``."""
+        return self.entries.count(_counts_against_limit)
 
     def unfinished(self) -> Iterator[tuple[str, BoardTask]]:
         """The tasks that are not finished, without a walk over all the others."""
@@ -887,6 +924,10 @@ class Tasks(Region, frozen=True):
 
 def _is_unfinished(task: BoardTask) -> bool:
     return not task.is_finished
+
+
+def _counts_against_limit(task: BoardTask) -> bool:
+    return task.counts_against_limit
 
 
 class License(Region, frozen=True):

@@ -16,7 +16,7 @@ from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import Event
 from cluster.from_whoosh.parts import PARTS, PartName
 from cluster.http import responses
-from cluster.http.whoosh import briefs, councils, ingest, tasks, teams, webhooks
+from cluster.http.whoosh import briefs, councils, ingest, issues, results, teams, webhooks
 from cluster.http.whoosh.forges import FORGES
 from cluster.http.whoosh.unserved import ROUTES
 from cluster.providers import lenient
@@ -88,7 +88,7 @@ def _claim(_: Whoosh, __: int, task: str, said: _Said) -> Event:
 
 
 def _complete(_: Whoosh, __: int, task: str, said: _Said) -> Event:
-    inputs = {"task": legacy.task_name(task), "evidence": tasks.evidence(said)}
+    inputs = {"task": legacy.task_name(task), "evidence": results.evidence(said)}
     return Event("EXECUTION_TASK_COMPLETED", inputs, PREFIX + _agent(said), task=task)
 
 
@@ -98,8 +98,10 @@ def _submit(_: Whoosh, __: int, team: str, said: _Said) -> Event:
 
 
 def _ingest(_: Whoosh, __: int, ___: str, said: _Said) -> Event:
-    where = ingest.repositories(said)
-    sources = [source for source in ingest.sources(said) if source not in where]
+    where = issues.repositories(said)
+    issue = issues.read(said)
+    named_sources = ingest.listed_sources(said) or (ingest.as_sources(issue) if issue else ())
+    sources = [source for source in named_sources if source not in where]
     named = lenient.text(said, "project_id", "council_id", "project")
     return Event("INGESTION_SOURCES_RESOLVED", {"sources": sources}, project=named, repositories=where)
 
@@ -108,7 +110,7 @@ def _webhook(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event | None:
     event = FORGES["gitea"].read(said)
     if briefs.is_brief(event):
         inputs = councils.created(briefs.project_of(event), briefs.brief(whoosh, now_ms, event)).inputs
-        where = ingest.repositories(said)
+        where = issues.repositories(said)
         return Event("PROJECT_CREATED", inputs, project=briefs.project_of(event), repositories=where)
     return _ingest(whoosh, now_ms, "", said) if event.is_open and webhooks.TASK in event.labels else None
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING
-from weakref import WeakValueDictionary
 
 from aiohttp import web
 
@@ -90,10 +89,10 @@ def public_app(
     app[members.MEMBERS_EVENT] = members.Cached(node, partial(members.event, app))
     app[state.ENCODED] = {}
     app[shared_answers.ANSWERS] = shared_answers.Answers()
-    app[whoosh.webhooks.TURNS] = WeakValueDictionary()
     watchers = app[watch.WATCHERS] = watch.Watchers(limits.watchers)
     node.on_applied += [watchers.see, *(each.on_applied for each in (metrics, traces) if each), logs.transitions]
     board.follow(app, node)
+    whoosh.follow(app, node)
     app[SHORT_WAITS] = ShortWaits(limits.answer)
     key_readers.follow(app, node)
     node.on_leader.append(lambda: watchers.on_leader(node.raft.leader))

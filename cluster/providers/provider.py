@@ -26,6 +26,7 @@ from swoosh import canonical, hlc, log_time, parts, signing
 from swoosh.catalog import Registry
 from swoosh.entry import FactItem, Item, Note, ProposalItem
 from swoosh.facts import Known
+from swoosh.hashing import GENESIS
 from swoosh.hlc import HLC, ZERO
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Answer, Code, Refused
@@ -145,8 +146,11 @@ class NodeSigner:
 
     def _seen(self, project: Project, transition: str, inputs: dict[str, Any]) -> str:
         """What a decision on this state rests on: the part that the transition concerns, or HEAD if the chart in force
-        knows no parts."""
+        knows no parts. A step whose guards check everything never rests on a whole region, where any other step would
+        make it stale."""
         shape = self.machine.chart.of(project.id).resolve(transition)
+        if shape is not None and shape.unseen and shape.entry is None:
+            return GENESIS
         part = None if shape is None else parts.concerned(self.machine.chart, shape, project, inputs)
         return project.state_hash if part is None else part.hash
 

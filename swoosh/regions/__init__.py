@@ -1,8 +1,7 @@
 """The rules, one file per region: guards, effects and inputs, under the names that statechart.yaml uses.
 
 Importing this package registers all of them. Regions never import each other: a rule about two regions reads the other
-one's state, not its code. The board is one region in six files: tasks, plans, attempts, merges, steering and
-forges.
+one's state, not its code. The board is one region in several files: tasks, and those that import it.
 """
 
 from swoosh.regions import (
@@ -15,6 +14,7 @@ from swoosh.regions import (
     forges,
     ingestion,
     invitations,
+    issues,
     license,
     lifecycle,
     merges,
@@ -35,6 +35,7 @@ __all__ = [
     "forges",
     "ingestion",
     "invitations",
+    "issues",
     "license",
     "lifecycle",
     "merges",

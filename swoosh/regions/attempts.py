@@ -9,8 +9,9 @@
     interrupted   OPEN                                              only if its lease is lost again and again
     conflict      OPEN                                              no
 
-Everybody who claimed a task counts as one of its authors, unless they report that they changed nothing. An author may
-not judge it, unless they are an operator.
+Everybody who claimed a task counts as one of its authors, unless they report that they changed nothing. Since
+statechart 6, giving it back without any report says the same: that is all that older programs can say, while the agents
+that SWOOSH starts always report. An author may not judge the task, unless they are an operator.
 
 What an attempt uses is added to the task, the day and the project as it is reported: with heartbeats, and at its end.
 A task that has spent its budget is STUCK whenever it would otherwise be OPEN.
@@ -379,6 +380,17 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     return _ended(c, amended(c, tasks._reopened(c, failed=failed), **changes), attempt, sent.attempt)
 
 
+@effect
+def return_task_v3(c: Context) -> Mapping[str, Any]:
+    """Record the attempt, and open the task again, or let it wait for a person. An agent that simply gives the task
+    back, and reports neither work nor a failure, has changed nothing."""
+    task, sent = _task(c), c.inputs
+    has_reported = sent.attempt or sent.outcome or sent.failed or task.so_far
+    if c.principal == task.owner and c.principal in (task.authors or ()) and not has_reported:
+        c = c._replace(inputs=replace(sent, attempt=AttemptReport(task.claims, wrote=False)))
+    return return_task_v2(c)
+
+
 def cut_short(c: Context, changed: Mapping[str, Any], reason: str) -> Mapping[str, Any]:
     """The result of a step that takes a task from its agent, if it has one, with the record of that attempt."""
     if _task(c).state != "CLAIMED":
@@ -456,6 +468,16 @@ def record_attempt(c: Context) -> Mapping[str, Any]:
         attempt = _reported(replace(known, cause=sent.cause or known.cause), sent.attempt)
         attempts, more = _replaced(task, known, attempt), _correction(known, attempt)
     return _charged(c, tasks._put(c, [(sent.task, replace(task, attempts=attempts))]), more, attempt.ended_ms)
+
+
+@effect
+def record_attempt_v2(c: Context) -> Mapping[str, Any]:
+    """Add the record of a review, or complete that of an attempt which was interrupted. If that attempt has changed
+    something, its agent is an author, however its claim has ended."""
+    sent, recorded = c.inputs, record_attempt(c)
+    if sent.role != "work" or not sent.attempt.wrote:
+        return recorded
+    return amended(c, recorded, authors={c.principal: sent.attempt.number, **(_task(c).authors or {})})
 
 
 def _correction(old: Attempt, new: Attempt) -> UsageTotal:

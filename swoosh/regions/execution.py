@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Any
 
-from msgspec import Meta
+from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import limits, quorum, windows
@@ -71,6 +71,13 @@ class TaskResult(Inputs, frozen=True):
 
     def __post_init__(self) -> None:
         check_names("task", self.task)
+
+
+@inputs
+class DescribedResult(TaskResult, frozen=True):
+    """The task that is done, the address of the evidence, and the text of the result."""
+
+    result: OptionalText = ""
 
 
 @inputs
@@ -237,6 +244,42 @@ def release_task(c: Context) -> Mapping[str, Any]:
     """Open the task again. The number of releases distinguishes a later claim from a repeated one."""
     held = c.regions.execution
     return {"execution": _with_task(held, c.inputs.task, _reopened(held.tasks[c.inputs.task]))}
+
+
+@guard
+def task_owned_last(c: Context) -> Verdict:
+    """Reads the task; refuses unless it is open, and the claim that was released last was that of this member."""
+    name, task = c.inputs.task, _task(c, c.inputs.task)
+    if task is None:
+        return refused(_unknown(name))
+    if task.state != "OPEN" or task.last_owner != c.principal:
+        return refused(f"task {name} is {task.state}; a late result counts only if it is open and you claimed it last")
+    return passed(f"{c.principal} claimed task {name} last")
+
+
+@effect
+def claim_task_v2(c: Context) -> Mapping[str, Any]:
+    """Record the claim. It lasts as long as the plan allows. A late result of the previous owner no longer counts."""
+    claimed = claim_task(c)
+    return _amended(c, claimed, last_owner=UNSET) if c.regions.execution.tasks[c.inputs.task].last_owner else claimed
+
+
+@effect
+def complete_task_v2(c: Context) -> Mapping[str, Any]:
+    """Record that the task is done, with its evidence and the text of its result."""
+    done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
+    result = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET}
+    return {"execution": _with_task(_in_window(c), c.inputs.task, {**done, **result})}
+
+
+@effect
+def release_task_v2(c: Context) -> Mapping[str, Any]:
+    """Open the task again, and remember its owner, whose late result may still count."""
+    return _amended(c, release_task(c), last_owner=c.regions.execution.tasks[c.inputs.task].owner)
+
+
+def _amended(c: Context, changed: Mapping[str, Any], **changes: Any) -> Mapping[str, Any]:
+    return {"execution": _with_task(changed["execution"], c.inputs.task, changes)}
 
 
 # --- review -----------------------------------------------------------------------------------------------------------

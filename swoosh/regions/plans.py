@@ -157,18 +157,19 @@ def tasks_fit_v2(c: Context) -> Verdict:
     """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
     tasks."""
     found = faults(c.regions.tasks, [(task.id, task.after) for task in c.inputs.tasks])
+    found += _too_many(c, len(c.inputs.tasks))
     return refused(*found) if found else passed(f"{len(c.inputs.tasks)} new tasks")
 
 
 def faults(board: Tasks, new: Sequence[tuple[str, tuple[str, ...]]]) -> list[str]:
-    """Why tasks with these ids and dependencies cannot be added."""
+    """Why tasks with these ids and dependencies cannot be added, however much room the board has."""
     held, after = board.entries, dict(new)
     counts = Counter(name for name, _ in new)
     found = [f"there already is a task {name}; choose another id" for name in after if name in held or counts[name] > 1]
     found += _unknown(after, held)
     if stuck := _circle(after):
         found.append(f"tasks wait for each other: {', '.join(stuck)}")
-    return found + _too_many(board, len(after))
+    return found
 
 
 def _unknown(after: Mapping[str, tuple[str, ...]], held: Mapping[str, BoardTask]) -> list[str]:
@@ -180,11 +181,16 @@ def _unknown(after: Mapping[str, tuple[str, ...]], held: Mapping[str, BoardTask]
     ]
 
 
-def _too_many(board: Tasks, more: int) -> list[str]:
-    if not more or board.unfinished_count + more <= limits.TASKS_MAX:
+def _too_many(c: Context, more: int) -> list[str]:
+    """Statechart 6 counts fewer tasks. The four guards that ask keep their names, since callers react to those."""
+    board = c.regions.tasks
+    if not more or len(board.entries) + more <= limits.TASKS_MAX:
+        return []
+    count = board.count_against_limit if c.chart_version >= 6 else board.unfinished_count
+    if count + more <= limits.TASKS_MAX:
         return []
     return [
-        f"the board has {board.unfinished_count} unfinished tasks and may have {limits.TASKS_MAX}; "
+        f"the board has {count} unfinished tasks and may have {limits.TASKS_MAX}; "
         f"add these {more} when some are merged or dropped"
     ]
 
@@ -279,7 +285,7 @@ def revisions_fit(c: Context) -> Verdict:
     board, sent = c.regions.tasks, c.inputs.tasks
     found = [fault for each in sent if (fault := _cannot_revise(each, board.entries.get(each.id)))]
     after = {each.id: each.after for each in sent if each.after is not UNSET}
-    found += _unknown(after, board.entries) + _too_many(board, sum(bool(each.reopen) for each in sent))
+    found += _unknown(after, board.entries) + _too_many(c, sum(bool(each.reopen) for each in sent))
     if not found and (stuck := _circle(_with_ancestors(after, board.entries))):
         found.append(f"tasks would wait for each other: {', '.join(stuck[: tasks.AFTER_MAX])}")
     return refused(*found) if found else passed(f"{len(sent)} tasks are revised")
@@ -345,6 +351,7 @@ def plan_fits(c: Context) -> Verdict:
 
 def _can_add(c: Context, drafts: Sequence[TaskDraft] | Sequence[ProposedTask]) -> Verdict:
     found = faults(c.regions.tasks, [(each.id, each.after) for each in drafts])
+    found += _too_many(c, len({each.id for each in drafts}))
     return refused(*found) if found else passed(f"{len(drafts)} tasks can be added")
 
 

@@ -25,6 +25,7 @@ _VERBS = {
     "TASK_CLAIMED": "claimed",
     "TASK_RENEWED": "still works on",
     "TASK_DONE": "submitted",
+    "TASK_DONE_LATE": "submitted",
     "TASK_RETURNED": "gave back",
     "TASK_ATTEMPT_RECORDED": "recorded an attempt at",
     "TASK_ANSWERED": "answered the question of",

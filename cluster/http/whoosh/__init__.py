@@ -7,11 +7,23 @@ one module for each kind of object. Rules that guards apply must not be repeated
 
 from __future__ import annotations
 
+from weakref import WeakValueDictionary
+
 from aiohttp import web
 
 from cluster.http import health
 from cluster.http.access import FORGES, authorise
-from cluster.http.whoosh import agents, councils, ingest, projects, tasks, teams, unserved, webhooks
+from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
+from cluster.node.indexes import ProjectIndex, TasksByStatus
+from cluster.node.node import Node
+
+
+def follow(app: web.Application, node: Node) -> None:
+    """Give the application the indexes and locks of these routes."""
+    app[reading.PROJECTS] = ProjectIndex(node.machine, node.clock)
+    app[tasks.TASKS] = TasksByStatus(node.machine, node.clock)
+    app[webhooks.TURNS], app[ingest.SOURCE_LOCKS] = WeakValueDictionary(), WeakValueDictionary()
+    node.on_applied += [app[reading.PROJECTS].on_applied, app[tasks.TASKS].on_applied]
 
 
 def routes() -> list[web.RouteDef]:

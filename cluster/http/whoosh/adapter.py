@@ -11,7 +11,7 @@ module must never answer from uncommitted state, and never propose one request u
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -34,7 +34,7 @@ from swoosh.proposal import HEADERS, LEGACY_KEY
 from swoosh.regions.license import is_active
 from swoosh.state import Project, ProjectRegions
 
-TRIES = 8
+TRIES = 64
 BOOT_SECONDS = 2.0
 _ANY_WINDOW = "any"
 """The window to name where windows are always open: any name will do."""
@@ -67,6 +67,7 @@ class Intent(NamedTuple):
         asked: what the caller said, if `inputs` also hold values that differ between nodes or over time.
         late: why the request is refused unless it is a repeat: what was right the first time may be over by now.
         prepares: the request needs another transition once this one is accepted.
+        may_be_overtaken: a guard may refuse it because another request has just done the same.
     """
 
     transition: str
@@ -78,6 +79,7 @@ class Intent(NamedTuple):
     asked: Mapping[str, Any] | None = None
     late: str = ""
     prepares: bool = False
+    may_be_overtaken: bool = False
 
 
 IntentFor = Callable[[Project], Intent | web.Response]
@@ -140,6 +142,7 @@ async def propose(
     node = request.app[NODE]
     context_of(request).project = project_id
     attempts = Attempts()
+    refused_inputs = None
     for attempt in range(TRIES):
         missing = None if is_current and not attempt else await node.reader.read("linearizable", deadline(request))
         if missing is not None:
@@ -149,6 +152,10 @@ async def propose(
             return intent
         answer = await _propose_once(request, call, project_id, intent, in_log_time=attempts.in_log_time)
         if isinstance(answer, Refused) and answer.code is Code.NOT_LICENSED and await _has_booted(request, project_id):
+            continue
+        is_rejected = isinstance(answer, Refused) and answer.code is Code.GUARD_REJECTED
+        if is_rejected and intent.may_be_overtaken and intent.inputs != refused_inputs:
+            refused_inputs = intent.inputs
             continue
         if not attempts.need_another(answer) and not (intent.prepares and isinstance(answer, Accepted)):
             return responses.for_whoosh(answer, intent.says, created=intent.created)
@@ -174,6 +181,11 @@ async def _has_booted(request: web.Request, project_id: str) -> bool:
 def already_done(project: Project, says: Mapping[str, Any]) -> web.Response:
     """Success without a proposal: the project is already as requested."""
     return responses.ok({"success": True, "duplicate": True, "state_hash": project.state_hash, **says})
+
+
+def warned(warnings: Sequence[str]) -> dict[str, Any]:
+    """The field of an answer that says what was not kept as it was sent. It is left out if all was."""
+    return {"warnings": list(warnings)} if warnings else {}
 
 
 async def _propose_once(

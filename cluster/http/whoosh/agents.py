@@ -134,10 +134,11 @@ async def get_bootstrap_peers(request: web.Request) -> web.Response:
 async def get_topology(request: web.Request) -> web.Response:
     """The agents that are online, and the members of each council."""
     node = request.app[NODE]
-    councils: dict[str, list[str]] = {}
-    for at, _, who in await _seats(node):
-        councils.setdefault(at, []).append(reading.agent(who))
-    rows = [{"council_id": name, "members": members} for name, members in councils.items()]
+    index = await reading.projects(request)
+    rows = [
+        {"council_id": name, "members": [reading.agent(each.principal) for each in index.regions(name).council.members]}
+        for name in index.with_council
+    ]
     return responses.ok({"nodes": _peers(node), "councils": rows})
 
 
@@ -148,7 +149,13 @@ async def get_assignment(request: web.Request) -> web.Response:
     known = _fact(node, PREFIX + agent)
     if known is None:
         return responses.refuse(Code.NOT_FOUND, f"there is no agent {agent[:120]}")
-    seats = [_assigned(node, agent, at, role) for at, role, who in await _seats(node) if who == known.subject]
+    index = await reading.projects(request)
+    seats = [
+        _assigned(node, agent, name, member.role)
+        for name in index.of_member(known.subject)
+        for member in index.regions(name).council.members
+        if member.principal == known.subject
+    ]
     return responses.ok(
         {
             "agent_id": agent,
@@ -171,8 +178,11 @@ def _assigned(node: Node, agent: str, project_id: str, role: str) -> dict[str, A
 
 def registered(node: Node) -> list[Known]:
     """The newest fact about each agent, by principal."""
-    entries = node.machine.registry.facts.entries
-    return [known for path, known in sorted(entries.items()) if path.startswith(f"{KIND}/")]
+    return [known for _, known in sorted(node.machine.registry.facts.entries.where(_is_about_agent))]
+
+
+def _is_about_agent(known: Known) -> bool:
+    return known.kind == KIND
 
 
 def _fact(node: Node, principal: str) -> Known | None:
@@ -214,12 +224,3 @@ def _peer(known: Known) -> dict[str, Any]:
         "multiaddrs": list(said.multiaddrs),
         "endpoint": said.endpoint or None,
     }
-
-
-async def _seats(node: Node) -> list[tuple[str, str, str]]:
-    """(project, role, principal) of every council member."""
-    return [
-        (project_id, member.role, member.principal)
-        async for project_id, regions in reading.projects(node)
-        for member in regions.council.members
-    ]

@@ -8,7 +8,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
-from cluster.http.whoosh import adapter, councils, ingest, projects
+from cluster.http.whoosh import adapter, councils, issues, projects
 from cluster.http.whoosh.adapter import Call
 from cluster.http.whoosh.councils import Opportunity
 from cluster.http.whoosh.forges import Event
@@ -62,7 +62,7 @@ def _known_as(node: Node, event: Event) -> str | None:
     project = node.machine.project(lenient.project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None
-    here = map(place, ingest.repositories({"repository": event.repository}))
+    here = map(place, issues.repositories({"repository": event.repository}))
     return project.id if place(project.regions.meta.repository) in here else None
 
 
@@ -83,7 +83,7 @@ def brief(whoosh: Whoosh, now_ms: int, event: Event) -> Opportunity:
     optional = [name for name, profile in whoosh.profiles.items() if not profile.core]
     asked = {
         "brief": f"{lenient.text(event.issue, 'title')}\n\n{text}".strip(),
-        "repository": (*ingest.repositories({"repository": event.repository}), "")[0],
+        "repository": (*issues.repositories({"repository": event.repository}), "")[0],
         "optional_roles": [{"role_name": name} for name in optional],
     }
     return councils.opportunity(whoosh, now_ms, asked)

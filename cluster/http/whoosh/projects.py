@@ -40,8 +40,9 @@ def new(project: Project, wanted: Opportunity) -> Intent:
 @reading.reader
 async def get_projects(request: web.Request) -> web.Response:
     """Every project, paged."""
-    node = request.app[NODE]
-    shown, counts = reading.page(request, [each async for each in reading.projects(node)])
+    node, index = request.app[NODE], await reading.projects(request)
+    names, counts = reading.page(request, index.ids)
+    shown = [(name, index.regions(name)) for name in names]
     return responses.record(sliced(node.clock, _listed(node, shown, counts)))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import Any, TypeVar
 
@@ -11,16 +11,17 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.access import authorise
 from cluster.http.request import NODE, Handler, consistent, context_of, number
+from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
-from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.state import Project, ProjectRegions
 
 READERS = ("developer", "service", "agent")
 PAGE, PAGE_MAX = 50, 500
+PROJECTS = web.AppKey("project_index", ProjectIndex)
 
 Row = TypeVar("Row")
 View = Callable[[Node, str, ProjectRegions], dict[str, Any]]
@@ -58,13 +59,10 @@ def find(node: Node, named: str) -> Project | None:
     return project if project is not None and isinstance(project.regions, ProjectRegions) else None
 
 
-async def projects(node: Node) -> AsyncIterator[tuple[str, ProjectRegions]]:
-    """Every project that was created, in order. Other requests are served in between."""
-    for name in sorted(node.machine.project_ids()):
-        await node.clock.sleep(0)
-        project = node.machine.project(name)
-        if name != DEFAULT_PROJECT and project is not None and isinstance(project.regions, ProjectRegions):
-            yield name, project.regions
+async def projects(request: web.Request) -> ProjectIndex:
+    """The index of all projects that were created, up to date."""
+    await request.app[PROJECTS].refresh()
+    return request.app[PROJECTS]
 
 
 def page(request: web.Request, rows: Sequence[Row]) -> tuple[Sequence[Row], dict[str, int]]:

@@ -5,35 +5,31 @@ A project's tasks are those on its board, which any agent may take, and those of
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from operator import itemgetter
+from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 
 from aiohttp import web
 
+from cluster.agents.policy.goals import PRIORITIES
 from cluster.http import responses
 from cluster.http.request import NODE, context_of
-from cluster.http.whoosh import adapter, agents, reading
+from cluster.http.whoosh import adapter, agents, reading, results
 from cluster.http.whoosh.adapter import Call, Generation, Intent
+from cluster.http.whoosh.results import Ending, Result
+from cluster.node.indexes import STATUS, AnyTask, TasksByStatus
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import council_address
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.hashing import digest, is_commit, names_result
+from swoosh.hashing import is_commit, names_result
+from swoosh.hlc import time_text
 from swoosh.outcome import Code
-from swoosh.outlook import holds
-from swoosh.state import BoardTask, Project, ProjectRegions, Task
+from swoosh.state import AttemptOutcome, BoardTask, Project, ProjectRegions, Task, as_project
 
-AnyTask = Task | BoardTask
 IntentForTask = Callable[[Call, Project, "Found", AnyTask], Intent | web.Response]
-STATUS = {
-    "OPEN": "open",
-    "CLAIMED": "claimed",
-    **dict.fromkeys(("DONE", "ACCEPTED", "MERGED"), "completed"),
-    "STUCK": "blocked",
-    "DROPPED": "cancelled",
-}
+TASKS = web.AppKey("tasks_by_status", TasksByStatus)
 LEASE_MS = 24 * 3600 * 1000
 """How long a claim lasts. The cluster gives a task back before, once its agent counts as gone."""
 
@@ -59,15 +55,11 @@ async def get_tasks(request: web.Request) -> web.Response:
     if wanted and wanted not in STATUS.values():
         words = ", ".join(dict.fromkeys(STATUS.values()))
         raise Malformed(f"status: expected {words}, got {wanted[:40]!r}")
-    node = request.app[NODE]
-    found = [
-        (project_id, regions, name, task)
-        async for project_id, regions in reading.projects(node)
-        for name, task in (_claimable(node, project_id, regions) if wanted == "open" else _tasks(regions))
-        if not wanted or STATUS[task.state] == wanted
-    ]
-    shown, counts = reading.page(request, found)
-    return responses.ok({"tasks": [view(*row) for row in shown], **counts})
+    index = request.app[TASKS]
+    await index.refresh()
+    keys, counts = reading.page(request, index.by_status[wanted] if wanted else index.all)
+    shown = [view(key.project, index.regions(key.project), key.name, index.task(key)) for key in keys]
+    return responses.ok({"tasks": shown, **counts})
 
 
 @reading.reader
@@ -84,20 +76,37 @@ async def get_task(request: web.Request) -> web.Response:
 
 def view(project_id: str, regions: ProjectRegions, name: str, task: AnyTask) -> dict[str, Any]:
     """A task in WHOOSH's format."""
-    text, commit = (task.text, task.commit) if isinstance(task, BoardTask) else ("", "")
-    return {
+    status, result = STATUS[task.state], task.note if isinstance(task, BoardTask) else task.result
+    shown = {
         "id": f"{project_id}.{name}",
         "title": task.title,
-        "description": text or task.title,
-        "status": STATUS[task.state],
+        "description": task.title,
+        "status": status,
         "priority": "normal",
         "repository": regions.meta.repository,
         "project_id": project_id,
-        "issue_url": (task.source if isinstance(task, BoardTask) else "") or None,
+        "issue_url": None,
         "labels": [],
+        "created_at": None,
         "claimed_by": reading.agent(task.owner) or None,
-        "evidence": task.evidence or commit or None,
+        "evidence": next(iter(_results(task)), None),
+        "result": result if result and status == "completed" else None,
+        "reason": None,
         "ucxl_address": council_address(project_id, task=name),
+    }
+    return shown | _of_board(task) if isinstance(task, BoardTask) else shown
+
+
+def _of_board(task: BoardTask) -> dict[str, Any]:
+    """The fields for which the tasks of a council's plan have no values."""
+    issue = task.issue
+    return {
+        "description": task.text or task.title,
+        "priority": (issue and issue.priority) or PRIORITIES[task.effective_priority],
+        "issue_url": task.source or None,
+        "labels": list(issue.labels if issue else task.labels or ()),
+        "created_at": time_text(issue.added_ms) if issue else None,
+        "reason": task.reasons[-1] if task.reasons and STATUS[task.state] != "completed" else None,
     }
 
 
@@ -114,22 +123,6 @@ def find(node: Node, named: str) -> Found | None:
             if _task(project.regions, named[position + 1 :]) is not None:
                 return Found(project.id, named[position + 1 :], project.regions)
     return None
-
-
-def _tasks(regions: ProjectRegions) -> list[tuple[str, AnyTask]]:
-    return sorted([*regions.execution.tasks.items(), *regions.tasks.entries.items()], key=itemgetter(0))
-
-
-def _claimable(node: Node, project_id: str, regions: ProjectRegions) -> list[tuple[str, AnyTask]]:
-    """The open tasks that do not wait for others, of a project that is not on hold or over."""
-    project, transitions = node.machine.project(project_id), node.chart.project.transitions
-    found: list[tuple[str, AnyTask]] = []
-    if project is not None and not any(holds(transitions["EXECUTION_TASK_CLAIMED"], project)):
-        found += [(name, task) for name, task in regions.execution.tasks.items() if task.state == "OPEN"]
-    if project is not None and not any(holds(transitions["TASK_CLAIMED"], project)):
-        are_open = ((name, task) for name, task in regions.tasks.unfinished() if task.state == "OPEN")
-        found += [(name, task) for name, task in are_open if not task.waits_for(regions.tasks.entries)]
-    return sorted(found, key=itemgetter(0))
 
 
 def _task(regions: ProjectRegions, name: str) -> AnyTask | None:
@@ -151,9 +144,9 @@ async def post_claim(request: web.Request) -> web.Response:
 
 
 async def post_complete(request: web.Request) -> web.Response:
-    """TASK_DONE or EXECUTION_TASK_COMPLETED. One reference is stored: the first artifact, or else the hash of the
-    result."""
-    return await _of_task(request, _complete)
+    """TASK_DONE or EXECUTION_TASK_COMPLETED, or their forms for a late result. If the agent says that it has failed or
+    gives the task back, TASK_RETURNED or EXECUTION_TASK_RELEASED."""
+    return await _of_task(request, partial(_ended, request.app[NODE]))
 
 
 async def post_review(request: web.Request) -> web.Response:
@@ -192,16 +185,55 @@ def _claim(call: Call, project: Project, found: Found, task: AnyTask) -> Intent 
     return Intent("EXECUTION_TASK_CLAIMED", {"task": found.name}, generation, says=says)
 
 
-def _complete(call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
-    reference = evidence(call.document)
-    says = {**_says(found, call, "completed"), "evidence": reference}
-    if STATUS[task.state] == "completed" and task.owner == call.principal and reference in _results(task):
+def _ended(node: Node, call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
+    result = results.read(call.document, node.secret_check.scanner)
+    says = {**_says(found, call, "completed"), "evidence": result.evidence, **adapter.warned(result.warnings)}
+    if STATUS[task.state] == "completed" and task.owner == call.principal and result.evidence in _results(task):
         return adapter.already_done(project, says)
-    generation = _generation(project, task)
+    if result.ending is not Ending.COMPLETED:
+        return _given_back(call, project, found, task, result)
+    generation, inputs = _generation(project, task), {"task": found.name}
+    is_late = node.chart.keeps_whoosh_details and _is_late(call, task, result)
     if isinstance(task, BoardTask):
-        what = "commit" if is_commit(reference) else "evidence"
-        return Intent("TASK_DONE", {"task": found.name, what: reference}, generation, says=says)
-    return Intent("EXECUTION_TASK_COMPLETED", {"task": found.name, "evidence": reference}, generation, says=says)
+        inputs |= {"commit" if is_commit(result.evidence) else "evidence": result.evidence, "note": result.text}
+        return Intent("TASK_DONE_LATE" if is_late else "TASK_DONE", inputs, generation, says=says)
+    inputs["evidence"] = result.evidence
+    if node.chart.keeps_whoosh_details:
+        inputs["result"] = result.text
+    elif result.text:
+        says |= adapter.warned(["result: its text is not kept until an admin runs `swoosh upgrade activate`"])
+    transition = "EXECUTION_TASK_COMPLETED_LATE" if is_late else "EXECUTION_TASK_COMPLETED"
+    return Intent(transition, inputs, generation, says=says)
+
+
+def _is_late(call: Call, task: AnyTask, result: Result) -> bool:
+    """Whether the task is open after this agent's claim. A result that was turned down does not count a second time."""
+    if task.state != "OPEN":
+        return False
+    if isinstance(task, Task):
+        return task.last_owner == call.principal
+    last = task.ended_claim
+    if last is None or last.owner != call.principal:
+        return False
+    return last.outcome == AttemptOutcome.INTERRUPTED or result.evidence not in _results(task)
+
+
+def _given_back(call: Call, project: Project, found: Found, task: AnyTask, result: Result) -> Intent | web.Response:
+    """Open the task again. If the agent's claim is over already, there is nothing to do."""
+    says = {**_says(found, call, "open"), "claimed_by": None, "evidence": None, **adapter.warned(result.warnings)}
+    generation, has_it = _generation(project, task), task.owner == call.principal
+    owners = [task.last_owner] if isinstance(task, Task) else [each.owner for each in task.attempts or ()]
+    if not has_it and call.principal in owners:
+        now = {"status": STATUS[task.state], "claimed_by": reading.agent(task.owner) or None}
+        return adapter.already_done(project, says | now)
+    if isinstance(task, Task):
+        before = () if has_it else ((generation[0], task.releases - 1),)
+        return Intent("EXECUTION_TASK_RELEASED", {"task": found.name}, generation, repeats=before, says=says)
+    has_failed = result.ending is Ending.FAILED
+    if has_failed and task.failures + 1 >= as_project(project.regions).tasks.rules.tries:
+        says["status"] = STATUS["STUCK"]
+    reason = result.text or f"{call.agent} {'has failed' if has_failed else 'gave it back'}"
+    return Intent("TASK_RETURNED", {"task": found.name, "reason": reason, "failed": has_failed}, generation, says=says)
 
 
 def _review(call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
@@ -246,18 +278,3 @@ def _says(found: Found, call: Call, status: str) -> dict[str, Any]:
         "claimed_by": call.agent,
         "ucxl_address": council_address(found.project, call.agent, task=found.name),
     }
-
-
-def evidence(said: Mapping[str, Any]) -> str:
-    """The reference to the result: the first artifact that is short enough to be one, else the hash of the result's
-    text, or of the first artifact."""
-    made = lenient.objects(said, "artifacts")
-    listed = [
-        *lenient.texts(said, "artifacts")[:1],
-        *(lenient.text(each, "ucxl_address", "address", "url", "cid", "path") for each in made),
-        lenient.text(said, "ucxl_address", "evidence"),
-    ]
-    given = [each for each in listed if each]
-    fitting = (each for each in given if len(each) <= limits.ADDRESS_CHARS_MAX)
-    whole = lenient.text(said, "result", "summary", "output") or next(iter(given), "")
-    return next(fitting, None) or digest("legacy-result", whole)

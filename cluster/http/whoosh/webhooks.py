@@ -5,7 +5,8 @@ An issue becomes a task when a person with rights releases it: somebody puts the
 not reach the board until the label is put on again. A closed issue drops its task, and one that is opened again opens
 it. A helper with a token does the same by polling; cluster/agents/policy/forge/issue_tasks.py has what both share.
 
-In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` makes it a source of the project's content.
+In Gitea, an issue can also be a Design Brief, and the label ``bzzz-task`` also makes its repository a source of the
+project's content.
 
 A forge waits only seconds for the answer and does not send an event again by itself, so this node goes on with one that
 the cluster could not decide in time. Later ones about the same issue wait for it. People may repeat a delivery; it has
@@ -16,7 +17,7 @@ they are: GitLab disables a webhook after four errors, and then sends none of it
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from functools import partial
 from http import HTTPStatus
 from typing import Any, NamedTuple
@@ -30,7 +31,6 @@ from cluster.agents.policy.forge.issue_tasks import (
     REOPENED,
     OnClose,
     Topic,
-    issue_task_id,
     label_note,
     noted,
     on_close,
@@ -41,9 +41,10 @@ from cluster.http import responses
 from cluster.http.access import verify_webhook
 from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.request import NODE, check_media, context_of, deadline
-from cluster.http.whoosh import adapter, briefs, ingest
-from cluster.http.whoosh.adapter import Call, Intent, IntentFor
+from cluster.http.whoosh import adapter, briefs, ingest, issues
+from cluster.http.whoosh.adapter import Call, Intent
 from cluster.http.whoosh.forges import FORGES, Event
+from cluster.http.whoosh.issues import Issue
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.issue_settings import Issues
@@ -145,20 +146,19 @@ async def _follow(request: web.Request, call: Call, event: Event) -> web.Respons
     missing = await node.reader.read("linearizable", deadline(request))
     if missing is not None:
         return responses.respond(missing)
-    about = {"issue": event.issue, "repository": event.repository}
-    where, named = ingest.repositories(about), request.query.get("project", "")
-    project_id = lenient.project_id(named) if named else await ingest.by_repository(node, where)
+    where, named = issues.repositories(_as_body(event)), request.query.get("project", "")
+    project_id = lenient.project_id(named) if named else await ingest.by_repository(request, where)
     if project_id is None or node.machine.project(project_id) is None:
         reason = f"no project {named[:80] or 'with this repository'} exists"
         if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project
             return responses.refuse(Code.NOT_FOUND, reason, help=NO_PROJECT)
         return responses.ignored(f"{reason}; {NO_PROJECT}")
-    if is_source:
-        response = await ingest.add_sources(request, call, project_id, ingest.sources(about))
-        if response.status != HTTPStatus.OK or not (meaning.releases or meaning.reopens) or not _has_board(node):
-            return response
     if not _has_board(node):
+        if is_source and (issue := issues.read(_as_body(event))):
+            return await ingest.add_sources(request, call, project_id, ingest.as_sources(issue))
         return responses.ignored(f"the statechart in force knows no tasks from issues; {NO_BOARD}")
+    if is_source:
+        await ingest.add_repository(request, call, project_id, where)
     return await _follow_task(request, call, project_id, event, meaning)
 
 
@@ -166,24 +166,30 @@ async def _follow_task(
     request: web.Request, call: Call, project_id: str, event: Event, meaning: _Meaning
 ) -> web.Response:
     """Take the steps for the task of an issue."""
-    node, about = request.app[NODE], {"issue": event.issue, "repository": event.repository}
-    where, task = ingest.repositories(about), {"id": issue_task_id(event.number)}
+    node, propose = request.app[NODE], partial(adapter.propose, request, call, project_id)
     needs_label_off = meaning.is_label_unsure and "TASK_STEERED" in node.chart.project.transitions
     if needs_label_off:
-        noting = partial(_label_noted, where, task, event, meaning.labels)
-        if (response := await _propose(request, call, project_id, noting)).status != HTTPStatus.OK:
-            return response
-    if event.is_open and not (meaning.releases or meaning.reopens):
-        return responses.ignored(_unreleased(node.config.issues.label, event))
-    if meaning.releases:
-        task = ingest.task_of(about, outside=not meaning.is_inside)
-    if meaning.reopens:
-        response = await _propose(request, call, project_id, partial(_opened_again, where, task))
-        if response.status != HTTPStatus.OK or not meaning.releases:
+        response = await propose(partial(_label_noted, event, meaning.labels), is_current=True)
+        if response.status != HTTPStatus.OK:
             return response
     if not event.is_open:
-        return await _propose(request, call, project_id, partial(_closed, where, task))
-    return await _propose(request, call, project_id, partial(_released, where, task, needs_label_off))
+        return await propose(partial(_closed, event), is_current=True)
+    if not (meaning.releases or meaning.reopens):
+        return responses.ignored(_unreleased(node.config.issues.label, event))
+    if meaning.reopens:
+        response = await propose(partial(_opened_again, event), is_current=True)
+        if response.status != HTTPStatus.OK or not meaning.releases:
+            return response
+    if (issue := issues.read(_as_body(event))) is None:
+        raise Malformed("the issue has neither a title nor an address")
+    released = partial(_released, node, issue, meaning, needs_label_off)
+    return await propose(released, is_current=not (needs_label_off or meaning.reopens))
+
+
+def _as_body(event: Event) -> dict[str, Any]:
+    """The issue of an event, as `POST /api/v1/tasks/ingest` takes it. Labels keep the spelling that the issue has."""
+    labels = event.labels and (event.issue.get("labels") or sorted(event.labels))
+    return {"issue": {**event.issue, "labels": labels or []}, "repository": event.repository}
 
 
 def _unreleased(label: str, event: Event) -> str:
@@ -200,29 +206,18 @@ def _has_board(node: Node) -> bool:
     return "TASK_EDITED" in node.chart.project.transitions
 
 
-async def _propose(request: web.Request, call: Call, project_id: str, intent_for: IntentFor) -> web.Response:
-    """Propose what the board needs. After a refusal it looks again: forges send several events about an issue at once,
-    and another one may just have done it."""
-    response = await adapter.propose(request, call, project_id, intent_for, is_current=True)
-    if response.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.CONFLICT):
-        response = await adapter.propose(request, call, project_id, intent_for)
-    return response
-
-
-def _opened_again(where: tuple[str, ...], task: Mapping[str, Any], project: Project) -> Intent | web.Response:
+def _opened_again(event: Event, project: Project) -> Intent | web.Response:
     """TASK_REOPENED, if the task was finished or dropped."""
-    name, held = _held(where, task, project)
+    name, held = _held(event, project)
     if held is None or held.state not in ("DROPPED", "MERGED"):
         return responses.ignored(f"there is no finished task {name}")
     inputs = {"task": name, "reason": REOPENED}
     return Intent("TASK_REOPENED", inputs, ("reopened",), says=_says(project, name), asked={"reopened": name})
 
 
-def _label_noted(
-    where: tuple[str, ...], task: Mapping[str, Any], event: Event, releasing: frozenset[str], project: Project
-) -> Intent | web.Response:
+def _label_noted(event: Event, releasing: frozenset[str], project: Project) -> Intent | web.Response:
     """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
-    name, held = _held(where, task, project)
+    name, held = _held(event, project)
     text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
     if held is None or not (events := label_note(held, event.labels, releasing, text)):
         return responses.ignored("the label is as it was")
@@ -230,9 +225,9 @@ def _label_noted(
     return Intent("TASK_STEERED", inputs, ("label",), says=_says(project, name), asked={"label": name})
 
 
-def _closed(where: tuple[str, ...], task: Mapping[str, Any], project: Project) -> Intent | web.Response:
+def _closed(event: Event, project: Project) -> Intent | web.Response:
     """TASK_DROPPED, unless the task's work is kept or its merge may have closed the issue."""
-    name, held = _held(where, task, project)
+    name, held = _held(event, project)
     if held is None:
         return responses.ignored(f"there is no task {name}")
     match on_close(held, as_project(project.regions).tasks.rules):
@@ -246,27 +241,28 @@ def _closed(where: tuple[str, ...], task: Mapping[str, Any], project: Project) -
 
 
 def _released(
-    where: tuple[str, ...], task: Mapping[str, Any], needs_label_off: bool, project: Project
+    node: Node, issue: Issue, meaning: _Meaning, needs_label_off: bool, project: Project
 ) -> Intent | web.Response:
     """TASKS_ADDED or TASK_EDITED. With ``needs_label_off``, only a text with which the label came back counts."""
-    name, held = _held(where, task, project)
-    says, asked = _says(project, name), {"task": name}
+    regions, kept = as_project(project.regions), issues.details(node, issue)
+    name, wording = issue.task_id(regions), issues.wording(node, issue, kept, outside=not meaning.is_inside)
+    held, says = regions.tasks.entries.get(name), _says(project, name) | adapter.warned(kept.warnings)
     if held is None:
-        return Intent("TASKS_ADDED", {"tasks": [{**task, "id": name}]}, ("task",), says=says, asked=asked)
-    text = {member: task[member] for member in ("title", "text", "outside")}
-    if text == {member: getattr(held, member) for member in text}:
-        return adapter.already_done(project, says)
-    if needs_label_off and noted(held, Topic.LABEL) != text_hash(task["title"], task["text"]):
+        return ingest.addition(name, issue, wording, says)
+    if (held.title, held.text, held.outside) == (issue.title, issue.text, wording["outside"]):
+        if not (kept.differ_from(held) and takes_new_text(held)):
+            return adapter.already_done(project, says)
+    elif needs_label_off and noted(held, Topic.LABEL) != text_hash(issue.title, issue.text):
         return responses.ignored(f"task {name} keeps its text; take the label off and put it on again for the new one")
-    if not takes_new_text(held):
+    elif not takes_new_text(held):
         return responses.ignored(f"task {name} is {held.state}, so the board keeps its first text")
-    return Intent("TASK_EDITED", {"task": name, **text}, ("task",), says=says, asked=asked)
+    return Intent("TASK_EDITED", {"task": name, **wording}, ("task",), says=says, asked={"task": name})
 
 
-def _held(where: tuple[str, ...], task: Mapping[str, Any], project: Project) -> tuple[str, BoardTask | None]:
-    """The id of a task on the board, and the task if it is there."""
+def _held(event: Event, project: Project) -> tuple[str, BoardTask | None]:
+    """The id of an issue's task on the board, and the task if it is there."""
     regions = as_project(project.regions)
-    name = ingest.called_in(regions, task, where)["id"]
+    name = issues.numbered_id(regions, event.number, issues.repositories(_as_body(event)))
     return name, regions.tasks.entries.get(name)
 
 

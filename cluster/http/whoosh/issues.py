@@ -1,0 +1,126 @@
+"""Reads an issue, as `POST /api/v1/tasks/ingest` and the webhooks bring it, and makes a task of it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from cluster.agents.policy.forge.issue_tasks import id_in_project, issue_task_id
+from cluster.network.repositories import place
+from cluster.node.node import Node
+from cluster.providers import lenient
+from swoosh import limits
+from swoosh.hashing import digest_hex
+from swoosh.state import BoardTask, ProjectRegions
+from swoosh.task_ids import task_id
+
+_ADDRESSES = ("clone_url", "html_url", "ssh_url", "git_http_url", "web_url", "git_ssh_url")
+"""Members of a repository; the last three are GitLab's."""
+
+
+class Issue(NamedTuple):
+    """An issue as it was sent. A text that it lacks is empty. ``repositories`` are the addresses of its repository."""
+
+    number: str
+    title: str
+    text: str
+    address: str
+    labels: tuple[str, ...]
+    priority: str
+    repositories: tuple[str, ...]
+
+    def task_id(self, regions: ProjectRegions) -> str:
+        """The id of its task in a project. Without a number it comes from the title, which two issues may share."""
+        if self.number:
+            return numbered_id(regions, self.number, self.repositories)
+        name = _in_project(regions, task_id(lenient.bare(self.title)), self.repositories)
+        held = regions.tasks.entries.get(name)
+        if held is not None and held.source and self.address and held.source != self.address:
+            return task_id(f"{name}-{digest_hex('issue', self.address.encode())[:8]}")
+        return name
+
+
+class Details(NamedTuple):
+    """The labels and the priority that a task keeps of its issue. ``warnings`` tell the caller what was left out."""
+
+    labels: tuple[str, ...]
+    priority: str | None
+    warnings: tuple[str, ...]
+
+    def differ_from(self, task: BoardTask) -> bool:
+        """Whether the task has kept other details."""
+        return bool(task.issue and (task.issue.labels, task.issue.priority) != (self.labels, self.priority))
+
+
+def read(said: Mapping[str, Any]) -> Issue | None:
+    """The issue in a body, if there is one. If it has an address but no title, the address is its title.
+
+    Raises:
+        Malformed: a text is too long to be kept.
+    """
+    inner = {**lenient.member(said, "task"), **lenient.member(said, "issue")}
+    issue = {**said, **inner}
+    title = lenient.text(issue, "title", "task_title", longest=limits.TEXT_CHARS_MAX)
+    addressed = issue if title else {"issue_url": said.get("issue_url"), **inner}
+    address = lenient.text(addressed, "html_url", "issue_url", "url", longest=limits.ADDRESS_CHARS_MAX)
+    if not (title or address):
+        return None
+    number = lenient.text(issue, "number", "iid", "issue_number")
+    if not (title or number) and (last := address.rpartition("/")[2]).isdecimal():
+        number = last
+    named = (lenient.text(label, "name", "title") for label in lenient.objects(issue, "labels"))
+    return Issue(
+        number=number,
+        title=title or address,
+        text=lenient.text(issue, "body", "description", longest=limits.BRIEF_CHARS_MAX),
+        address=address,
+        labels=tuple(dict.fromkeys(filter(None, (*lenient.texts(issue, "labels"), *named)))),
+        priority=lenient.text(issue, "priority"),
+        repositories=repositories(said),
+    )
+
+
+def repositories(said: Mapping[str, Any]) -> tuple[str, ...]:
+    """Every address of the repository in a body."""
+    there = lenient.member(said, "repository")
+    longest = limits.ADDRESS_CHARS_MAX
+    spelled = [lenient.text(said, "repository", "repository_url", "repo_url", longest=longest)]
+    spelled += [lenient.text(there, name, longest=longest) for name in _ADDRESSES]
+    return tuple(dict.fromkeys(each for each in spelled if each))
+
+
+def numbered_id(regions: ProjectRegions, number: str, where: tuple[str, ...]) -> str:
+    """The id of the task for the issue with this number. ``where`` are the addresses of its repository."""
+    return _in_project(regions, issue_task_id(number), where)
+
+
+def _in_project(regions: ProjectRegions, name: str, where: tuple[str, ...]) -> str:
+    return id_in_project(name, place(regions.meta.repository), [place(each) for each in where])
+
+
+def details(node: Node, issue: Issue) -> Details:
+    """What can be kept of the labels and the priority. They never refuse an issue."""
+    if not node.chart.keeps_whoosh_details:
+        warning = "labels and priority are not kept until an admin runs `swoosh upgrade activate`"
+        return Details((), None, (warning,) if issue.labels or issue.priority else ())
+
+    def fits(text: str) -> bool:
+        return 0 < len(text) <= limits.NAME_CHARS_MAX and not node.secret_check.scanner.scan(text)
+
+    labels = tuple(filter(fits, issue.labels[: limits.ISSUE_LABELS_MAX]))
+    priority = issue.priority if fits(issue.priority) else None
+    rule = f"at most {limits.NAME_CHARS_MAX} characters and nothing that looks like a secret"
+    warnings = []
+    if lost := len(issue.labels) - len(labels):
+        warnings.append(f"labels: {lost} left out; a task keeps the first {limits.ISSUE_LABELS_MAX}, each with {rule}")
+    if issue.priority and not priority:
+        warnings.append(f"priority: left out; it may have {rule}")
+    return Details(labels, priority, tuple(warnings))
+
+
+def wording(node: Node, issue: Issue, kept: Details, *, outside: bool) -> dict[str, Any]:
+    """What TASKS_ADDED and TASK_EDITED say about an issue. ``outside``: a stranger may have written the text."""
+    inputs: dict[str, Any] = {"title": issue.title, "text": issue.text, "outside": outside}
+    if node.chart.keeps_whoosh_details:
+        inputs["issue"] = {"labels": list(kept.labels), "priority": kept.priority}
+    return inputs
