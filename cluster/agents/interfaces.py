@@ -41,7 +41,7 @@ class MergeMissing(RepositoryError):
 
 
 class SandboxMode(StrEnum):
-    """What a command in a workspace can reach; docs/agents.md has the table."""
+    """What a command in a workspace can reach; docs/reference/sandbox.md has the table."""
 
     OFF = "off"
     PROTECT = "protect"

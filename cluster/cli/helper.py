@@ -31,7 +31,7 @@ from swoosh.state import ForgeKind
     type=click.Choice([mode.value for mode in SandboxMode]),
     default=SandboxMode.OFF.value,
     show_default=True,
-    help="Limit what each project's setup command and check can access; see docs/agents.md.",
+    help="Limit what each project's setup command and check can access; see docs/reference/sandbox.md.",
 )
 @click.option(
     "--forge",

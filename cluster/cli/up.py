@@ -131,7 +131,8 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 @click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
-    help="Limit what agents, setup and check can access; see docs/agents.md. Default: protect with --agent, else off.",
+    help="Limit what agents, setup and check can access; see docs/reference/sandbox.md. "
+    "Default: protect with --agent, else off.",
 )
 @click.option(
     "--base",

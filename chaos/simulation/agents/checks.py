@@ -1,5 +1,6 @@
-"""The guarantees of the agent layer, as checks. docs/agents.md states them; merge_checks.py has those of merges,
-and steering_checks.py those of budgets and messages.
+"""The guarantees of the agent layer, as checks. docs/reference/guarantees.md states them.
+
+merge_checks.py has those of merges, and steering_checks.py those of budgets and messages.
 
 They run after every entry of the log, at the start of every program, and before every workspace is deleted. They
 compare the log with what the fakes know, and never ask a driver what it believes.

@@ -1,7 +1,7 @@
 """Runs commands inside bubblewrap, so that they cannot change the user's things or read other keys.
 
 A sandbox is a list of mounts over the machine's own file system. It shares the network, and is no defence against a
-program that asks a service outside, such as Docker or systemd, to act for it. docs/agents.md has the limits.
+program that asks a service outside, such as Docker or systemd, to act for it. See docs/reference/sandbox.md.
 """
 
 from __future__ import annotations
