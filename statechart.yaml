@@ -93,7 +93,7 @@ project:
       from: [ABSENT]
       to: CREATED
       by: [proposer:any, operator, node]
-      inputs: ProjectBrief
+      inputs: DescribedProject
       effect: create_project
       why: Creates a project, with its brief (what it is for), its repository and the roles that it needs.
     PROJECT_CLOSED:
@@ -244,7 +244,7 @@ project:
       to: ELECT
       by: [proposer, operator, node]
       guards: [electorate_valid]
-      inputs: Profiles
+      inputs: DescribedProfiles
       effect: begin_election
       aliases: [PROFILES_LOADED]
       why: Begins an election by fixing the roles to fill, the electors, and the number of votes needed.

@@ -142,6 +142,40 @@ class Formation(Inputs, frozen=True):
         return state.Formation(tuple(sorted(self.optional_roles)), self.until_ms)
 
 
+class RoleDescription(Inputs, frozen=True):
+    """What agents are told about a role: its name for people, its purpose, and the skills that it needs."""
+
+    role: Word
+    display_name: OptionalText = ""
+    description: OptionalText = ""
+    skills: Annotated[tuple[Word, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)] = ()
+
+
+class DescribedFormation(Formation, frozen=True):
+    """Tells the cluster to form the council: the roles that may stay open, until when it asks agents (milliseconds
+    since 1970, 0 for no end), and what it tells them about the project and the roles."""
+
+    project_name: OptionalText = ""
+    descriptions: Annotated[tuple[RoleDescription, ...], Meta(max_length=limits.ROLES_MAX)] = ()
+
+    def check_beside(self, what: str, roles: tuple[str, ...]) -> None:
+        """Also check that only the council's roles are described, each at most once."""
+        super().check_beside(what, roles)
+        described = tuple(each.role for each in self.descriptions)
+        check_distinct("formation.descriptions", described)
+        for role in described:
+            if role not in roles and role not in self.optional_roles:
+                raise ValueError(f"formation.descriptions: the council has no role {role[:80]!r}")
+
+    @property
+    def kept(self) -> state.Formation:
+        """The form that the state stores."""
+        descriptions = tuple(state.RoleDescription(**msgspec.structs.asdict(each)) for each in self.descriptions)
+        return msgspec.structs.replace(
+            super().kept, project_name=self.project_name or msgspec.UNSET, descriptions=descriptions or msgspec.UNSET
+        )
+
+
 @inputs
 class RoleName(Inputs, frozen=True):
     """One role of the council."""

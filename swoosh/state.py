@@ -54,14 +54,26 @@ class Item(msgspec.Struct, frozen=True, rename="pascal"):
 # --- a project -------------------------------------------------------------------------------------------------------
 
 
+class RoleDescription(Item, frozen=True):
+    """What agents are told about a role when it is offered to them. No rule reads it."""
+
+    role: str
+    display_name: str = ""
+    description: str = ""
+    skills: tuple[str, ...] = ()
+
+
 class Formation(Item, frozen=True):
     """The cluster forms the council: it asks the agents it knows to claim open roles, and its nodes vote.
 
     ``optional_roles`` may be claimed and may stay open; ``until_ms`` (since 1970, 0 for no end) ends the asking.
+    ``project_name`` and ``descriptions`` are passed on to the agents.
     """
 
     optional_roles: tuple[str, ...]
     until_ms: int
+    project_name: str | msgspec.UnsetType = msgspec.UNSET
+    descriptions: tuple[RoleDescription, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Meta(Region, frozen=True):

@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import structlog
+from msgspec.structs import asdict
 
 from cluster.providers.hmmm_votes import Polled
 from cluster.providers.provider import NodeSigner
@@ -49,8 +50,18 @@ def profiles(registry: Registry, roles: tuple[str, ...], formation: Formation) -
         "roles": list(roles),
         "electorate": nodes,
         "threshold": quorum.majority(len(nodes)),
-        "formation": {"optional_roles": list(formation.optional_roles), "until_ms": formation.until_ms},
+        "formation": formation_inputs(formation),
     }
+
+
+def formation_inputs(formation: Formation) -> dict[str, Any]:
+    """A formation as the input of a transition. Unset values are left out, since older statecharts refuse them."""
+    inputs: dict[str, Any] = {"optional_roles": list(formation.optional_roles), "until_ms": formation.until_ms}
+    if formation.project_name:
+        inputs["project_name"] = formation.project_name
+    if formation.descriptions:
+        inputs["descriptions"] = [{**asdict(each), "skills": list(each.skills)} for each in formation.descriptions]
+    return inputs
 
 
 def is_present(registry: Registry, principal: str, now_ms: int) -> bool:

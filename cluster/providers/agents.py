@@ -27,10 +27,10 @@ import structlog
 
 from cluster.network.outbound import Blocked, Busy, Call, Outside, Unreachable, address_of
 from cluster.providers.provider import Leadership, is_aging
-from cluster.providers.role_profiles import Profile
+from cluster.providers.role_profiles import Profile, profile_in
 from cluster.providers.task_pool import TaskPool
 from cluster.providers.watchlist import Watchlist
-from cluster.providers.whoosh_settings import PREFIX, Whoosh, council_address
+from cluster.providers.whoosh_settings import PREFIX, Whoosh, council_address, project_name
 from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import Entropy
 from swoosh import limits, quorum
@@ -292,11 +292,11 @@ def opportunity(opening: Opening, profiles: Mapping[str, Profile]) -> dict[str, 
     assert council.formation is not None, "only such councils are formed"
 
     def offered(names: tuple[str, ...], *, required: bool) -> list[dict[str, Any]]:
-        return [profiles.get(name, Profile(name)).offered(required=required) for name in names]
+        return [profile_in(opening.regions, name, profiles).offered(required=required) for name in names]
 
     return {
         "council_id": opening.project.id,
-        "project_name": opening.project.id,
+        "project_name": project_name(opening.project.id, opening.regions),
         "repository": meta.repository,
         "project_brief": meta.brief,
         "core_roles": offered(council.planned_roles, required=True),

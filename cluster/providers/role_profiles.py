@@ -1,8 +1,8 @@
 """Role profiles: the name, needs and rights of each council role, as described to agents (CHORUS: human-roles.yaml).
 
 They come from one YAML file. Unknown members are errors, since an ignored member would describe a role wrongly to every
-agent. Nothing here is replicated or decides anything: the state knows roles only by name, and an agent that claims a
-role gets its profile.
+agent. The file is not replicated and decides nothing. What the request for a council said about a role is in the state,
+and takes precedence over the file.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from swoosh import text as text_file
 from swoosh.chart import strict_yaml
 from swoosh.errors import ChartError, Malformed
 from swoosh.inputs import check_names
+from swoosh.state import ProjectRegions
 
 _Word = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
 _Words = Annotated[tuple[_Word, ...], Meta(max_length=limits.AGENT_CAPABILITIES_MAX)]
@@ -58,6 +59,20 @@ class Profile(NamedTuple):
             "required_skills": list(self.capabilities),
             "description": self.description,
         }
+
+
+def profile_in(regions: ProjectRegions, role: str, profiles: Mapping[str, Profile]) -> Profile:
+    """The profile of a role in one project: what the request for its council said, completed from the role file."""
+    profile = profiles.get(role, Profile(role))
+    formation = regions.council.formation or regions.meta.formation
+    for asked in (formation and formation.descriptions) or ():
+        if asked.role == role:
+            return profile._replace(
+                display_name=asked.display_name or profile.display_name,
+                description=asked.description or profile.description,
+                capabilities=asked.skills or profile.capabilities,
+            )
+    return profile
 
 
 class _Role(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -20,6 +20,7 @@ from cluster.runtime.section import AtLeastOne, Live, NotNegative, SealedFile, S
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import Access
 from swoosh.addresses import COMPONENT, Address
+from swoosh.state import ProjectRegions
 
 PREFIX = "whoosh:"
 """The prefix of the principals for which the nodes sign: callers and agents without keys."""
@@ -108,6 +109,12 @@ class Whoosh(WhooshTable, frozen=True):
 
 CLOSED = Whoosh()
 """No caller is accepted, and no agent is asked."""
+
+
+def project_name(project_id: str, regions: ProjectRegions) -> str:
+    """The name in the newest request for the project's council, else the one that it was created with, else its id."""
+    formations = (regions.council.formation, regions.meta.formation)
+    return next((each.project_name for each in formations if each is not None and each.project_name), project_id)
 
 
 def council_address(project_id: str, agent_id: str = "any", role: str = "any", task: str = "council") -> str:

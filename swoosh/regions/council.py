@@ -24,6 +24,7 @@ from swoosh.guards import has_role, holds, is_revoked, said, signed_by_operator
 from swoosh.hlc import duration_text
 from swoosh.inputs import (
     Count,
+    DescribedFormation,
     Formation,
     Inputs,
     Principal,
@@ -59,6 +60,14 @@ class Profiles(Inputs, frozen=True):
         if self.formation is not None:
             self.formation.check_beside("roles", self.roles)
         check_distinct("electorate", tuple(map(normalise, self.electorate)))
+
+
+@inputs
+class DescribedProfiles(Profiles, frozen=True):
+    """The roles to fill, the principals who may vote, how many of them it takes, and whether the cluster asks agents
+    to claim the roles."""
+
+    formation: DescribedFormation | None = None
 
 
 @inputs

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from swoosh import limits, state
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import asset_in_flight
-from swoosh.inputs import Formation, Inputs, check_distinct, check_names
+from swoosh.inputs import DescribedFormation, Formation, Inputs, check_distinct, check_names
 from swoosh.schema import SCHEMA_HASH
 
 
@@ -35,6 +35,13 @@ class ProjectBrief(Inputs, frozen=True):
             if not self.planned_roles:
                 raise ValueError("planned_roles: name at least one role, or leave formation out")
             self.formation.check_beside("planned_roles", self.planned_roles)
+
+
+@inputs
+class DescribedProject(ProjectBrief, frozen=True):
+    """What the project is for, where its code lives, the roles it will need, and whether the cluster fills them."""
+
+    formation: DescribedFormation | None = None
 
 
 @guard

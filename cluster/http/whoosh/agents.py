@@ -20,9 +20,9 @@ from cluster.http.whoosh import adapter, reading
 from cluster.http.whoosh.adapter import Call
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import Profile
+from cluster.providers.role_profiles import profile_in
 from cluster.providers.whoosh_settings import PREFIX, council_address
-from swoosh import facts, limits
+from swoosh import facts, limits, state
 from swoosh.facts import Agent, Known
 from swoosh.hlc import time_text
 from swoosh.outcome import Answer, Code, FactAccepted, Refused, Unavailable
@@ -167,11 +167,12 @@ async def get_assignment(request: web.Request) -> web.Response:
 
 
 def _assigned(node: Node, agent: str, project_id: str, role: str) -> dict[str, Any]:
+    regions = state.as_project((node.machine.project(project_id) or state.absent(project_id)).regions)
     return {
         "project_id": project_id,
         "council_id": project_id,
         "role_name": role,
-        "role_profile": node.config.whoosh.profiles.get(role, Profile(role)).as_claimed,
+        "role_profile": profile_in(regions, role, node.config.whoosh.profiles).as_claimed,
         "ucxl_address": council_address(project_id, agent, role),
     }
 

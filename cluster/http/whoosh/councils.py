@@ -14,13 +14,13 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
-from cluster.http.whoosh import adapter, agents, reading
+from cluster.http.whoosh import adapter, agents, descriptions, reading
 from cluster.http.whoosh.adapter import Call, Generation, Intent
-from cluster.node.automatic_votes import profiles
+from cluster.node.automatic_votes import formation_inputs, profiles
 from cluster.node.node import Node
 from cluster.providers import lenient
-from cluster.providers.role_profiles import Profile
-from cluster.providers.whoosh_settings import Whoosh, council_address
+from cluster.providers.role_profiles import Profile, profile_in
+from cluster.providers.whoosh_settings import Whoosh, council_address, project_name
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hlc import time_text
@@ -34,7 +34,7 @@ _ROLES = ("core_roles", "roles", "planned_roles")
 
 class Opportunity(NamedTuple):
     """A council to form: its purpose, its roles, and until when agents are asked (milliseconds since 1970). `late` says
-    that this time is over, so that nobody would be asked.
+    that this time is over, so that nobody would be asked. `warnings` name what the request said and is not kept.
     """
 
     brief: str
@@ -42,6 +42,7 @@ class Opportunity(NamedTuple):
     roles: tuple[str, ...]
     formation: Formation
     late: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 async def post_opportunity(request: web.Request) -> web.Response:
@@ -49,8 +50,24 @@ async def post_opportunity(request: web.Request) -> web.Response:
     call = await adapter.read(request, "developer", "service")
     node, said = request.app[NODE], call.document
     project_id = lenient.project_id(lenient.text(said, "council_id", "project_id", "project_name", "name"))
-    wanted = opportunity(node.config.whoosh, node.signer.now_ms, said)
+    wanted = requested(node, project_id, said)
     return await adapter.propose(request, call, project_id, lambda project: _intent(node, project, wanted))
+
+
+def requested(node: Node, project_id: str, said: Mapping[str, Any]) -> Opportunity:
+    """Read the requested council from a body, with the project's name and the descriptions of its roles.
+
+    Raises:
+        Malformed: as `opportunity` does.
+    """
+    wanted = opportunity(node.config.whoosh, node.signer.now_ms, said)
+    listed = (*lenient.objects(said, "core_roles", "roles"), *lenient.objects(said, "optional_roles"))
+    roles = {role: descriptions.of_role(role, each) for each in listed if (role := _role_name(each))}
+    name, scanner = lenient.text(said, "project_name", "name"), node.secret_check.scanner
+    formation, warnings = descriptions.storable(
+        wanted.formation, "" if name == project_id else name, tuple(roles.values()), node.chart, scanner
+    )
+    return wanted._replace(formation=formation, warnings=warnings)
 
 
 def opportunity(whoosh: Whoosh, now_ms: int, said: Mapping[str, Any]) -> Opportunity:
@@ -114,9 +131,8 @@ def created(
     project_id: str, wanted: Opportunity, generation: Generation = (), repeats: tuple[Generation, ...] = ()
 ) -> Intent:
     """The transition for a new project whose council the cluster forms."""
-    formation = {"optional_roles": list(wanted.formation.optional_roles), "until_ms": wanted.formation.until_ms}
     says, asked = _said(project_id, wanted), _asked(project_id, wanted)
-    inputs = {**asked, "formation": formation}
+    inputs = {**asked, "formation": formation_inputs(wanted.formation)}
     return Intent("PROJECT_CREATED", inputs, generation, repeats, says, created=True, asked=asked, late=wanted.late)
 
 
@@ -133,6 +149,7 @@ def _said(project_id: str, wanted: Opportunity) -> dict[str, Any]:
         "status": "forming",
         "formation_deadline": time_text(wanted.formation.until_ms),
         "ucxl_address": council_address(project_id),
+        **({"warnings": list(wanted.warnings)} if wanted.warnings else {}),
     }
 
 
@@ -179,7 +196,7 @@ def _claim(node: Node, project: Project, call: Call, role: str) -> Intent | web.
     known = role in (*roles_of(council), *(member.role for member in council.members))
     if not known and not _is_planned(project, role):
         return responses.missing_part(f"council {project.id} has no role {role}; it has {_listed(council)}")
-    says = _claimed(node, project.id, role, call.agent)
+    says = _claimed(node, project.id, regions, role, call.agent)
     holder = _holder(council, role)
     if holder == call.principal:
         return adapter.already_done(project, says)
@@ -201,8 +218,8 @@ def _listed(council: Council) -> str:
     return ", ".join(roles_of(council)) or "none yet: its profiles are not loaded"
 
 
-def _claimed(node: Node, project_id: str, role: str, agent: str) -> dict[str, Any]:
-    profile = node.config.whoosh.profiles.get(role, Profile(role))
+def _claimed(node: Node, project_id: str, regions: ProjectRegions, role: str, agent: str) -> dict[str, Any]:
+    profile = profile_in(regions, role, node.config.whoosh.profiles)
     return {
         "council_id": project_id,
         "role_name": role,
@@ -232,14 +249,14 @@ def council(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, A
     return {
         "council_id": project_id,
         "project_id": project_id,
-        "project_name": project_id,
+        "project_name": project_name(project_id, regions),
         "repository": regions.meta.repository,
         "project_brief": regions.meta.brief,
         "status": _status(regions),
         "phase": held.phase,
         "election": held.election,
-        "core_roles": [_role(held, profiles, name) for name in held.planned_roles or regions.meta.planned_roles],
-        "optional_roles": [_role(held, profiles, name, required=False) for name in optional],
+        "core_roles": [_role(regions, profiles, name) for name in held.planned_roles or regions.meta.planned_roles],
+        "optional_roles": [_role(regions, profiles, name, required=False) for name in optional],
         "members": [{"role_name": m.role, "agent_id": reading.agent(m.principal)} for m in held.members],
         "member_set_hash": held.member_set_hash or None,
         "formation_deadline": time_text(wanted.until_ms) if wanted is not None and wanted.until_ms else None,
@@ -255,9 +272,11 @@ def _status(regions: ProjectRegions) -> str:
     ]
 
 
-def _role(held: Council, profiles: Mapping[str, Profile], name: str, *, required: bool = True) -> dict[str, Any]:
-    profile, holder = profiles.get(name, Profile(name)), _holder(held, name)
-    seated = any(member.role == name for member in held.members)
+def _role(
+    regions: ProjectRegions, profiles: Mapping[str, Profile], name: str, *, required: bool = True
+) -> dict[str, Any]:
+    profile, holder = profile_in(regions, name, profiles), _holder(regions.council, name)
+    seated = any(member.role == name for member in regions.council.members)
     return {
         **profile.offered(required=required),
         "status": "seated" if seated else "claimed" if holder else "open",

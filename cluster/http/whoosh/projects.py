@@ -16,6 +16,7 @@ from cluster.http.whoosh.adapter import Intent
 from cluster.http.whoosh.councils import Opportunity
 from cluster.node.node import Node
 from cluster.providers import lenient
+from cluster.providers.whoosh_settings import project_name
 from swoosh.hlc import HLC, time_text
 from swoosh.state import Project, ProjectRegions
 
@@ -25,7 +26,7 @@ async def post_project(request: web.Request) -> web.Response:
     call = await adapter.read(request, "developer", "service")
     said, node = call.document, request.app[NODE]
     project_id = lenient.project_id(lenient.text(said, "project_id", "id", "name", "project_name"))
-    wanted = councils.opportunity(node.config.whoosh, node.signer.now_ms, said)
+    wanted = councils.requested(node, project_id, said)
     return await adapter.propose(request, call, project_id, lambda project: new(project, wanted))
 
 
@@ -34,7 +35,8 @@ def new(project: Project, wanted: Opportunity) -> Intent:
     any other a refusal.
     """
     intent = councils.created(project.id, wanted)
-    return intent._replace(says={"id": project.id, "name": project.id, "repository": wanted.repository, **intent.says})
+    name = wanted.formation.project_name or project.id
+    return intent._replace(says={"id": project.id, "name": name, "repository": wanted.repository, **intent.says})
 
 
 @reading.reader
@@ -65,7 +67,7 @@ def view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
     meta = regions.meta
     return {
         "id": project_id,
-        "name": project_id,
+        "name": project_name(project_id, regions),
         "council_id": project_id,
         "team_id": project_id,
         "brief": meta.brief,

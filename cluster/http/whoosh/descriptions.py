@@ -1,0 +1,79 @@
+"""Reads what a request for a council says for the agents: the project's name, and each role's skills and purpose.
+
+No rule depends on these values, so none of them may get a request refused. A value that is too large or contains a
+secret is left out, and the response has a warning about it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import asdict, replace
+
+from cluster.providers import lenient
+from cluster.shhh.scanner import Scanner
+from swoosh import canonical, limits
+from swoosh.chart import Chart
+from swoosh.state import Formation, RoleDescription
+
+FIRST_CHART = 6
+"""The first version of the statechart that stores these values."""
+SKILLS_MAX, BYTES_MAX = 500, 64 * 1024
+"""Limits for all roles together, so that the proposal stays within `limits.MEMBERS_MAX` and fits into a log entry."""
+
+
+def of_role(name: str, role: Mapping[str, Any]) -> RoleDescription:
+    """The description in a role of WHOOSH's format."""
+    return RoleDescription(
+        role=name,
+        display_name=lenient.text(role, "agent_name", "display_name"),
+        description=lenient.text(role, "description"),
+        skills=lenient.texts(role, "required_skills", "skills", "capabilities"),
+    )
+
+
+def storable(
+    formation: Formation, project_name: str, roles: tuple[RoleDescription, ...], chart: Chart, scanner: Scanner
+) -> tuple[Formation, tuple[str, ...]]:
+    """The formation with as much of the name and the descriptions as can be stored, and warnings about the rest."""
+    roles = tuple(each for each in roles if each != RoleDescription(each.role))
+    if int(chart.version) < FIRST_CHART:
+        reason = "project_name and the descriptions of roles are not kept until an admin runs `swoosh upgrade activate`"
+        return formation, (reason,) if project_name or roles else ()
+    warnings: list[str] = []
+
+    def checked(what: str, text: str, longest: int = limits.TEXT_CHARS_MAX) -> str:
+        if len(text) > longest:
+            warnings.append(f"{what} is not kept, because it has more than {longest} characters")
+        elif scanner.scan(text):
+            warnings.append(f"{what} is not kept, because it seems to contain a secret")
+        else:
+            return text
+        return ""
+
+    project_name = checked("project_name", project_name)
+    kept: list[RoleDescription] = []
+    skills_left, bytes_left = SKILLS_MAX, BYTES_MAX
+    for role in roles[: limits.ROLES_MAX]:
+        most = min(limits.AGENT_CAPABILITIES_MAX, skills_left)
+        if len(role.skills) > most:
+            warnings.append(f"only the first {most} of the {len(role.skills)} skills of {role.role} are kept")
+        skills = (checked(f"a skill of {role.role}", each, limits.NAME_CHARS_MAX) for each in role.skills[:most])
+        described = RoleDescription(
+            role=role.role,
+            display_name=checked(f"the agent_name of {role.role}", role.display_name),
+            description=checked(f"the description of {role.role}", role.description),
+            skills=tuple(filter(None, skills)),
+        )
+        size = len(canonical.encode(asdict(described)))
+        if size > bytes_left:
+            warnings.append(
+                f"only the name of {role.role} is kept, because all roles together exceed {BYTES_MAX} bytes"
+            )
+            continue
+        kept.append(described)
+        skills_left, bytes_left = skills_left - len(described.skills), bytes_left - size
+    formation = replace(formation, project_name=project_name or UNSET, descriptions=tuple(kept) or UNSET)
+    return formation, tuple(dict.fromkeys(warnings))

@@ -1,0 +1,85 @@
+"""What a request for a council says about the project and its roles comes back, and never gets the request refused."""
+
+import pytest
+
+from cluster.node.automatic_votes import profiles
+from cluster.providers.agents import Opening, opportunity
+from cluster.providers.role_profiles import Profile
+from cluster.providers.whoosh_settings import Whoosh
+from cluster.security.bearer_tokens import Access
+from tests.helpers.charts import released_chart
+from tests.helpers.desk import KEYS, Desk
+from tests.helpers.secrets import CANARY
+
+FILE = {"scribe": Profile("scribe", "Scribe", "Writes it down", capabilities=("prose",))}
+SURVEYOR = {"role_name": "surveyor", "agent_name": "Surveyor", "required_skills": ["gis"], "description": "Reads maps"}
+ASKED = {
+    "id": "c1",
+    "council_id": "c1",
+    "project_name": "Atlas Three",
+    "project_brief": "Index the maps.",
+    "core_roles": [SURVEYOR],
+    "optional_roles": [{"role_name": "scribe", "required_skills": ["latin"], "description": ""}],
+}
+
+
+@pytest.fixture
+def desk():
+    return Desk(whoosh=Whoosh(access=Access(anonymous=frozenset({"admin"})), profiles=FILE))
+
+
+def offer(desk):
+    """Open the election as the leader does, and return what it sends to agents."""
+    desk.license("c1")
+    meta = desk.machine.project("c1").regions.meta
+    inputs = profiles(desk.machine.registry, meta.planned_roles, meta.formation)
+    electors = {"electorate": [KEYS[name].principal for name in ("ed", "eli", "eva")], "threshold": 2}
+    desk.does("c1", "COUNCIL_PROFILES_LOADED", inputs | electors, by="node")
+    project = desk.machine.project("c1")
+    return opportunity(Opening(project, project.regions, ()), FILE)
+
+
+@pytest.mark.parametrize("route", ["projects", "opportunities/council"])
+async def test_the_name_and_the_roles_come_back_as_they_were_asked_for(desk, serve, route):
+    ask = await serve(desk)
+    made = await ask.post(f"/api/v1/{route}", ASKED)
+    assert made.status == 201 and "warnings" not in made.body
+    for shown in (offer(desk), (await ask.get("/api/v1/councils/c1")).body):
+        assert shown["project_name"] == "Atlas Three"
+        assert SURVEYOR.items() <= shown["core_roles"][0].items()
+        [scribe] = shown["optional_roles"]
+        assert (scribe["required_skills"], scribe["description"]) == (["latin"], "Writes it down")
+    assert (await ask.get("/api/v1/projects/c1")).body["name"] == "Atlas Three"
+    claimed = await ask.post("/api/v1/councils/c1/claims", {"agent_id": "ada", "role_name": "surveyor"})
+    assert claimed.body["role_profile"]["capabilities"] == ["gis"]
+
+
+def many(**role):
+    return {"core_roles": [{**SURVEYOR, "role_name": f"r{n}", **role} for n in range(63)]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "warning"),
+    [
+        ({"project_name": "x" * 5000}, "project_name is not kept, because it has more than 4096"),
+        ({"project_name": CANARY}, "project_name is not kept, because it seems to contain a secret"),
+        (many(description=f"use {CANARY}"), "the description of r0 is not kept"),
+        (many(required_skills=["gis", CANARY, "x" * 200, 7]), "a skill of r0 is not kept"),
+        (many(required_skills=["gis", *map(str, range(99))]), "only the first 64 of the 100 skills of r0"),
+        (many(description="x" * 3800), "only the name of r16 is kept"),
+    ],
+)
+async def test_what_cannot_be_stored_is_left_out_with_a_warning(desk, serve, changes, warning):
+    made = await (await serve(desk)).post("/api/v1/opportunities/council", ASKED | changes)
+    assert made.status == 201 and made.body["warnings"][0].startswith(warning)
+    offered = offer(desk)
+    assert offered["core_roles"][0]["required_skills"][0] == "gis"
+    assert CANARY not in str((made.body, offered))
+
+
+async def test_an_older_statechart_still_takes_the_request(desk, serve, monkeypatch):
+    monkeypatch.setattr("tests.helpers.desk.CHART", released_chart(5))
+    old = Desk(whoosh=desk.whoosh)
+    made = await (await serve(old)).post("/api/v1/opportunities/council", ASKED)
+    assert made.status == 201 and "swoosh upgrade activate" in made.body["warnings"][0]
+    assert offer(old)["project_name"] == "c1"
