@@ -692,10 +692,10 @@ project:
       to: OPEN
       by: [proposer:execution, operator]
       guards: [task_accepted]
-      inputs: TaskDelay
+      inputs: DelayWithCause
       unseen: true
       logged: [task]
-      effect: delay_merge
+      effect: delay_merge_v2
       why: Records why an accepted task cannot be merged yet, so that everybody can see the reason.
     TASK_MERGED:
       region: tasks
@@ -715,11 +715,11 @@ project:
       to: OPEN
       by: [proposer:execution, operator]
       guards: [task_reopenable]
-      inputs: TaskSetback
+      inputs: SetbackWithCause
       entry: entries.task
       unseen: true
       logged: [task, failed, conflict, fails_with]
-      effect: reopen_task_v2
+      effect: reopen_task_v3
       why: Makes a task open again, because its merge or check failed, or because a person wants it done again.
     TASK_DROPPED:
       region: tasks
@@ -862,6 +862,26 @@ project:
       logged: [branch, commit, discarded, tasks, drop]
       effect: reset_target
       why: A person moves the target branch back. The merged tasks that it loses are opened again or dropped.
+    MERGE_WARNING_RAISED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      inputs: WarningReport
+      unseen: true
+      logged: [code, task]
+      effect: record_warning
+      why: Records something that a merger wants people to know, such as that their newest commits are left out of the target.
+    MERGE_WARNING_CLEARED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      inputs: WarningKey
+      unseen: true
+      logged: [code, task]
+      effect: clear_warning
+      why: A merger has found that the cause of a warning is gone.
     TASK_DELIVERY_SET:
       region: tasks
       from: [OPEN]

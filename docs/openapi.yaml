@@ -1865,6 +1865,7 @@ components:
         ucxl_address: {type: string}
         ignored: {type: boolean}
         reason: {type: string}
+        warnings: {type: array, items: {type: string}, description: "What was not kept as it was sent. Left out if all was"}
 
     WhooshProfile:
       type: object

@@ -71,6 +71,7 @@ MERGE_BATCH_MAX = 64  # tasks that are checked together
 CHECKS_KEPT = 48  # checks in the merge queue
 TASK_CHECKS_KEPT = 3  # checks per task
 CONFLICTS_KEPT = 16
+WARNINGS_KEPT = 24  # warnings of mergers
 TARGET_COMMITS_KEPT = 16
 SUBMISSIONS_KEPT = 64
 HISTORY_KEPT = 64

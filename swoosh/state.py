@@ -347,6 +347,28 @@ class WaitCause(StrEnum):
     STOPPED = "stopped"
     DECLINED = "declined"
     """A person has closed its pull request without merging it."""
+    NO_PROGRESS = "no_progress"
+    """Too many of its attempts have ended in a way that costs no try."""
+
+
+class ConflictCause(StrEnum):
+    """Why a submission no longer fits, and which commit a ``ConflictSource`` names for that."""
+
+    FILES = "files"
+    """Git cannot merge it. The commit is the target's oldest change to those files that the submission lacks."""
+    DISCARDED_WORK = "discarded_work"
+    """It builds on a tip of the target that a person has discarded."""
+    DROPPED_BASE = "dropped_base"
+    """It began on a commit that the forge's base branch lacks."""
+    PUSHED_COMMITS = "pushed_commits"
+    """It lacks a commit that a person has pushed to its pull request."""
+
+
+class ConflictSource(Item, frozen=True):
+    """Tells one conflict from another. ``cause`` is a value of ``ConflictCause``, which explains ``commit``."""
+
+    cause: str
+    commit: str
 
 
 class Usage(Item, frozen=True):
@@ -410,7 +432,7 @@ class Attempt(Item, frozen=True):
     ``cause`` hold values of ``AttemptRole``, ``AttemptOutcome`` and ``AttemptCause``. They are declared as text, so
     that an older SDK still reads a board with values that came later. ``base`` is the commit on which it began, and
     ``merges`` how many tasks were finished then. ``transcript`` is the hash of its output, which stays out of the log.
-    ``kind`` names the agent's program, such as ``claude``.
+    ``kind`` names the agent's program, such as ``claude``. ``conflict`` says why its submission did not fit.
     """
 
     number: int
@@ -427,6 +449,7 @@ class Attempt(Item, frozen=True):
     usage: Usage = Usage()
     transcript: str = ""
     kind: str = ""
+    conflict: ConflictSource | msgspec.UnsetType = msgspec.UNSET
 
 
 class Wait(Item, frozen=True):
@@ -690,6 +713,27 @@ class RunningCheck(Item, frozen=True):
     until_ms: int
 
 
+class MergeWarning(Item, frozen=True):
+    """Something that a merger wants people to know, about the project or about one ``task``.
+
+    ``code`` is its reason code. ``text`` says what has happened, ``advice`` what to do, and ``detail`` has the output
+    of a check. ``commit`` tells one occurrence from the next, and ``since_ms`` is when this one was first recorded.
+    """
+
+    code: str
+    text: str
+    advice: str = ""
+    detail: str = ""
+    task: str = ""
+    commit: str = ""
+    since_ms: int = 0
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """Its code and task. A board has at most one warning with each key."""
+        return self.code, self.task
+
+
 class MergeQueue(Item, frozen=True):
     """What the log knows of the target and its checks. The queue itself consists of the accepted tasks.
 
@@ -699,6 +743,8 @@ class MergeQueue(Item, frozen=True):
 
     ``discarded`` are the latest tips that a person has given up by resetting the target. ``resets`` counts the resets,
     and ``resetting`` is true until a merger has confirmed that the branch has followed the last one.
+
+    Statechart 6 adds the mergers' ``warnings``, newest last.
     """
 
     branch: str = ""
@@ -711,6 +757,7 @@ class MergeQueue(Item, frozen=True):
     discarded: tuple[str, ...] = ()
     resetting: bool = False
     resets: int = 0
+    warnings: tuple[MergeWarning, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class IssueDetails(Item, frozen=True):
@@ -755,7 +802,8 @@ class BoardTask(Item, frozen=True):
     Where work is delivered to a forge, it has a ``pull_request``. ``handled`` says which events of that request, and of
     the task's issue, have been acted on.
 
-    Statechart 6 adds ``issue``.
+    Statechart 6 adds the details of its ``issue``. ``free_retries`` counts how often it was opened again without the
+    cost of a try. ``delay_cause`` is the reason code of ``delay``, and means nothing while there is no delay.
     """
 
     title: str
@@ -808,6 +856,8 @@ class BoardTask(Item, frozen=True):
     pull_request: PullRequest | msgspec.UnsetType = msgspec.UNSET
     handled: HandledEvents | msgspec.UnsetType = msgspec.UNSET
     issue: IssueDetails | msgspec.UnsetType = msgspec.UNSET
+    free_retries: int | msgspec.UnsetType = msgspec.UNSET
+    delay_cause: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def effective_priority(self) -> int:

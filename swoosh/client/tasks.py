@@ -29,9 +29,11 @@ from swoosh.state import (
     BoardTask,
     Budget,
     Choice,
+    ConflictSource,
     Delivery,
     LineComment,
     MergeQueue,
+    MergeWarning,
     ProjectUsage,
     ProposedTask,
     TaskRules,
@@ -444,9 +446,15 @@ class Board:
         statement = statements.verdict(self.project, task, commit, verdict, statements.text_hash(reason))
         return await self._signed_step("TASK_JUDGED", idem_key, statement, inputs)
 
-    async def delay(self, task: str, commit: str, reason: str, *, idem_key: str | None = None) -> Outcome:
-        """Say why the accepted commit is not merged yet; nothing if it can be merged now."""
-        return await self._step("TASK_DELAYED", idem_key, task=task, commit=commit, reason=reason)
+    async def delay(
+        self, task: str, commit: str, reason: str, *, cause: str | None = None, idem_key: str | None = None
+    ) -> Outcome:
+        """Say why the accepted commit is not merged yet; nothing if it can be merged now.
+
+        With statechart 6, ``cause`` is a reason code for that.
+        """
+        inputs = {"task": task, "commit": commit, "reason": reason, **_given(cause=cause)}
+        return await self._step("TASK_DELAYED", idem_key, **inputs)
 
     async def merged(
         self, task: str, commit: str, merged: str, *, check: int = 0, pull_request: int = 0, idem_key: str | None = None
@@ -469,6 +477,7 @@ class Board:
         conflict: bool = False,
         files: Sequence[str] = (),
         fails_with: str = "",
+        source: ConflictSource | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         """Open a task that was done, accepted, stuck, merged or dropped.
@@ -476,9 +485,12 @@ class Board:
         With ``commit``, only while that commit is accepted and awaits its merge. ``conflict`` says that it no longer
         merges, which costs the task no try and puts it ahead of new tasks; ``files`` says where. ``fails_with`` is a
         merged task together with which it fails the check.
+
+        With statechart 6, a conflict may name its ``source``. A second conflict with the same one costs a try.
         """
         inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
         more = _given(conflict=conflict, files=list(files), fails_with=fails_with)
+        more |= {"cause": source.cause, "against": source.commit} if source else {}
         return await self._step("TASK_REOPENED", idem_key, **inputs, **more)
 
     async def drop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
@@ -583,6 +595,15 @@ class Board:
         move = {"branch": branch, "commit": commit, "previous": previous, "discarded": discarded}
         lost = {"tasks": list(tasks), "foreign": list(foreign)}
         return await self._step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
+
+    async def warn(self, warning: MergeWarning) -> Outcome:
+        """Record a merger's warning, in place of one with the same code and task. It needs statechart 6."""
+        inputs = _given(**msgspec.structs.asdict(warning) | {"since_ms": None})
+        return await self._step("MERGE_WARNING_RAISED", None, **inputs)
+
+    async def clear_warning(self, warning: MergeWarning) -> Outcome:
+        """Remove the warning with this one's code and task. It needs statechart 6."""
+        return await self._step("MERGE_WARNING_CLEARED", None, **_given(code=warning.code, task=warning.task))
 
     # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
     #

@@ -380,10 +380,9 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     return _ended(c, amended(c, tasks._reopened(c, failed=failed), **changes), attempt, sent.attempt)
 
 
-@effect
-def return_task_v3(c: Context) -> Mapping[str, Any]:
-    """Record the attempt, and open the task again, or let it wait for a person. An agent that simply gives the task
-    back, and reports neither work nor a failure, has changed nothing."""
+def given_back(c: Context) -> Mapping[str, Any]:
+    """The board after an attempt has ended without a submission. An agent that simply gives the task back, and reports
+    neither work nor a failure, has changed nothing."""
     task, sent = _task(c), c.inputs
     has_reported = sent.attempt or sent.outcome or sent.failed or task.so_far
     if c.principal == task.owner and c.principal in (task.authors or ()) and not has_reported:

@@ -365,6 +365,8 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "CHECK_STARTED": lambda at: Move("CHECK_STARTED", {"purpose": "target", "timeout_ms": 60_000}),
     "CHECK_FINISHED": _check,
     "TARGET_MOVED": _move_target,
+    "MERGE_WARNING_RAISED": lambda _: Move("MERGE_WARNING_RAISED", {"code": "base_missing", "text": "main is gone"}),
+    "MERGE_WARNING_CLEARED": lambda _: Move("MERGE_WARNING_CLEARED", {"code": "base_missing"}),
     "TARGET_RESET": _reset,
     "TASK_DELIVERY_SET": lambda at: Move("TASK_DELIVERY_SET", {"forge": at.rng.choice(["gitea", ""])}, signer="op"),
     "TASK_DELIVERED": _deliver,

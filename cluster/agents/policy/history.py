@@ -52,7 +52,7 @@ _STEERING_VERBS = {
 }
 _MERGER_STEPS = (
     *("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED"),
-    *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE"),
+    *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
 )
 """The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
 _VERDICTS = {"approve": "approved", "reject": "rejected"}
@@ -106,6 +106,9 @@ def _action(record: Record) -> str:
             reset = f"reset {logged['branch']} from {logged['discarded'][:SHORT]} to {logged['commit'][:SHORT]}"
             verb = "dropped" if logged.get("drop") else "reopened"
             return f"{reset} and {verb} {listed(tasks, _TASKS_NAMED)}" if tasks else reset
+        case "MERGE_WARNING_RAISED" | "MERGE_WARNING_CLEARED":
+            verb = "raised" if step == "MERGE_WARNING_RAISED" else "cleared"
+            return f"{verb} the warning {logged['code']}" + (f" for {tasks[0]}" if tasks else "")
         case "BUDGETS_SET":
             return "changed the budgets"
         case "AGENTS_PAUSED":
