@@ -1,5 +1,6 @@
 """Reads from an agent's message when a limit resets: "try again in 2h 5m", "resets 3pm (Europe/Berlin)".
 
+A number is a time of day only with minutes, with am or pm, or alone after "at". Others count retries or name a day.
 Where a message is ambiguous, the earliest reading wins: an agent that wakes too early only hears the message again.
 """
 
@@ -25,7 +26,11 @@ _OFFSETS = {
 _LEAD = r"\b(?:try again|retry(?:ing)?|resets?|available again)"
 _AMOUNT = r"(\d{1,9}(?:\.\d+)?) ?(ms|d(?:ays?)?|h(?:ours?|rs?)?|m(?:in(?:ute)?s?)?|s(?:ec(?:ond)?s?)?)(?![a-z])"
 _DURATION = re.compile(rf"{_LEAD} (?:in|after) (?:about |~)?((?:{_AMOUNT},? ?(?:and )?)+)", re.IGNORECASE)
-_EPOCH = re.compile(r"\|(\d{10})\b")
+_EPOCH = re.compile(r'(?:limit reached\||\bresets_at\\?": ?)(\d{10})\b', re.IGNORECASE)
+_TIME_OF_DAY = (
+    r"(?=\d\d?(?::\d\d|\s?[ap]\.?m\b)"
+    rf"|(?<=\bat )\d\d?(?:[.,;!)]?\s*$|[.,;!)] (?!(?:{'|'.join(_MONTHS)}|\d))| \(| (?:{'|'.join(_OFFSETS)})\b))"
+)
 _ISO = re.compile(
     rf"(?:{_LEAD}|regain access)(?: at| on| after)? (\d{{4}}-\d\d-\d\d)(?:T| at | )(\d\d:\d\d(?::\d\d)?)(?:\.\d+)? ?"
     r"(?P<zone>[+-]\d\d:?\d\d|[a-z]{1,4}\b)?",
@@ -34,7 +39,7 @@ _ISO = re.compile(
 _CLOCK = re.compile(
     rf"{_LEAD}(?: at| on| after)? (?:(?P<weekday>{'|'.join(_WEEKDAYS)})[a-z]*,? )?(?P<tomorrow>tomorrow )?"
     rf"(?:(?P<month>{'|'.join(_MONTHS)})[a-z]* (?P<day>\d\d?)(?:st|nd|rd|th)?,? (?:\d{{4}},? )?)?(?:at )?"
-    r"(?P<hour>\d\d?)(?::(?P<minute>\d\d)(?::\d\d)?)?(?![\d-])\s?(?P<half>[ap]\.?m\b\.?)?"
+    rf"{_TIME_OF_DAY}(?P<hour>\d\d?)(?::(?P<minute>\d\d)(?::\d\d)?)?(?![\d-])\s?(?P<half>[ap]\.?m\b\.?)?"
     r" ?\(?(?P<zone>[a-z][\w/+:-]*)?",
     re.IGNORECASE,
 )
