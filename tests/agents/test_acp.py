@@ -14,7 +14,7 @@ from cluster.agents.adapters.acp.permissions import Permissions
 from cluster.agents.adapters.acp.usage import Meter
 from cluster.agents.adapters.registry import adapter_for
 from cluster.agents.local.doctor import Level, _chosen_agent
-from cluster.agents.policy.replies import Question, signal_in
+from cluster.agents.policy.agent_requests import as_question
 from cluster.agents.policy.runs import Stop
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.runtime.clock import SystemClock
@@ -227,8 +227,8 @@ async def test_without_an_answer_the_run_ends_as_a_question_and_not_in_silence(r
     assert rig.execution.tell("A message is no answer")
     rig.clock.skips = True
     run = await running
-    assert isinstance(signal_in(run.reply), Question) and "run this command? curl x" in run.reply
-    assert run.exit.succeeded and run.exit.seconds >= 60 and rig.execution.request is None
+    assert "run this command? curl x" in as_question(run.unanswered)
+    assert run.exit.seconds >= 60 and rig.execution.request is None
 
 
 async def test_a_message_interrupts_the_turn_after_its_tool_call(rig):

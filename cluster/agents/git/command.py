@@ -94,13 +94,13 @@ class Git:
             raise _failure(words, code, said or printed)
         return printed.rstrip("\n")
 
-    async def answer(self, *words: str) -> tuple[bool, str]:
+    async def answer(self, *words: str, send: str = "") -> tuple[bool, str]:
         """Yes or no, and the output, of a command that says no by ending with 1.
 
         Raises:
             GitError: it failed. Git may also end with 1 after it has reported an error, such as a damaged commit.
         """
-        code, printed, said = await _run(self, words, "")
+        code, printed, said = await _run(self, words, send)
         if code not in (0, 1) or (code and re.search(r"(?m)^(?:error|fatal):", said)):
             raise _failure(words, code, said)
         return not code, printed.rstrip("\n")

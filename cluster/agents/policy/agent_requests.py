@@ -13,6 +13,7 @@ from swoosh.state import AgentRequest, Choice, RequestKind
 
 _HIDDEN = "The policy of the nodes forbids to show this here. The transcript has it."
 _NOBODY = "Nobody can answer now. Decide by yourself."
+_DETAIL_CHARS = 1_000
 
 
 def wordings(request: AgentRequest) -> Iterator[AgentRequest]:
@@ -41,6 +42,14 @@ def unattended_answer(request: AgentRequest) -> str:
     """The answer to a request that cannot reach a person. It grants no permission."""
     refusals = (each.id for each in request.choices if request.kind == RequestKind.PERMISSION and not each.allows)
     return next(refusals, _NOBODY)
+
+
+def as_question(request: AgentRequest) -> str:
+    """The question with which an attempt ends if nobody has answered its request in time."""
+    choices = f"Its choices were: {', '.join(each.label for each in request.choices)}." if request.choices else ""
+    if request.kind == RequestKind.PERMISSION:
+        choices = "Nobody answered in time. Say how to go on; if the next attempt needs this permission, it asks again."
+    return text.one_line(f"{request.text} {text.short_line(request.detail, _DETAIL_CHARS)} {choices}")
 
 
 def _word(words: str) -> str:

@@ -1,7 +1,7 @@
 """What a finished run means for its task. The first rule that fits decides:
 
 1. A login error, a limit or an outage makes the agent unavailable.
-2. A question waits for a person.
+2. A question waits for a person, and so does a request that nobody has answered in time.
 3. An agent that gives up is blocked while other tasks can still bring what it needs. After that it has failed.
 4. A run that failed after the machine had slept was interrupted: its connections were cut.
 5. A command that fails at once, in a follow-up or without a change, may be at fault itself; availability.py decides.
@@ -15,6 +15,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.agents.policy import scheduling, text
+from cluster.agents.policy.agent_requests import as_question
 from cluster.agents.policy.replies import (
     Approval,
     Complete,
@@ -61,6 +62,8 @@ class Circumstances:
 
 def of_work(run: Run, about: Circumstances) -> Finished | Ending | Unavailability:
     """What follows from a worker's run."""
+    if run.unanswered:
+        return question(as_question(run.unanswered))
     signal = signal_in(run.reply) if run.exit.stop is Stop.EXITED else None
     if run.unavailable and (run.structured or signal is None):
         return run.unavailable
@@ -68,7 +71,7 @@ def of_work(run: Run, about: Circumstances) -> Finished | Ending | Unavailabilit
         return question(signal.text)
     if isinstance(signal, GivingUp):
         return giving_up(signal, about.task, about.board, about.merges)
-    if not _succeeded(run):
+    if not run.succeeded:
         return _after_error(run, slept=about.slept, is_early=about.is_follow_up or not about.changed)
     if not about.changed and not isinstance(signal, Complete):
         return failure(f"nothing was changed; {_last_output(run)}")
@@ -78,10 +81,12 @@ def of_work(run: Run, about: Circumstances) -> Finished | Ending | Unavailabilit
 def of_review(run: Run, *, conversational: bool, slept: bool) -> Approval | Rejection | Ending | Unavailability:
     """What follows from a reviewer's run. A ``conversational`` program must give its verdict in words; any other, such
     as a test suite, gives it by its exit code."""
+    if run.unanswered:
+        return question(as_question(run.unanswered))
     signal, verdict = signal_in(run.reply), verdict_in(run.reply)
     if run.unavailable and (run.structured or (conversational and verdict is None)):
         return run.unavailable
-    if run.exit.stop is not Stop.EXITED or run.error or (slept and not _succeeded(run)):
+    if run.exit.stop is not Stop.EXITED or run.error or (slept and not run.succeeded):
         return _after_error(run, slept=slept, is_early=True)
     if isinstance(verdict, Rejection):
         return Rejection(text.head(verdict.reason) or "the reviewer gave no reason")
@@ -90,8 +95,8 @@ def of_review(run: Run, *, conversational: bool, slept: bool) -> Approval | Reje
     if isinstance(signal, GivingUp):
         return failure(signal.reason or "the reviewer gave up")
     if not conversational:
-        return Approval() if _succeeded(run) else Rejection(_error(run))
-    if not _succeeded(run):
+        return Approval() if run.succeeded else Rejection(_error(run))
+    if not run.succeeded:
         return _after_error(run, slept=False, is_early=verdict is None)
     return verdict or failure(f"it gave no clear verdict, APPROVE or REJECT; {_last_output(run)}")
 
@@ -103,7 +108,7 @@ def is_conversational(run: Run) -> bool:
 
 def failed_at_once(run: Run) -> bool:
     """Whether the command ended with an error before it can have done much."""
-    return run.exit.stop is Stop.EXITED and not _succeeded(run) and run.exit.seconds < AT_ONCE_SECONDS
+    return run.exit.stop is Stop.EXITED and not run.succeeded and run.exit.seconds < AT_ONCE_SECONDS
 
 
 def unexplained(run: Run) -> Unavailability:
@@ -147,10 +152,6 @@ def _after_error(run: Run, *, slept: bool, is_early: bool) -> Ending | Unavailab
     if slept:
         return interruption(AttemptCause.SLEEP, "the machine slept during the attempt")
     return unexplained(run) if is_early and failed_at_once(run) else failure(_error(run))
-
-
-def _succeeded(run: Run) -> bool:
-    return run.exit.succeeded and run.error is None
 
 
 def _error(run: Run) -> str:

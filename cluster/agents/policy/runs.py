@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from swoosh.state import AttemptCause
+from swoosh.state import AgentRequest, AttemptCause
 
 
 class Stop(Enum):
@@ -71,6 +71,7 @@ class Run:
         unavailable: the run ended with a login error, a limit or an outage. An error from which the agent recovered
             does not count. For a plain command, its last lines have a known message of that kind.
         structured: ``error`` and ``unavailable`` come from the agent's events, and are no guess from its text.
+        unanswered: the request for which the program still waited when its time was up.
     """
 
     exit: Exit
@@ -79,3 +80,9 @@ class Run:
     error: str | None = None
     unavailable: Unavailability | None = None
     structured: bool = False
+    unanswered: AgentRequest | None = None
+
+    @property
+    def succeeded(self) -> bool:
+        """Whether neither its exit code nor its events report an error."""
+        return self.exit.succeeded and self.error is None

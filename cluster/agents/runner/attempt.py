@@ -29,7 +29,7 @@ from cluster.agents.interfaces import (
 )
 from cluster.agents.policy import outcomes, scheduling, supervision
 from cluster.agents.policy.refusals import is_chart_too_old
-from cluster.agents.policy.target import lacks_merge
+from cluster.agents.policy.text import SHORT
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
@@ -138,12 +138,12 @@ class Attempt:
         task, rules, delivered = self.task, self.board.rules, _delivered(self.task)
         if not rules.delivery:
             return ForgeHistory(delivered) if delivered else None
-        asked = {each.question for each in task.answers or ()}
+        asked = " ".join(each.question for each in task.answers or ())  # a question names the merge by its commit
         before = {name: self.board.tasks[name] for name in task.after}
         merges = {
             name: other.merged
             for name, other in before.items()
-            if other.state == TaskState.MERGED and lacks_merge(rules, name, other.merged) not in asked
+            if other.state == TaskState.MERGED and other.merged[:SHORT] not in asked
         }
         bases = {each.base for each in task.attempts or () if each.role == AttemptRole.WORK and each.base}
         return ForgeHistory(delivered, tuple(sorted(bases)), merges)

@@ -17,20 +17,20 @@ from cluster.agents.adapters.conversation import Context, Conversation, introduc
 from cluster.agents.adapters.events import Answered, Asked, Event, Note, PersonMessage, Prompt
 from cluster.agents.adapters.structured import EventReader, added
 from cluster.agents.interfaces import Job, Shell, Workspace
-from cluster.agents.policy.runs import Exit, Run, Stop
-from cluster.agents.policy.text import clean, one_line, short_line
+from cluster.agents.policy.runs import Run, Stop
+from cluster.agents.policy.text import clean, one_line
 from cluster.agents.transcripts import files
 from cluster.agents.transcripts.scrubbing import scrubber_for
 from cluster.agents.transcripts.writer import TranscriptWriter
 from cluster.runtime.clock import Clock
 from swoosh import limits
-from swoosh.state import AgentRequest, AttemptRole, Choice, RequestKind, Usage
+from swoosh.state import AgentRequest, AttemptRole, Choice, Usage
 
 SILENCE_SECONDS = 1_200.0
 """An agent prints nothing while one of its commands runs, and agents allow a command up to ten minutes."""
 ARGUMENT_BYTES_MAX = 100_000
 """Linux passes at most 128 KiB in one argument or variable."""
-_SETTINGS_BYTES_MAX, _DETAIL_CHARS = 1 << 20, 1_000
+_SETTINGS_BYTES_MAX = 1 << 20
 _CUT = " [the rest is cut off]"
 _STARTED_AGAIN = "You have already worked on this task, and the files in this folder have that work."
 
@@ -148,10 +148,10 @@ class ProcessExecution:
             _attach(self._workspace.folder, name, content)
         try:
             run, prompt = await self._resume(job.prompt, is_follow_up=job.is_follow_up), job.prompt
-            while _succeeded(run) and self._unread:
+            while run.succeeded and self._unread:
                 prompt += f"\n\n{_STARTED_AGAIN} {introduced(*self._unread)}\n"
                 run = await self._resume(prompt, is_follow_up=True)
-            if not run.exit.succeeded:
+            if not (run.exit.succeeded or run.unanswered):
                 self._emit(Note(f"The program {run.exit}."))
             return self._scrubbed(run)
         finally:
@@ -162,7 +162,7 @@ class ProcessExecution:
         resuming = self._launcher.resuming.pop(self._workspace, None)
         if resuming and is_follow_up:
             run = await self._start(resuming, prompt, append=True)
-            if _succeeded(run) or run.unavailable or run.exit.stop is not Stop.EXITED or self._reader.usage.tokens:
+            if run.succeeded or run.unavailable or run.exit.stop is not Stop.EXITED or self._reader.usage.tokens:
                 return run
             self._emit(Note("The agent could not resume its session, so it begins a new one."))
         return await self._start(self._launcher.adapter, prompt, append=is_follow_up)
@@ -203,7 +203,7 @@ class ProcessExecution:
             launcher.resuming[workspace] = resuming
         if unanswered and ended.stop is Stop.TIMEOUT:
             self._emit(Note("Nobody answered within the time limit, so the attempt ends with this question."))
-            return Run(Exit(Stop.EXITED, 0, self._seconds), _as_question(unanswered), True, structured=True)
+            return Run(replace(ended, seconds=self._seconds), "", True, structured=True, unanswered=unanswered)
         return reader.conclude(replace(ended, seconds=self._seconds), output.raw_tail(), self._now_ms())
 
     def _look_for_request(self) -> bool:
@@ -249,18 +249,6 @@ class ProcessExecution:
 
     def _now_ms(self) -> int:
         return self._launcher.clock.wall_us() // 1_000
-
-
-def _succeeded(run: Run) -> bool:
-    return run.exit.succeeded and run.error is None
-
-
-def _as_question(request: AgentRequest) -> str:
-    """The reply with which an agent would have asked this at the end of its run."""
-    choices = f"Its choices were: {', '.join(each.label for each in request.choices)}." if request.choices else ""
-    if request.kind == RequestKind.PERMISSION:
-        choices = "Nobody answered in time. Say how to go on; if the next attempt needs this permission, it asks again."
-    return "QUESTION: " + one_line(f"{request.text} {short_line(request.detail, _DETAIL_CHARS)} {choices}")
 
 
 def _variables(job: Job, prompt: str, file: Path) -> dict[str, str]:

@@ -83,7 +83,7 @@ class Planning(Attempt):
         """What follows from a run. A submission has no commit, and stands for the proposal."""
         snapshot, data = await self._connection.snapshot(), _read(self.file)
         # The agent is asked for a missing file. But a command that fails without writing one may be at fault itself.
-        changed = data is not None or (run.exit.succeeded and run.error is None)
+        changed = data is not None or run.succeeded
         about = Circumstances(self.name, snapshot.board, self.merges, changed, slept, len(self.executions) > 1)
         if not isinstance(result := outcomes.of_work(run, about), Finished):
             self._proposal = Proposal((), [])

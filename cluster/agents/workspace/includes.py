@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Collection, Sequence
 from pathlib import Path
 
-from cluster.agents.git.command import Git, GitError, zero_ended
+from cluster.agents.git.command import Git, zero_ended
 from cluster.agents.workspace.folders import copy_into
 from cluster.agents.workspace.location import IN_CHECKOUT
 from cluster.agents.workspace.private import hooks_folder, hooks_in_checkout
@@ -84,11 +84,6 @@ async def ignored_among(git: Git, paths: Collection[str]) -> list[str]:
     """Those of the paths that a rule ignores, whether they are tracked or not."""
     if not paths:
         return []
-    try:
-        words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
-        listed = await git.entries(*words, send=zero_ended(f"./{path}" for path in paths))
-    except GitError as error:
-        if str(error).endswith("ended with 1"):  # none is ignored
-            return []
-        raise
-    return [path.removeprefix("./") for path in listed]
+    words = ("check-ignore", "-z", "--stdin", "--no-index")  # with the index, a path in a submodule is an error
+    _, listed = await git.answer(*words, send=zero_ended(f"./{path}" for path in paths))
+    return [path.removeprefix("./") for path in listed.split("\0")[:-1]]
