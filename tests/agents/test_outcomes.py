@@ -8,7 +8,7 @@ from cluster.agents.policy.outcomes import Circumstances, Finished
 from cluster.agents.policy.replies import Approval, Rejection
 from cluster.agents.policy.runs import Exit, Run, Stop, Unavailability
 from swoosh.client.tasks import Ending, Seen
-from swoosh.state import AttemptCause, BoardTask, TaskRules
+from swoosh.state import AgentRequest, AttemptCause, BoardTask, TaskRules
 
 LIMIT = Unavailability(AttemptCause.LIMIT, "usage limit reached")
 LOGIN = Unavailability(AttemptCause.LOGIN, "log in")
@@ -47,6 +47,7 @@ def of_work(run, changed=True, slept=False):
         (run("half done", 0, unavailable=LIMIT), {}, LIMIT),
         (run("It now prints the limit.\nCOMPLETE", unavailable=LIMIT), {}, Finished()),
         (run("QUESTION: Which?", 1, seconds=1), {"changed": False}, Ending("question", "Which?")),
+        (run(stop=Stop.TIMEOUT, unanswered=AgentRequest(1, "question", "None")), {}, Ending("question", "None")),
         (run("GIVING UP: no idea"), {}, Ending("failed", "no idea")),
     ],
 )
@@ -85,9 +86,9 @@ def pauses(why, times):
     availability, now, seconds = Availability(), 0, []
     for _ in range(times):
         availability.could_not_run("a", why, now, now + 1)
-        seconds.append((availability.pause.until_ms - now) // 1000)
-        now = availability.pause.until_ms
-    return seconds, availability.pause
+        seconds.append((availability.cooldown.until_ms - now) // 1000)
+        now = availability.cooldown.until_ms
+    return seconds, availability.cooldown
 
 
 def test_pauses_double_up_to_half_an_hour():
@@ -104,7 +105,16 @@ def test_only_a_person_can_help_with_a_login_but_a_limit_ends_by_itself():
 def test_agents_wait_for_a_reset_that_can_be_true(reset, until):
     availability = Availability()
     availability.could_not_run("a", Unavailability(AttemptCause.LIMIT, "limit", reset), 0, 1_000)
-    assert availability.pause.until_ms == until
+    assert availability.cooldown.until_ms == until
+
+
+def test_a_limit_that_is_always_said_to_end_in_a_second_is_tried_less_and_less_often():
+    availability, now, seconds = Availability(), 0, []
+    for _ in range(8):
+        availability.could_not_run("a", Unavailability(AttemptCause.LIMIT, "limit", now + 1_000), now, now)
+        seconds.append((availability.cooldown.until_ms - now) // 1000)
+        now = availability.cooldown.until_ms
+    assert seconds == [3, 3, 3, 3, 3, 10, 20, 40]
 
 
 def test_runs_that_began_before_a_pause_neither_double_it_nor_end_it():
@@ -112,9 +122,9 @@ def test_runs_that_began_before_a_pause_neither_double_it_nor_end_it():
     for task in "abcdefgh":
         availability.could_not_run(task, LIMIT, 0, 1_000)
     availability.ran("i", 500, succeeded=True)
-    assert (availability.pause.number, availability.pause.until_ms) == (1, 11_000)
+    assert (availability.cooldown.number, availability.cooldown.until_ms) == (1, 11_000)
     availability.ran("a", 11_000)
-    assert availability.pause is None
+    assert availability.cooldown is None
 
 
 def test_an_unexplained_error_is_the_fault_of_a_task_once_the_command_works_with_others():
@@ -193,11 +203,11 @@ def test_a_command_that_has_begun_to_fail_with_every_task_runs_less_and_less_oft
     for task in "aabcdef":
         availability.ran(task, now, failed=True)
         availability.slow_down(1, now)
-        until = availability.pause.until_ms if availability.pause else now
+        until = availability.cooldown.until_ms if availability.cooldown else now
         seconds.append((until - now) // 1000)
         now = until
-    assert seconds == [0, 0, 0, 20, 40, 80, 160] and not availability.pause.is_hopeless
+    assert seconds == [0, 0, 0, 20, 40, 80, 160] and not availability.cooldown.is_hopeless
     availability.ran("g", now, succeeded=True)
     availability.ran("h", now, failed=True)
     availability.slow_down(1, now)
-    assert availability.pause is None
+    assert availability.cooldown is None

@@ -56,7 +56,7 @@ async def test_a_pool_that_waits_in_vain_for_a_login_counts_as_gone(story):
     async with present(story, "alice", "claude", WRITE) as (agent, _):
         await until(lambda: pools(story))
         for _ in range(3):
-            agent.availability.begin_pause(Unavailability(AttemptCause.LOGIN, "log in"), 1, 1)
+            agent.availability.cool_down(Unavailability(AttemptCause.LOGIN, "log in"), 1, 1)
         agent.pool.changed[agent.role].ring()
         await until(lambda: not pools(story))
 

@@ -1,12 +1,13 @@
 """A submission is approved only by a clear verdict of somebody who wrote no part of it."""
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
+from cluster.agents.git.command import AGENTS_AT
 from cluster.agents.interfaces import Identity, RepositoryError
 from cluster.agents.policy import scheduling
-from cluster.agents.runner import reviewer
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.randomness import SystemEntropy
@@ -78,7 +79,7 @@ async def test_a_reviewer_that_cannot_work_rejects_nothing(story, script):
 
 @pytest.mark.parametrize(("script", "reviews"), [("echo 'Verdict: hm'", 3), ("echo 'QUESTION: Is that wanted?'", 1)])
 async def test_a_submission_without_a_verdict_is_left_to_a_person(story, monkeypatch, script, reviews):
-    monkeypatch.setattr(reviewer, "AGAIN_SECONDS", 0)
+    monkeypatch.setattr("cluster.agents.policy.reviews.AGAIN_SECONDS", 0)
     assert await story.run("bob", script, kind=Reviewer, once=False, until_done=True)
     board = await story.board().read()
     task = board.tasks["parser"]
@@ -125,13 +126,35 @@ async def test_a_workspace_that_cannot_be_deleted_does_not_end_the_review(story,
     assert await story.review("bob", "test -f parser.py")
 
 
-async def test_a_program_that_once_answered_in_words_approves_nothing_without_them(story, tmp_path):
+async def test_what_a_test_suite_has_printed_for_one_task_does_not_change_how_it_judges_the_next(story):
     await story.add("docs")
     await story.run("alice", "echo x > docs")
-    script = f"mkdir {tmp_path}/asked && echo 'REJECT: no test' || echo 'It lacks a test.'"
+    script = "if test -f parser.py; then echo 'test_state[APPROVED] ok'; else echo '4 passed'; fi"
+    async with story.agent("bob", script, kind=Reviewer) as agent:
+        for name in ("parser", "docs"):
+            await agent.take(name, await story.board().read())
+    assert await story.states() == {"parser": "DONE", "docs": "ACCEPTED"}
+
+
+async def test_after_an_unclear_verdict_an_exit_code_does_not_approve_the_same_submission(story, tmp_path, monkeypatch):
+    monkeypatch.setattr("cluster.agents.policy.reviews.AGAIN_SECONDS", 0)
+    script = f"mkdir {tmp_path}/asked && echo 'I cannot APPROVE this' || echo 'It lacks a test.'"
     async with story.agent("bob", script, kind=Reviewer, once=True) as agent:
-        assert [await agent.run(), await agent.run()] == [True, False]
-    assert sorted((await story.states()).values()) == ["DONE", "OPEN"]
+        assert [await agent.run(), await agent.run()] == [False, False]
+    assert (await story.task("parser")).state == "DONE"
+
+
+@pytest.mark.parametrize(("author", "state"), [("bob-laptop", "DONE"), ("bob", "ACCEPTED")])
+async def test_an_invited_reviewer_knows_its_commits_by_its_name_on_the_board(story, author, state):
+    """Another machine had the name bob first. The board does not know that a commit was taken from another task."""
+    await story.add("docs")
+    who = f"GIT_AUTHOR_EMAIL={author}{AGENTS_AT} GIT_COMMITTER_EMAIL={author}{AGENTS_AT}"
+    assert await story.run("alice", f"echo x > docs; git add docs; {who} git commit -qm 'Write the docs'")
+    async with story.agent("bob", "true", kind=Reviewer) as agent:
+        agent.identity = replace(agent.identity, public_name="bob-laptop")
+        await agent.take("docs", await story.board().read())
+        assert agent.wanted(await story.board().read()) == ["parser"]
+    assert (await story.task("docs")).state == state
 
 
 async def test_a_submission_is_judged_after_fewer_approvals_are_wanted(story):

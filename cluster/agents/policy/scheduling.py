@@ -28,6 +28,7 @@ from functools import cached_property
 from itertools import chain, filterfalse, takewhile
 
 from cluster.agents.policy.file_hints import ExpectedFiles
+from cluster.agents.policy.reviews import is_undecided
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.upcoming import Upcoming, upcoming
 from swoosh import budgets
@@ -178,11 +179,7 @@ def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
     """Whether the task is stuck, or has a submission that agents may not review, or could not decide on."""
     if task.state != TaskState.DONE:
         return task.state == TaskState.STUCK
-    reviews = [
-        each.outcome for each in task.attempts or () if each.role == AttemptRole.REVIEW and each.number == task.claims
-    ]
-    is_undecided = AttemptOutcome.QUESTION in reviews or reviews.count(AttemptOutcome.FAILED) >= rules.tries
-    return is_undecided or _is_closed_to_agents(task, rules)
+    return is_undecided(task, rules) or _is_closed_to_agents(task, rules)
 
 
 def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:

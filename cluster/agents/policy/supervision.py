@@ -40,6 +40,8 @@ SAVE_WAIT_MS = 20_000
 """How long after a stop the next attempt waits for the stopped one to save its work."""
 UNREPORTED_PART = 10
 """Running attempts together keep at most one part in so many of what is left of a budget to themselves."""
+FOLLOW_UPS_MAX = 10
+"""How many further runs one attempt may have, for missed messages and for corrections of a plan."""
 PAUSED = "the agents are paused"
 _ANSWERABLE = (AttemptOutcome.QUESTION, AttemptOutcome.BLOCKED, AttemptOutcome.FAILED)
 
@@ -202,6 +204,13 @@ def may_be_answered(ending: Ending) -> bool:
     It may answer a question, or help with what failed. It cannot lift a limit: then it waits for the next attempt.
     """
     return ending.outcome in _ANSWERABLE
+
+
+def why_no_follow_up(runs: int) -> Stop | None:
+    """Why an attempt that has had so many runs gets no further one. The next attempt begins with all messages."""
+    if runs <= FOLLOW_UPS_MAX:
+        return None
+    return Stop(AttemptCause.STOPPED, f"new messages kept coming, and it was not finished after {runs} runs")
 
 
 # --- after a stop -----------------------------------------------------------------------------------------------------

@@ -1,7 +1,7 @@
 """The agents of one process that run the same command, and the loop that each of them follows.
 
-An agent reads the board, asks the policy what to do, does it, and starts over. worker.py and reviewer.py say what it
-does. The agents of a pool pause together when their command is unavailable.
+An agent reads the board, asks ``policy/pool.py`` what to do, does it, and starts over. worker.py and reviewer.py say
+what it does with a task.
 
 Idle agents cost nothing. A change of the board wakes one agent of each role. Each agent that has read the board wakes
 one more, but only if there is work for that one. No agent tries a task that another one in its process has chosen.
@@ -15,15 +15,17 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
-from itertools import islice
 
 from cluster.agents.interfaces import Identity, Launcher, Repository
-from cluster.agents.policy import outcomes, scheduling, supervision
-from cluster.agents.policy.availability import ONLY_FAILS, UNEXPLAINED, Availability
+from cluster.agents.policy import pool as policy
+from cluster.agents.policy import scheduling
+from cluster.agents.policy.availability import Availability, RunFacts
+from cluster.agents.policy.pool import Finish, Idle, Quit, Situation, Take, Wait
+from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.routing import Workers, present, worker_pool
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.policy.status import until_text
@@ -36,32 +38,16 @@ from cluster.runtime.clock import Bell, Clock, done_by
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import end_all, until_one_ends
 from swoosh.client import Client, ClientError, Rejected
-from swoosh.client.tasks import QUIET, Ending, Seen
+from swoosh.client.tasks import Ending, Seen, Snapshot
 from swoosh.hlc import duration_text
-from swoosh.state import AgentPool, AttemptCause, AttemptOutcome, AttemptRole, TaskState
+from swoosh.state import AgentPool, AttemptCause, AttemptRole, TaskRules, TaskState
 
-RETRY_SECONDS = 0.05
-"""The first pause of an agent that another one has beaten to a task."""
-RETRY_CHOICES = (1, 1, 8, 32)
-"""Among how many of the best tasks an agent picks one at random, by how often in a row it was beaten."""
-DELAYED_MERGE_SECONDS = 30.0
-"""How long agents that work until all is done wait for a merge that is delayed."""
-SHORTAGE_SECONDS = 15.0
 REREAD_SECONDS = 20.0
 """While agents run, the board is read at least this often, in case the news was missed."""
 STOP_SECONDS = 10.0
 """How long an agent that is being stopped waits for the cluster and the remote."""
 DETAIL_CHARS = 600
 """Of an agent's status. The report shows all of it, with the advice in the reason for a pause."""
-_STEERING = (
-    *("TASK_STOPPED", "TASK_DROPPED", "TASK_RETURNED", "TASK_REOPENED", "TASK_JUDGED"),
-    *("TASK_MESSAGED", "TASK_REQUEST_ANSWERED", "BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED"),
-    *("TASK_STEERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE"),
-    "",  # steps may have been missed
-)
-"""The steps that running attempts and reviews must learn of."""
-_USAGE = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED")
-"""The steps that they must also learn of if there is a budget."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,16 +119,15 @@ class Shared:
 
     def hear(self, transition: str) -> None:
         """Note that the board has taken a step."""
-        awaits_pools = transition == "AGENTS_PRESENT" and self._offers is not None and self._offers.depends_on_pools
-        if transition not in QUIET or awaits_pools:
+        if policy.concerns_idle_agents(transition, self._offers):
             told, self.news = self.news, asyncio.get_running_loop().create_future()
             told.set_result(None)
             for pool in self.pools:
                 for idle in pool.idle.values():
                     idle.wake_first()
-        rules = self.view.latest.board.rules if self.view.latest else None
-        has_budget = rules is not None and bool(rules.task_budget or rules.day_budget)
-        if transition in _STEERING or (has_budget and transition in _USAGE):
+        if policy.concerns_running_agents(
+            transition, self.view.latest.board.rules if self.view.latest else TaskRules()
+        ):
             self._outdated.set()
 
     async def _keep_view_current(self, client: Client, project: str, clock: Clock) -> None:
@@ -234,11 +219,9 @@ class Pool:
         """Rings when agents in this role may have started, paused, gone on or ended."""
         self.shared = shared or Shared()
         self.shared.pools.append(self)
-        self.undecided: dict[tuple[str, int], tuple[int, float]] = {}
-        """For submissions on which its reviewers came to no verdict: how often, and when they may look again."""
-        self.is_conversational = False
-        """Once the command has reviewed in words, its exit code alone is no verdict."""
-        self.announced: dict[AttemptRole, str] = {}
+        self.retries: dict[tuple[str, int], Retry] = {}
+        """For the submissions on which its reviewers came to no verdict, by task and attempt."""
+        self.announced: dict[AttemptRole, Wait] = {}
         """For each role, the reason to wait that the user was told last, unless one of its agents has gone on since."""
 
 
@@ -252,6 +235,8 @@ class Agent(ABC):
         self.connection = Connection(client, project, pool.clock, pool.options.lease, self.say, pool.shared.view)
         self._idle = pool.idle[self.role]
         pool.size[self.role] += 1
+        self._beaten = 0
+        """How often in a row another agent was faster at a task."""
         self._said = ""
         self._status = AgentStatus(identity.public_name, Activity.IDLE, pool.clock.monotonic())
 
@@ -273,62 +258,75 @@ class Agent(ABC):
 
     async def run(self) -> bool:
         """Take one task after the other. If the agent ends by itself, returns whether it did what it was asked to."""
-        why, cause = "", None
         self.show(Activity.IDLE)
         self.pool.shared.running.append(self)
         try:
             return await self._run()
-        except (_Stops, Rejected) as error:
-            why, cause = str(error), error.cause if isinstance(error, _Stops) else None
-            self.say(f"stops: {why}")
-            return isinstance(error, _Ends)
+        except Rejected as error:
+            self._show_stopped(str(error))
+            return False
         finally:
             self.pool.shared.running.remove(self)
             self.pool.changed[self.role].ring()
             self._idle.wake_all()  # they may have to end for the same reason
-            self.show(Activity.STOPPED, detail=why, cause=cause)
+            if self._status.activity is not Activity.STOPPED:
+                self.show(Activity.STOPPED)
 
     async def _run(self) -> bool:
-        pool, options = self.pool, self.pool.options
-        missed = 0
-        while not self.availability.only_fails(pool.size[self.role]):
-            for bell in pool.changed.values():  # a pause of the workers may hold for the reviewers too
+        pool, clock = self.pool, self.pool.clock
+        while True:
+            for bell in pool.changed.values():  # a cooldown of the workers may hold for the reviewers too
                 bell.ring()
             self._idle.begin_read()
             news, snapshot = pool.shared.news, await self.connection.snapshot()
-            board, hold = snapshot.board, supervision.hold(snapshot, self.connection.now_ms)
-            if options.until_done and self._is_all_done(board, hold):
-                self._idle.wake_all()
-                patience = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
-                if not patience or not await done_by(pool.clock, pool.clock.monotonic() + patience, news):
-                    if hold and not scheduling.only_a_person_can_help(board, pool.shared.workers()):
-                        raise _Ends(hold.reason, hold.cause)
+            match policy.decide(self._situation(snapshot)):
+                case Take(tasks):
+                    result = await self._take_one(tasks, snapshot.board, news)
+                    if pool.options.once and result is not Result.NOT_STARTED:
+                        return result is Result.SUBMITTED
+                case Idle():
+                    await self._rest(snapshot.board)
+                case Wait() as wait:
+                    await self._wait(wait, snapshot.board)
+                case Quit(cause, reason):
+                    self._show_stopped(reason, cause)
+                    return False
+                case Finish(grace, hold):
+                    self._idle.wake_all()
+                    if grace and await done_by(clock, clock.monotonic() + grace, news):
+                        continue
+                    if hold:
+                        self._show_stopped(hold.reason, hold.cause)
                     return True
-                continue
-            if hold:
-                await self._wait_out(hold)
-                continue
-            tasks = list(islice(self._free_tasks(board), RETRY_CHOICES[min(missed, len(RETRY_CHOICES) - 1)]))
-            pause = self._pause_seconds() if tasks else 0.0
-            if pause or not tasks:
-                missed = 0
-                await self._rest(board, pause)
-                continue
-            task = self._pick(tasks, board)
-            with pool.shared.choosing(self, task, board):
-                self._wake_next(board)
-                result = await self.take(task, board)
-            if result is Result.NOT_STARTED:  # other processes may want the same tasks, so it tries another one, later
-                missed += 1
-                seconds = pool.entropy.random() * min(RETRY_SECONDS * 2 ** min(missed, 20), IDLE_SECONDS)
-                await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
-            elif options.once:
-                return result is Result.SUBMITTED
-            else:
-                missed = 0
-        raise _Stops(ONLY_FAILS, AttemptCause.UNKNOWN)
 
-    def _pick(self, tasks: list[str], board: Seen) -> str:
+    def _situation(self, snapshot: Snapshot) -> Situation:
+        pool, candidates = self.pool, policy.candidates(self._free_tasks(snapshot.board), self._beaten)
+        return Situation(
+            snapshot=snapshot,
+            workers=pool.shared.workers(),
+            now_ms=self.connection.now_ms,
+            availability=self.availability,
+            agents=pool.size[self.role],
+            candidates=candidates,
+            wanted=(task for agent in pool.shared.running for task in agent.wanted(snapshot.board)),
+            shortage=pool.repository.shortage() if candidates else None,
+            once=pool.options.once,
+            until_done=pool.options.until_done,
+        )
+
+    async def _take_one(self, tasks: Sequence[str], board: Seen, news: asyncio.Future[None]) -> Result:
+        pool, task = self.pool, self._pick(tasks, board)
+        pool.announced.pop(self.role, None)
+        with pool.shared.choosing(self, task, board):
+            self._wake_next(board)
+            result = await self.take(task, board)
+        self._beaten = self._beaten + 1 if result is Result.NOT_STARTED else 0
+        if self._beaten:
+            seconds = policy.retry_seconds(self._beaten, pool.entropy.random())
+            await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
+        return result
+
+    def _pick(self, tasks: Sequence[str], board: Seen) -> str:
         """One of these tasks at random; if possible, one that shares no files with unmerged work."""
         if len(tasks) == 1:
             return tasks[0]
@@ -350,83 +348,39 @@ class Agent(ABC):
             if other._status.activity is not Activity.IDLE:
                 other.show(Activity.IDLE)
 
-    async def _rest(self, board: Seen, pause: float) -> None:
-        """Wait until there may be work. ``pause`` is for how many seconds the pool must not start the work there is."""
-        if not pause:
-            if self.pool.announced.get(self.role) in (AttemptCause.PAUSE, AttemptCause.BUDGET):
-                del self.pool.announced[self.role]
-            self.show(Activity.IDLE)
-            self._wake_next(board)
-        else:
-            for other in self._idle.agents:
-                if any(other._free_tasks(board)):
-                    other.show(Activity.PAUSED, detail=self._status.detail, cause=self._status.cause)
-        await self._idle.rest(self, pause or self.idle_seconds(board))
+    async def _rest(self, board: Seen) -> None:
+        """Wait until there may be work."""
+        self._beaten = 0
+        if (told := self.pool.announced.get(self.role)) and told.is_hold:
+            del self.pool.announced[self.role]
+        self.show(Activity.IDLE)
+        self._wake_next(board)
+        await self._idle.rest(self, self.idle_seconds(board))
 
-    async def _wait_out(self, hold: supervision.Hold) -> None:
-        """Wait while the board lets nothing begin, and show why for all idle agents."""
-        if self.pool.options.once:
-            raise _Stops(hold.reason, hold.cause)
-        self._announce(hold.cause, f"starts nothing for now: {hold.reason}")
+    async def _wait(self, wait: Wait, board: Seen) -> None:
+        """Wait, say why once for the pool, and show it for all idle agents that it concerns."""
+        self._beaten, doing, detail = 0, "starts nothing for now", wait.reason
+        if cooldown := wait.cooldown:
+            others = ", as do the others with its command" if self.pool.size[self.role] > 1 else ""
+            doing = f"pauses for {duration_text(cooldown.until_ms - cooldown.since_ms)}{others}"
+            detail = f"{until_text(cooldown.until_ms)}: {wait.reason}"
+        if not wait.continues(self.pool.announced.get(self.role)):
+            self.say(f"{doing}: {wait.reason}")
+        self.pool.announced[self.role] = wait
         for agent in (self, *self._idle.agents):
-            agent.show(Activity.PAUSED, detail=hold.reason, cause=hold.cause)
-        await self._idle.rest(self, (hold.until_ms - self.connection.now_ms) / 1000 if hold.until_ms else IDLE_SECONDS)
-
-    def _is_all_done(self, board: Seen, hold: supervision.Hold | None) -> bool:
-        """Whether only a person can help, or the day's budget is spent and all accepted work is merged.
-
-        New reviewers first look at what earlier ones have left to a person, and the workers stay meanwhile, because a
-        rejection gives them work.
-        """
-        if hold and hold.cause is AttemptCause.BUDGET:
-            return not scheduling.is_finishing(board)
-        shared = self.pool.shared
-        is_wanted = (any(each.wanted(board)) for each in shared.running)
-        return scheduling.only_a_person_can_help(board, shared.workers()) and not any(is_wanted)
-
-    def _pause_seconds(self) -> float:
-        """For how long the agent must not start an attempt. Tells the user why."""
-        options, pause = self.pool.options, self.availability.pause
-        if shortage := self.pool.repository.shortage():
-            if options.once:
-                raise _Stops(shortage, AttemptCause.MACHINE)
-            self._announce("shortage", f"starts nothing for now: {shortage}")
-            self.show(Activity.PAUSED, detail=shortage, cause=AttemptCause.MACHINE)
-            return SHORTAGE_SECONDS
-        if pause is None or pause.until_ms <= self.connection.now_ms:
-            self.pool.announced.pop(self.role, None)
-            return 0.0
-        if options.once or (options.until_done and pause.is_hopeless):
-            raise _Stops(pause.why.message, pause.why.cause)
-        others = ", as do the others with its command" if self.pool.size[self.role] > 1 else ""
-        text = f"pauses for {duration_text(pause.until_ms - pause.since_ms)}{others}: {pause.why.message}"
-        self._announce(text, text)
-        self.show(Activity.PAUSED, detail=f"{until_text(pause.until_ms)}: {pause.why.message}", cause=pause.why.cause)
-        return (pause.until_ms - self.connection.now_ms) / 1000
+            if wait.is_hold or any(agent._free_tasks(board)):
+                agent.show(Activity.PAUSED, detail=detail, cause=wait.cause)
+        await self._idle.rest(self, wait.seconds)
 
     def settle(self, task: str, began_ms: int, result: Ending | Unavailability) -> Ending:
         """Note what a run has shown about the command, and return the outcome for the task."""
-        if (
-            isinstance(result, Unavailability)
-            and result.cause is AttemptCause.MACHINE
-            and self.pool.repository.shortage()
-        ):
-            return outcomes.unavailability(result)  # nobody is to blame, and the pool waits until there is room again
-        if isinstance(result, Unavailability) and self.availability.blames(task, result):
-            self.availability.ran(task, began_ms, failed=True, blamed=True)
-            return outcomes.failure(result.message)
-        if isinstance(result, Ending):
-            failed, succeeded = result.outcome == AttemptOutcome.FAILED, result.outcome == AttemptOutcome.SUBMITTED
-            if result.outcome != AttemptOutcome.INTERRUPTED:
-                self.availability.ran(task, began_ms, failed=failed, succeeded=succeeded)
-            if failed:
-                self.availability.slow_down(self.pool.size[self.role], self.connection.now_ms)
-            return result
-        self.availability.could_not_run(task, result, began_ms, self.connection.now_ms)
+        run = RunFacts(
+            began_ms, self.connection.now_ms, self.pool.size[self.role], bool(self.pool.repository.shortage())
+        )
         for role, other in self.pool.availability.items():
-            if role is not self.role and result.cause not in UNEXPLAINED:  # workers and reviewers share one account
-                other.begin_pause(result, began_ms, self.connection.now_ms)
-        return outcomes.unavailability(result)
+            if role is not self.role:
+                other.note_other_role(result, run)
+        return self.availability.settle(task, result, run)
 
     async def before_stopping(self, work: Awaitable[object]) -> bool:
         """Do something that needs the cluster or the remote, but wait only a short time. Returns whether it ended."""
@@ -446,11 +400,9 @@ class Agent(ABC):
             self.pool.say(f"{self.identity.public_name} {text}")
         self._said = text
 
-    def _announce(self, reason: str, text: str) -> None:
-        """Say why the agent waits, unless another one in its pool and role has already given this ``reason``."""
-        if reason != self.pool.announced.get(self.role):
-            self.say(text)
-        self.pool.announced[self.role] = reason
+    def _show_stopped(self, reason: str, cause: AttemptCause | None = None) -> None:
+        self.say(f"stops: {reason}")
+        self.show(Activity.STOPPED, detail=reason, cause=cause)
 
     def show(
         self, activity: Activity, task: str | None = None, detail: str = "", cause: AttemptCause | None = None
@@ -462,15 +414,3 @@ class Agent(ABC):
         self._status = AgentStatus(old.agent, activity, since, task, short_line(detail, DETAIL_CHARS), reviews, cause)
         if self.pool.observe is not None:
             self.pool.observe(self._status)
-
-
-class _Stops(Exception):
-    """The agent ends, for the reason given."""
-
-    def __init__(self, reason: str, cause: AttemptCause) -> None:
-        super().__init__(reason)
-        self.cause = cause
-
-
-class _Ends(_Stops):
-    """The agent ends as it was asked to, although work is left."""

@@ -1,7 +1,7 @@
 """Tells the board which agents this process runs, so that others can leave tasks to them, and see what is missing.
 
 The agents of each pool and role are announced at their start, when they pause or go on, every ``RENEW_SECONDS``, and
-when they leave. Agents that wait in vain, such as for a login, count as gone until their command works again.
+when they leave.
 
 Nothing depends on an announcement. A refusal is ignored, such as that of a cluster with statechart 4.
 """
@@ -11,8 +11,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
-from enum import Enum, auto
 
+from cluster.agents.policy.pool import Presence, presence
 from cluster.agents.runner.pool import Agent
 from cluster.runtime.clock import within
 from cluster.runtime.together import end_all
@@ -27,12 +27,6 @@ LEAVE_SECONDS = 2.0
 """How long agents that end wait for the cluster to take note."""
 
 
-class _State(Enum):
-    AVAILABLE = auto()
-    PAUSED = auto()
-    GONE = auto()
-
-
 @asynccontextmanager
 async def announced(agents: Sequence[Agent]) -> AsyncIterator[None]:
     """Keep the board informed of these agents while the block lasts. Those that only plan for one goal stay unknown."""
@@ -40,21 +34,21 @@ async def announced(agents: Sequence[Agent]) -> AsyncIterator[None]:
     for agent in agents:
         if agent.pool.options.only_goal is None:
             teams.setdefault((agent.pool, agent.role), []).append(agent)
-    presences = [_Presence(team) for team in teams.values()]
-    following = [asyncio.ensure_future(each.follow()) for each in presences]
+    announcers = [_Announcer(team) for team in teams.values()]
+    following = [asyncio.ensure_future(each.follow()) for each in announcers]
     try:
         yield
     finally:
         await end_all(following)
-        await asyncio.gather(*(each.leave() for each in presences))
+        await asyncio.gather(*(each.leave() for each in announcers))
 
 
-class _Presence:
+class _Announcer:
     """The announcements for the agents of one pool and role. The first of them signs."""
 
     def __init__(self, agents: Sequence[Agent]) -> None:
         self._agents, self._first, self._pool = agents, agents[0], agents[0].pool
-        self._told: _State | None = _State.GONE
+        self._told: Presence | None = Presence.GONE
         """What the board was told last. None if it is unknown whether that has arrived."""
         self._due_ms = 0
         self._is_listed = False
@@ -64,7 +58,7 @@ class _Presence:
         """Announce each change, until this is cancelled."""
         while True:
             state = self._state()
-            if state is _State.GONE and not self._is_listed:
+            if state is Presence.GONE and not self._is_listed:
                 self._told = state
             elif state is not self._told or self._first.connection.now_ms >= self._due_ms:
                 await self._tell(state)
@@ -77,31 +71,28 @@ class _Presence:
         """Say that the agents are gone. If that fails, their announcement expires."""
         if self._is_listed:
             with suppress(TimeoutError):
-                await within(self._pool.clock, LEAVE_SECONDS, self._tell(_State.GONE))
+                await within(self._pool.clock, LEAVE_SECONDS, self._tell(Presence.GONE))
 
     def _running(self) -> int:
         return len(set(self._agents).intersection(self._pool.shared.running))
 
-    def _state(self) -> _State:
-        pause = self._first.availability.pause
-        if not self._running() or (pause and pause.is_hopeless):
-            return _State.GONE
-        is_paused = pause is not None and pause.until_ms > self._first.connection.now_ms
-        return _State.PAUSED if is_paused or self._pool.repository.shortage() else _State.AVAILABLE
+    def _state(self) -> Presence:
+        cooldown, now_ms = self._first.availability.cooldown, self._first.connection.now_ms
+        return presence(self._running(), cooldown, self._pool.repository.shortage(), now_ms)
 
-    async def _tell(self, state: _State) -> None:
+    async def _tell(self, state: Presence) -> None:
         first, was_listed = self._first, self._is_listed
         self._told, self._due_ms, self._is_listed = None, first.connection.now_ms + RENEW_SECONDS * 1000, True
         with suppress(ClientError):
             outcome = await first.connection.board.announce(
                 self._pool.launcher.name,
                 first.role,
-                seconds=0 if state is _State.GONE else PRESENT_SECONDS,
+                seconds=0 if state is Presence.GONE else PRESENT_SECONDS,
                 size=self._running(),
                 labels=self._pool.options.labels if first.role is AttemptRole.WORK else (),
-                available=state is _State.AVAILABLE,
+                available=state is Presence.AVAILABLE,
             )
             if isinstance(outcome, Refused):
                 self._told, self._is_listed = None if outcome.retryable else state, was_listed
             elif not isinstance(outcome, Unknown):
-                self._told, self._is_listed = state, state is not _State.GONE
+                self._told, self._is_listed = state, state is not Presence.GONE

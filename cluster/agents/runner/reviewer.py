@@ -11,11 +11,11 @@ import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from math import inf
 
 from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
 from cluster.agents.policy import agent_requests, outcomes, supervision, text
 from cluster.agents.policy.replies import Approval, Rejection
+from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.runs import Run, Unavailability
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import record, report_of, usage_of
@@ -30,9 +30,6 @@ from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.regions.tasks import APPROVE, REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskRules
 
-AGAIN_SECONDS = 60.0
-"""When the reviewers of a pool look again at a submission on which one of them came to no verdict."""
-
 
 @dataclass(slots=True)
 class _Review:
@@ -42,6 +39,8 @@ class _Review:
     task: BoardTask
     rules: TaskRules
     began_ms: int
+    in_words: bool
+    """The command answers in words about this submission, so its exit code alone is no verdict."""
     executions: list[Execution] = field(default_factory=list)
 
     @property
@@ -64,7 +63,10 @@ class Reviewer(Agent):
         """The submissions that await its verdict."""
         now, names = self.pool.clock.monotonic(), self.pool.shared.offers(board).reviewable(self.connection.principal)
         keys = [key for name in names if (key := (name, board.tasks[name].claims)) not in self._own_work]
-        return [key[0] for key in keys if self.pool.undecided.get(key, (0, now))[1] <= now]
+        return [key[0] for key in keys if self._retry(key).due <= now]
+
+    def _retry(self, key: tuple[str, int]) -> Retry:
+        return self.pool.retries.get(key, Retry())
 
     def places(self, task: str, board: Seen) -> int:
         """How many verdicts are missing. If the rules were lowered, one verdict decides."""
@@ -79,7 +81,8 @@ class Reviewer(Agent):
             board = snapshot.board
             if task not in self.wanted(board) or supervision.hold(snapshot, self.connection.now_ms):
                 return Result.NOT_STARTED
-            review = _Review(task, board.tasks[task], board.rules, self.connection.now_ms)
+            in_words = self._retry((task, board.tasks[task].claims)).in_words
+            review = _Review(task, board.tasks[task], board.rules, self.connection.now_ms, in_words)
             try:
                 return await self._review(review)
             except asyncio.CancelledError:
@@ -122,14 +125,14 @@ class Reviewer(Agent):
         with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
             run = await self._run_command(review, change, review.task.commit or None)
             slept = detector.slept
-        self.pool.is_conversational |= outcomes.is_conversational(run)
+        review.in_words |= outcomes.is_conversational(run)
         is_doubtful = run.unavailable or (outcomes.failed_at_once(run) and text.tail(run.reply))
-        if change is not None and not self.pool.is_conversational and is_doubtful:
+        if change is not None and not review.in_words and is_doubtful:
             without = await self._run_command(review, change, change.since, suffix=".without")
             is_same_error = outcomes.failed_at_once(without) and text.tail(without.reply) == text.tail(run.reply)
             if is_same_error or (run.unavailable and without.unavailable):
                 return outcomes.unexplained(run)  # it fails in the same way without the submission
-        return outcomes.of_review(run, conversational=self.pool.is_conversational, slept=slept)
+        return outcomes.of_review(run, conversational=review.in_words, slept=slept)
 
     async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
         """Run the command in a new workspace with the files of ``commit``."""
@@ -182,18 +185,14 @@ class Reviewer(Agent):
     async def _decided(self, review: _Review, verdict: Approval | Rejection) -> Result:
         word, why = (REJECT, f": {verdict.reason}") if isinstance(verdict, Rejection) else (APPROVE, "")
         self.say(f"{word}s {review.name}{why}")
-        self.pool.undecided.pop(review.key, None)
+        self.pool.retries.pop(review.key, None)
         ending = Ending(AttemptOutcome.SUBMITTED, word)
         await self._record(review, self.settle(review.name, review.began_ms, ending))
         return Result.SUBMITTED
 
     async def _no_verdict(self, review: _Review, ending: Ending) -> Result:
-        """Record a review without a verdict. After a question, or as many failures as a task has tries, the submission
-        is left to a person."""
-        if ending.outcome in (AttemptOutcome.FAILED, AttemptOutcome.QUESTION):
-            times = self.pool.undecided.get(review.key, (0, 0.0))[0] + 1
-            gives_up = ending.outcome == AttemptOutcome.QUESTION or times >= review.rules.tries
-            self.pool.undecided[review.key] = (times, inf if gives_up else self.pool.clock.monotonic() + AGAIN_SECONDS)
+        retry, now = self._retry(review.key), self.pool.clock.monotonic()
+        self.pool.retries[review.key] = retry.after(ending.outcome, review.rules, now, in_words=review.in_words)
         where = f" (all output: {review.executions[0].transcript})" if review.executions else ""
         self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
         await self._record(review, ending)

@@ -194,7 +194,7 @@ class Worker(Agent):
 
     async def _run_command(self, attempt: Attempt, before: Ending | None) -> Run:
         """Run the command once. ``before`` is what came of the run before this one, unless that finished the task."""
-        if stop := self._why_stop(attempt):
+        if stop := self._why_stop(attempt) or supervision.why_no_follow_up(len(attempt.executions)):
             raise Stopped(stop)
         name, workspace, launcher = attempt.name, attempt.workspace, self.pool.launcher
         assert workspace is not None, "the workspace is open"
@@ -292,7 +292,7 @@ class Worker(Agent):
             await attempt.report_late(slept=slept)
         else:  # the cluster refuses this agent, and would do so again at once
             refusal = Unavailability(AttemptCause.LOGIN, f"the cluster refuses the agent's steps: {why}")
-            self.availability.begin_pause(refusal, attempt.started_ms, self.connection.now_ms)
+            self.availability.cool_down(refusal, attempt.started_ms, self.connection.now_ms)
 
     async def _stop(self, attempt: Attempt, cause: BaseException) -> None:
         """Save the work and give the task back, without waiting long. The task has done nothing wrong."""
