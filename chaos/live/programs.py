@@ -17,6 +17,7 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
+from cluster.agents.workspace.ports import FIRST as FIRST_WORKSPACE_PORT
 from cluster.cli.init import PEER_PORT_OFFSET
 
 SWOOSH = (sys.executable, "-m", "cluster")
@@ -33,6 +34,10 @@ SOURCES = {
     "restate-server": "npm install --global @restatedev/restate-server",
 }
 """Where a program comes from, if not from the Debian package of its name."""
+BASE_PORTS = [base for base in range(20_000, FIRST_WORKSPACE_PORT, 10) if base // PEER_PORT_OFFSET % 2 == 0]
+"""Each stands for the ten ports after it. Every other hundred is left out for their peer ports."""
+MAX_RESERVATIONS = 24
+_reservations: list[int] = []
 
 
 class Trouble(Exception):
@@ -234,12 +239,28 @@ def free_ports(count: int) -> list[int]:
 
 
 def free_base_port(nodes: int) -> int:
-    """A base port such that every port ``swoosh init`` derives from it is free on loopback right now."""
-    for base in random.sample(range(20_000, 30_000, 10), 200):
+    """A base port such that every port ``swoosh init`` derives from it is free on loopback.
+
+    No other process gets the same one, even before a node listens on its ports or while that node is down.
+    """
+    for base in random.sample(BASE_PORTS, len(BASE_PORTS)):
         ports = [base + number + offset for number in range(1, nodes + 1) for offset in (0, PEER_PORT_OFFSET)]
-        if all(map(is_free, ports)):
+        if all(map(is_free, ports)) and _reserve(base):
             return base
     raise Trouble("no free ports on loopback")
+
+
+def _reserve(base: int) -> bool:
+    """Bind the UDP port of that number, as a lock. The oldest reservations end, so that long runs leave some."""
+    with socket.socket(type=socket.SOCK_DGRAM) as reservation:
+        try:
+            reservation.bind((LOOPBACK, base))
+        except OSError:
+            return False
+        _reservations.append(reservation.detach())
+    if len(_reservations) > MAX_RESERVATIONS:
+        os.close(_reservations.pop(0))
+    return True
 
 
 def is_free(port: int) -> bool:
