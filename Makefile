@@ -14,6 +14,9 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
+# Python's container images set this. Each program would then compile SWOOSH again.
+unexport PYTHONDONTWRITEBYTECODE
+
 .PHONY: help
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  \033[1m%-18s\033[0m %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -55,30 +58,55 @@ demo-faults: $(STAMP) ## Show agents writing a small book on three nodes, while 
 demo-dashboards: $(STAMP) ## Run three busy nodes, with Prometheus alerts and Grafana dashboards if those are installed
 	@$(BIN)/python -m chaos dashboards
 
+# Each suite remembers its own failures, and FAILED=1 repeats only those.
+PYTEST = $(BIN)/python -m pytest --continue-on-collection-errors -o cache_dir=.pytest_cache/$@ \
+  $(if $(FAILED),--last-failed,--cache-clear)
+# Slow tests often wait, so there are more workers than cores. The tests of a file share a worker, and so their nodes.
+WORKERS ?= 3
+SLOW_TESTS = $(PYTEST) -n $(WORKERS) --dist loadfile --ignore tests/real_agents
+
 .PHONY: test
-test: $(STAMP) ## Run the fast tests; about five minutes on two cores
-	@$(BIN)/python -m pytest -n 2
+test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
+	@$(PYTEST) -n 2
 
 .PHONY: test-system
-test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and killed leaders
-	@$(BIN)/python -m pytest -m 'system and not extended' --ignore tests/real_agents
+test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and killed leaders (FAILED=1, WORKERS=)
+	@$(SLOW_TESTS) -m 'system and not extended'
+
+.PHONY: test-extended
+test-extended: WORKERS = 0
+test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a time (FAILED=1, WORKERS=)
+	@$(SLOW_TESTS) -m extended
+
+.PHONY: test-all
+test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, AGENTS=)
+	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
+	  $(foreach target,venv test-tools check check-js test test-system test-extended test-agents sim,'make $(target)') \
+	  'make sim-agents SEEDS=30' 'make sim-agents-mutants'
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
 
+# $(call conda_install,PROGRAM,PACKAGE)
+conda_install = if command -v $1 >/dev/null || [ -x $(TOOLS)/$1/bin/$1 ]; then :; \
+  elif command -v micromamba >/dev/null; then \
+    micromamba create --quiet --yes --prefix $(TOOLS)/$1 --override-channels --channel conda-forge $2; \
+  else echo "neither $1 nor micromamba is installed: the tests that need $1 are skipped" >&2; fi
+
 .PHONY: gitea
 gitea: ## Install Gitea from conda-forge for the slow suite, unless it is on PATH; needs micromamba
-	@if command -v gitea >/dev/null || [ -x $(TOOLS)/gitea/bin/gitea ]; then :; \
-	elif command -v micromamba >/dev/null; then \
-	  micromamba create --quiet --yes --prefix $(TOOLS)/gitea --override-channels --channel conda-forge gitea=1.25.5; \
-	else echo "neither gitea nor micromamba is installed: the tests against a real Gitea are skipped" >&2; fi
+	@$(call conda_install,gitea,gitea=1.25.5)
+
+.PHONY: go
+go: ## Install Go from conda-forge for the tests of the Go client, unless it is on PATH; needs micromamba
+	@$(call conda_install,go,go-nocgo=1.26.3)
 
 .PHONY: test-tools
-test-tools: gitea ## Install the programs that the slow suite drives: Gitea, and from npm a coding agent, an inspector of MCP servers, and axe-core
+test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, and axe-core
 	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
 
 AGENTS ?= claude codex gemini opencode
-REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(BIN)/python -m pytest -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'
+REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(PYTEST) -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'
 
 .PHONY: agent-tools
 agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGENTS=)
@@ -88,6 +116,11 @@ agent-tools: $(STAMP) test-tools ## Install the real coding agents from npm (AGE
 .PHONY: test-agents
 test-agents: agent-tools ## Test real coding agents against a stand-in model, in a network that has only loopback (AGENTS=)
 	@$(REAL_AGENTS) tests/real_agents
+
+.PHONY: test-agents-smoke
+test-agents-smoke: AGENTS = codex
+test-agents-smoke: agent-tools ## Run only the tests in which the real Codex takes tasks from the start to the merge
+	@$(REAL_AGENTS) -n 2 tests/real_agents/test_commands.py
 
 .PHONY: agent-events
 agent-events: agent-tools ## Record the real agents' output again, for the fast tests; read the diff (AGENTS=)
@@ -174,17 +207,32 @@ replay: $(STAMP) ## Have scripted agents rebuild a repository's commits as tasks
 rehearsal: $(STAMP) ## Rehearse replacing a simulated WHOOSH, rolling back and replacing it again, while leaders are killed
 	@$(BIN)/python -m chaos rehearsal
 
+.PHONY: whoosh-traffic
+whoosh-traffic: $(STAMP) ## Send 15,000 issues and 30 agents through HAProxy to WHOOSH's routes, while leaders are killed (SIZE=small, SEED=)
+	@$(BIN)/python -m chaos whoosh-traffic $(if $(SIZE),--size $(SIZE)) $(if $(SEED),--seed $(SEED))
+
 .PHONY: deploy-check
 deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its format; says which were skipped
 	@$(BIN)/python -m pytest -q -rs -m '' tests/deploy
 
 .PHONY: check
 check: $(STAMP) ## Check style, types, import directions and dependencies
-	$(BIN)/ruff check
-	$(BIN)/ruff format --check
-	$(BIN)/mypy
-	$(BIN)/lint-imports
-	$(BIN)/deptry .
+	@failed=; for tool in 'ruff check' 'ruff format --check' mypy lint-imports 'deptry .'; do \
+	  echo "$$tool"; $(BIN)/$$tool || failed="$$failed, $$tool"; done; \
+	[ -z "$$failed" ] || { echo "failed:$${failed#,}" >&2; exit 1; }
+
+BIOME_VERSION := 2.6.12
+BIOME         := $(TOOLS)/biome-$(BIOME_VERSION)/node_modules/.bin/biome
+
+$(BIOME):
+	@$(NPM_INSTALL) $(TOOLS)/biome-$(BIOME_VERSION) @biomejs/biome@$(BIOME_VERSION)
+
+# Biome checks imports only below the folder of its configuration, so it runs on a copy of both.
+.PHONY: check-js
+check-js: $(BIOME) ## Lint the page's JavaScript: undefined names, unused code and wrong imports; needs npm
+	@copy=$$(mktemp -d) && trap 'rm -r "$$copy"' EXIT && cp .ci/biome.json "$$copy" && \
+	  cp --parents $$(find cluster/http/static -name '*.js') "$$copy" && \
+	  cd "$$copy" && $(BIOME) lint --error-on-warnings --max-diagnostics none
 
 .PHONY: chaos
 chaos: $(STAMP) ## Run the fault plan PLAN= on real nodes and judge the result; without PLAN, list the plans (SEED=, OPTIONS=--keep)
@@ -212,7 +260,7 @@ bench-core: $(STAMP) ## Measure the transitions per second of the pure core, wit
 	@$(BIN)/python -m chaos core
 
 .PHONY: bench
-bench: $(STAMP) ## Measure throughput, latency and CPU time of three real nodes, and of Restate and etcd if installed (ONLY=systems, headers or paths; QUICK=1)
+bench: $(STAMP) ## Measure throughput, latency and CPU time of three real nodes, and of Restate and etcd if installed (ONLY=systems, headers, paths, callers or polls; QUICK=1)
 	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
 
 .PHONY: bench-browser

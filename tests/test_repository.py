@@ -69,8 +69,8 @@ def test_make_begins_anew_after_an_environment_without_pip(tmp_path: Path) -> No
 def test_ci_runs_the_targets_that_people_run() -> None:
     """CI uses the same commands as developers, so that every check can be run locally."""
     makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
-    called = re.findall(r"^step make (\S+)$", (ROOT / ".ci" / "run").read_text(encoding="utf-8"), re.MULTILINE)
-    assert {"check", "test", "test-system"} <= set(called)
+    called = re.findall(r"^ +'make ([a-z-]+)", (ROOT / ".ci" / "run").read_text(encoding="utf-8"), re.MULTILINE)
+    assert {"check", "check-js", "test", "test-system"} <= set(called)
     assert all(f"\n{target}:" in makefile for target in called)
 
 
