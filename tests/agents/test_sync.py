@@ -242,14 +242,6 @@ def test_a_secret_is_refused_before_it_can_quarantine_the_project(desk):
     assert GITHUB_TOKEN not in str(refused.value)
 
 
-def test_an_old_statechart_gets_only_what_it_knows():
-    plan = plan_of([item("A", priority=0, files=("a.py",))])
-    assert only_add([plan], {}, old_chart=True).steps[0].tasks == [{"id": "a", "title": "A"}]
-    many = [f"t{number}" for number in range(65)]
-    with pytest.raises(PlanError, match="has 65 dependencies"):
-        only_add([plan_of([*many, item("Last", *many)])], {}, old_chart=True)
-
-
 def test_moving_one_item_revises_one_task(desk):
     desk.sync(*"ABCDEF")
     assert desk.sync(*"FABCDE").changes[Change.MOVED] == ["f"]

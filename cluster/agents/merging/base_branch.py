@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.warnings import Warnings
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import TARGET, Target, merged_tasks
 from cluster.agents.policy.text import listed
 from swoosh.client import Board
-from swoosh.state import MergeQueue
+from swoosh.state import MergeQueue, MergeWarning
 
 _TASKS_NAMED = 10
 
@@ -20,13 +21,13 @@ _TASKS_NAMED = 10
 class BaseBranch:
     """The base branch on the remote, as one helper reads it."""
 
-    def __init__(self, board: Board, repository: MergeRepository, notes: Notes) -> None:
-        self._board, self._repository, self._notes = board, repository, notes
+    def __init__(self, board: Board, repository: MergeRepository, warnings: Warnings) -> None:
+        self._board, self._repository, self._warnings = board, repository, warnings
         self._left: Target | None = None
         """The branches when the target could not follow."""
 
-    async def read(self) -> Target:
-        """The base branch, as the target of pull requests. The project's own target is moved there on the way.
+    async def sync(self) -> Target:
+        """Move the project's own target to the base branch, and return that branch as the target of pull requests.
 
         Raises:
             RepositoryError: there is no such branch, or the remote does not answer.
@@ -54,8 +55,11 @@ class BaseBranch:
             return
         except RepositoryError as error:
             self._left = target
-            self._notes.warn_once("target", f"{target.branch} cannot follow {target.rules.base}: {error}")
+            why = f"{target.branch} cannot follow {target.rules.base}: {error}"
+            self._warnings.warn(MergeWarning(Problem.TARGET_BEHIND, why))
             return
+        self._warnings.clear(Problem.TARGET_AHEAD)
+        self._warnings.clear(Problem.TARGET_BEHIND)
         if (queue.branch, queue.commit, queue.resetting) != (target.branch, tip, False):
             await repository.pin(tip)
             await self._board.target_moved(target.branch, tip, previous=queue.commit, resets=queue.resets)
@@ -71,9 +75,7 @@ class BaseBranch:
             return True
         self._left = target
         what = f"the work on {listed(tasks, _TASKS_NAMED)}" if tasks else "commits"
-        self._notes.warn_once(
-            target.tip,
-            f"{target.branch} has {what} that {base} lacks, and agents now begin on {base}. Merge {target.branch} "
-            f"into it at the forge, or give that up: swoosh target reset {base}",
-        )
+        text = f"{target.branch} has {what} that {base} lacks, and agents now begin on {base}"
+        advice = f"Merge {target.branch} into it at the forge, or give that up: swoosh target reset {base}"
+        self._warnings.warn(MergeWarning(Problem.TARGET_AHEAD, text, advice, commit=target.tip))
         return False

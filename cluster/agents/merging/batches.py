@@ -10,17 +10,18 @@ from typing import NamedTuple
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.broken_target import BrokenTarget
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
-from cluster.agents.merging.log import QueueLog, Snapshot
+from cluster.agents.merging.log import ConflictReport, QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
-from cluster.agents.merging.notes import ALL, Notes
-from cluster.agents.merging.reasons import Reasons, conflict_reason
+from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.reasons import Reasons, file_conflict
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
+from cluster.agents.policy.merge_problems import Problem, submission_error
 from cluster.agents.policy.queue import Candidate, Results
 from cluster.agents.policy.target import Target, merged_tasks
 from cluster.runtime.clock import Clock
-from swoosh.state import Check, CheckPurpose
+from swoosh.state import Check, CheckPurpose, ConflictCause, ConflictSource, MergeWarning
 
 _MERGES_KEPT = 1_024
 
@@ -83,28 +84,29 @@ class Batches:
                     await self._log.failed(name, snapshot.waiting[name], *failure)
             case queue.TargetBroken():
                 self._broken.all_tried()
-                why = f"because it fails by itself: {snapshot.queue.target_failure}"
-                self._notes.note(ALL, f"only work that fixes {target.branch} is merged now, {why}")
+                why = f"only work that fixes {target.branch} is merged now, because it fails by itself"
+                self._notes.delay(MergeWarning(Problem.TARGET_BROKEN, why, detail=snapshot.queue.target_failure))
                 return Progress.BLOCKED
         return Progress.CHANGED
 
-    async def _fits(self, snapshot: Snapshot, target: Target, name: str) -> Merged | Progress:
+    async def _merge_alone(self, snapshot: Snapshot, target: Target, name: str) -> Merged | Progress:
         """The merge of one submission into the target. If there is none, the task was sent back or has to wait."""
         task = snapshot.waiting[name]
         if task.commit in self._unusable:
-            return self._waits(name, self._unusable[task.commit])
+            return self._delay(name, self._unusable[task.commit])
         if not await self._is_here(snapshot, name):
-            return self._waits(name, f"{self._repository.place} lacks its commit {task.commit}")
-        if await self._has_discarded_work(snapshot, target, task.commit):
+            return self._delay(name, f"{self._repository.place} lacks its commit {task.commit}")
+        if tip := await self._has_discarded_work(snapshot, target, task.commit):
             reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
-            await self._log.conflicts(name, task, reason)
+            source = ConflictSource(ConflictCause.DISCARDED_WORK, tip)
+            await self._log.conflicts(name, task, ConflictReport(source, reason))
             return Progress.CHANGED
         merged = await self.merge(target.tip, task.commit, snapshot)
         if isinstance(merged, Merged):
             return merged
         if merged.files:
-            reason = await conflict_reason(self._repository, task.commit, merged.files, target)
-            await self._log.conflicts(name, task, reason, merged.files)
+            conflict = await file_conflict(self._repository, task.commit, merged.files, target)
+            await self._log.conflicts(name, task, conflict)
         else:
             await self._log.failed(name, task, f"the work has no common history with {target.branch}; begin it there")
         return Progress.CHANGED
@@ -126,7 +128,7 @@ class Batches:
                 merged = await self._on_top(snapshot, target, name, last)
             except (RepositoryError, OSError) as error:
                 self._unusable[snapshot.waiting[name].commit] = str(error)
-                merged = self._waits(name, str(error))
+                merged = self._delay(name, str(error))
             sent_back |= merged is Progress.CHANGED
             if isinstance(merged, Merged) and not self._broken.passes_over(merged.tree, results):
                 row[name] = last = merged
@@ -138,7 +140,7 @@ class Batches:
             with suppress(RepositoryError):  # that may be the fault of an earlier submission in the row
                 if isinstance(merged := await self.merge(last.commit, commit, snapshot), Merged):
                     return merged
-        alone = await self._fits(snapshot, target, name)
+        alone = await self._merge_alone(snapshot, target, name)
         return Progress.NOTHING if last is not None and isinstance(alone, Merged) else alone
 
     async def _check_batch(self, snapshot: Snapshot, tasks: list[str], merged: Merged) -> None:
@@ -161,19 +163,19 @@ class Batches:
             task.commit, task.branch
         )
 
-    async def _has_discarded_work(self, snapshot: Snapshot, target: Target, commit: str) -> bool:
-        """Whether merging a submission would bring back work that the user has discarded."""
+    async def _has_discarded_work(self, snapshot: Snapshot, target: Target, commit: str) -> str | None:
+        """The discarded tip of the target whose work a submission would bring back, if there is one."""
         if (commit, snapshot.queue.discarded) in self._usable:
-            return False
+            return None
         for tip in snapshot.queue.discarded:
             if await self._repository.has(tip):
                 if await self._repository.shares_beyond(commit, tip, target.tip):
-                    return True
+                    return tip
             elif merged_tasks(await self._repository.history(commit, without=[target.tip], first_parent=False)):
-                return True
+                return tip
         waiting = {task.commit for task in snapshot.waiting.values()}
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
-        return False
+        return None
 
     async def merge(self, onto: str, commit: str, snapshot: Snapshot) -> Merged | Conflict:
         """A trial merge, which is remembered."""
@@ -187,6 +189,6 @@ class Batches:
                 self._merges.popitem(last=False)
         return self._merges[onto, commit]
 
-    def _waits(self, name: str, why: str) -> Progress:
-        self._notes.note(name, f"{name} cannot be merged yet: {why}")
+    def _delay(self, name: str, why: str) -> Progress:
+        self._notes.delay(submission_error(name, why))
         return Progress.NOTHING

@@ -1,8 +1,4 @@
-"""A merger's reads and steps on the board.
-
-A cluster that has not taken up statechart 5 cannot record checks or the target. The merger then keeps both in memory,
-so it works as usual, but a restart forgets them.
-"""
+"""A merger's reads and steps on the board."""
 
 from __future__ import annotations
 
@@ -11,22 +7,25 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 
-import msgspec
-from msgspec.structs import replace
-
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.merging.notes import Notes
+from cluster.agents.policy.merge_problems import full_text
 from cluster.agents.policy.queue import Results
-from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.policy.text import head, short_line, tail
 from cluster.agents.steps import refused_by, with_text
-from cluster.runtime.clock import Clock
 from swoosh import limits
-from swoosh.client import Accepted, Board, Outcome, Refused
+from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import FinishedCheck, Seen
-from swoosh.merkle import MerkleMap
 from swoosh.outcome import Code
-from swoosh.regions.merges import CheckReport, with_check
-from swoosh.state import BoardTask, CheckPurpose, MergeQueue, TaskRules, Tasks, TaskState
+from swoosh.state import (
+    BoardTask,
+    CheckPurpose,
+    ConflictSource,
+    MergeQueue,
+    MergeWarning,
+    TaskRules,
+    TaskState,
+)
 
 OVERTAKEN = ("task_accepted", "task_reopenable", "check_passed", "check_current", "target_unchanged")
 """Guards that refuse a step because another merger or a person was faster."""
@@ -34,6 +33,15 @@ OVERTAKEN = ("task_accepted", "task_reopenable", "check_passed", "check_current"
 
 class NotRecorded(Exception):
     """The cluster has not accepted a step. The merger tries again later."""
+
+
+@dataclass(frozen=True, slots=True)
+class ConflictReport:
+    """Why a submission no longer fits: its ``source`` for the statechart, and a ``reason`` for the next attempt."""
+
+    source: ConflictSource
+    reason: str
+    files: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,10 +73,8 @@ class QueueLog:
     Every method may raise ``Unavailable``, and each step ``NotRecorded``.
     """
 
-    def __init__(self, board: Board, clock: Clock, notes: Notes, machine: str) -> None:
-        self._board, self._clock, self._notes, self._machine = board, clock, notes, machine
-        self._memory: Tasks | None = None
-        """Stands in for the log of a cluster with an older statechart."""
+    def __init__(self, board: MergerBoard, notes: Notes, machine: str) -> None:
+        self._board, self._notes, self._machine = board, notes, machine
         self._unrecorded: tuple[FinishedCheck, str] | None = None
         """A check that the cluster has not taken yet, with its idempotency key. It may have run for long."""
         self._latest: Snapshot | None = None
@@ -76,9 +82,9 @@ class QueueLog:
         """The last reason that this merger has put on the board, by task, commit and whether that is delivered."""
 
     @property
-    def records_checks(self) -> bool:
+    def shares_checks(self) -> bool:
         """Whether other mergers' checks are in the log, too."""
-        return self._memory is None
+        return self._board.shares_checks
 
     async def read(self) -> Snapshot:
         """The board, after a check that could not be recorded earlier has been recorded."""
@@ -86,11 +92,6 @@ class QueueLog:
         board, queue = await self._board.read_with_queue()
         accepted = [(name, task) for name in board.active if (task := board.tasks[name]).state == TaskState.ACCEPTED]
         waiting = dict(sorted(accepted, key=lambda item: (item[1].since_ms, item[1].number)))
-        if self._memory is not None:
-            queue = self._memory.queue or MergeQueue()
-            for name, known in self._memory.entries.entries():
-                if name in waiting and waiting[name].since_ms == known.since_ms:
-                    waiting[name] = replace(waiting[name], checks=known.checks, check_failure=known.check_failure)
         self._latest = Snapshot(board, queue, waiting, self._machine)
         return self._latest
 
@@ -109,7 +110,7 @@ class QueueLog:
 
     async def start_check(self, purpose: CheckPurpose, tasks: Sequence[str], seconds: float) -> None:
         """Show what is being checked."""
-        self._is_in_log(await self._board.start_check(purpose, tasks, seconds=seconds))
+        _require(await self._board.start_check(purpose, tasks, seconds=seconds))
 
     async def finish_check(self, check: FinishedCheck) -> None:
         """Record a check. If that fails, the next ``read`` tries again."""
@@ -128,10 +129,7 @@ class QueueLog:
         outcome = await with_text(step, check.failure)
         if isinstance(outcome, Refused) and (outcome.findings or outcome.code == Code.INPUTS_INVALID):
             self._unrecorded = None  # it would never be accepted
-        if not self._is_in_log(outcome) and self._latest:
-            board = Tasks("OPEN", self._latest.rules, MerkleMap(self._latest.waiting), self._latest.queue)
-            report = msgspec.convert(check.inputs(), CheckReport)
-            self._memory = with_check(board, report, self._clock.wall_us() // 1000)
+        _require(outcome)
         self._unrecorded = None
 
     async def target_moved(self, snapshot: Snapshot, branch: str, commit: str, foreign: Sequence[str] = ()) -> bool:
@@ -139,61 +137,58 @@ class QueueLog:
         latest = foreign[-limits.TARGET_COMMITS_KEPT :]
         previous, resets = snapshot.queue.commit, snapshot.queue.resets
         outcome = await self._board.target_moved(branch, commit, previous=previous, resets=resets, foreign=latest)
-        if self._is_in_log(outcome):
-            return isinstance(outcome, Accepted)
-        self._memory = replace(self._memory or Tasks(), queue=replace(snapshot.queue, branch=branch, commit=commit))
-        return True
-
-    def _is_in_log(self, outcome: Outcome) -> bool:
-        """Whether the cluster knows the step. From then on, or else until then, its log is used instead of memory."""
-        if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
-            self._memory = self._memory or Tasks()
-            return False
         _require(outcome)
-        self._memory = None
-        return True
+        return isinstance(outcome, Accepted)
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
     async def merged(self, name: str, task: BoardTask, commit: str, check: int = 0) -> None:
         """Report that a task is merged in ``commit``, after the check with this number."""
-        _require(await self._board.merged(name, task.commit, commit, check=check if self.records_checks else 0))
+        _require(await self._board.merged(name, task.commit, commit, check=check))
 
     async def failed(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
         """Open a task again, at the cost of a try."""
         await self._reopen(name, task, reason, partial(self._board.reopen, failed=True, fails_with=fails_with))
 
-    async def conflicts(self, name: str, task: BoardTask, reason: str, files: Sequence[str] = ()) -> None:
-        """Open a task again because its work no longer fits. That costs no try, except before statechart 5."""
-        named = [cleaned for path in files[: limits.CONFLICTS_KEPT] if (cleaned := head(short_line(path)))]
-        await self._reopen(name, task, reason, partial(self._board.reopen, conflict=True, files=named))
+    async def conflicts(self, name: str, task: BoardTask, conflict: ConflictReport) -> None:
+        """Open a task again because its work no longer fits. The statechart decides whether that costs a try."""
+        named = [cleaned for path in conflict.files[: limits.CONFLICTS_KEPT] if (cleaned := head(short_line(path)))]
+        step = partial(self._board.reopen, conflict=True, files=named, source=conflict.source)
+        await self._reopen(name, task, conflict.reason, step)
 
     async def _reopen(self, name: str, task: BoardTask, reason: str, step: Callable[..., Awaitable[Outcome]]) -> None:
         reason = head(reason, limits.TEXT_CHARS_MAX)
         outcome = await with_text(partial(step, name, commit=task.commit), reason)
         if isinstance(outcome, Refused) and outcome.findings:  # in the name of a file
             outcome = await with_text(partial(step, name, commit=task.commit, files=()), reason)
-        if is_chart_too_old(outcome):
-            outcome = await with_text(partial(self._board.reopen, name, commit=task.commit, failed=True), reason)
         _require(outcome)
 
     async def explain(self) -> None:
-        """Put on the board why each accepted task waits. Mergers that disagree each write their reason only once.
+        """Put the warnings on the board, and why each accepted task waits. Mergers that disagree each write only once.
 
         A task whose submission is in a pull request waits for people at the forge, which is no delay.
         """
+        if (latest := self._latest) is None:
+            return
+        self._notes.warn_if_blocked()
+        await self._notes.warnings.record(latest.queue)
         explained = {}
-        for name, task in self._latest.waiting.items() if self._latest else ():
-            key = name, task.commit, task.is_delivered and bool(self._latest and self._latest.rules.delivery)
-            why = "" if key[2] else tail(self._notes.why(name), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX)
-            if why not in (task.delay, self._explained.get(key)):
+        for name, task in latest.waiting.items():
+            is_at_forge = task.is_delivered and bool(latest.rules.delivery)
+            key, why = (name, task.commit, is_at_forge), None if is_at_forge else self._notes.delay_of(name)
+            explained[key] = _delay_text(why)
+            if explained[key] not in (task.delay, self._explained.get(key)):
                 await self.delayed(name, task, why)
-            explained[key] = why
         self._explained = explained
 
-    async def delayed(self, name: str, task: BoardTask, why: str) -> None:
-        """Put on the board why one task waits."""
-        _require(await with_text(partial(self._board.delay, name, task.commit), why))
+    async def delayed(self, name: str, task: BoardTask, why: MergeWarning | None) -> None:
+        """Put on the board why one task waits, or that nothing is in its way any more."""
+        step = partial(self._board.delay, name, task.commit, cause=why.code if why else None)
+        _require(await with_text(step, _delay_text(why)))
+
+
+def _delay_text(why: MergeWarning | None) -> str:
+    return tail(full_text(why), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if why else ""
 
 
 def _require(outcome: Outcome) -> None:

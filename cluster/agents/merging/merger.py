@@ -21,6 +21,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum, auto
 
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.base_branch import BaseBranch
@@ -28,12 +29,14 @@ from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.notes import ALL, Notes
+from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.pull_requests import Deliveries
 from cluster.agents.merging.pull_watcher import PullWatcher
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress, TargetKeeper
+from cluster.agents.merging.warnings import Warnings
+from cluster.agents.policy.merge_problems import Problem, full_text
 from cluster.agents.policy.queue import BATCH_MAX
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.target import Target, is_merge_of, landed
@@ -41,7 +44,7 @@ from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import end_all
 from swoosh.client import Board, Unavailable
 from swoosh.client.tasks import QUIET
-from swoosh.state import Delivery, TaskRules, TaskState
+from swoosh.state import Delivery, MergeWarning, TaskRules, TaskState
 
 LOOK_SECONDS = 5.0
 REMOTE_LOOK_SECONDS = 60.0
@@ -51,7 +54,7 @@ _NO_WORK = (
     *("TASK_RETURNED", "TASK_ATTEMPT_RECORDED", "TASK_ANSWERED", "TASK_EDITED"),
     *("TASK_STOPPED", "TASK_MESSAGED", "TASK_REQUEST_MADE", "TASK_REQUEST_ANSWERED"),
     *("BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED", "TASKS_REVISED"),
-    *("TASK_DELAYED", "TASK_MERGED", "TARGET_MOVED"),
+    *("TASK_DELAYED", "TASK_MERGED", "TARGET_MOVED", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
 )
 """Steps that give a merger nothing to do."""
 _LATEST_COMMITS = 4 * BATCH_MAX
@@ -66,6 +69,13 @@ class _Role(Enum):
     MERGES = auto()
     DELIVERS = auto()
     STANDS_BY = auto()
+
+
+_OF_OTHER_ROLE = {
+    _Role.MERGES: (Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR),
+    _Role.DELIVERS: (Problem.COMMITS_LEFT_OUT, Problem.BASE_MISSING, Problem.BASE_REWRITTEN),
+}
+"""The warnings that no longer apply once the project's rules give mergers this role."""
 
 
 class Merger:
@@ -92,14 +102,15 @@ class Merger:
         delivery: Delivery | None = None,
         tells_news: bool = True,
     ) -> None:
-        self._board, self._repository, self._clock = board, repository, clock
-        self._notes, self._messages = Notes(say, tells_news=tells_news), Messages(board, say)
-        self._log = QueueLog(board, clock, self._notes, repository.machine)
+        board = self._board = MergerBoard(board, clock)
+        self._repository, self._clock, self._warnings = repository, clock, Warnings(board, say)
+        self._notes, self._messages = Notes(self._warnings, say, tells_news=tells_news), Messages(board, self._warnings)
+        self._log = QueueLog(board, self._notes, repository.machine)
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
         self._target = TargetKeeper(repository, self._log, checks, self._notes, clock)
         self._batches = Batches(repository, self._log, checks, self._notes, clock)
         self._forge, self._pulls = forge, PullLog(board, clock, delivery, may_record=repository.is_remote)
-        self._base = BaseBranch(board, repository, self._notes)
+        self._base = BaseBranch(board, repository, self._warnings)
         if forge:
             parts = self._log, self._pulls, self._batches, self._messages, self._notes
             self._deliveries = Deliveries(forge, repository, *parts, clock)
@@ -116,7 +127,12 @@ class Merger:
 
     def why_left_out(self) -> str | None:
         """Why the user's newest commits cannot be merged into the target, and what to do. None if they can."""
-        return self._target.why_left_out if self._role is _Role.MERGES else None
+        found = self._warnings.present
+        return next((full_text(each) for each in reversed(found) if each.code == Problem.COMMITS_LEFT_OUT), None)
+
+    def unrecorded_warnings(self) -> list[MergeWarning]:
+        """The warnings that hold now, and that the cluster cannot record. All others are on the board."""
+        return self._board.unrecorded_warnings
 
     async def run(self) -> None:
         """Merge or deliver what is accepted, for ever. On one machine, only one merger does so in a repository.
@@ -132,7 +148,8 @@ class Merger:
                 if is_alone:
                     await self._follow_changes()
                     continue
-            self._notes.note(ALL, f"another helper merges in {self._repository.place}; this one goes on when it ends")
+            why = f"another helper merges in {self._repository.place}; this one goes on when it ends"
+            self._notes.delay(MergeWarning(Problem.OTHER_MERGER, why))
             await self._clock.sleep(LOOK_SECONDS)
 
     async def catch_up(self) -> None:
@@ -191,17 +208,21 @@ class Merger:
         try:
             while await self._pass() is Progress.CHANGED:
                 pass
-        except (RepositoryError, NotRecorded, Unavailable, OSError) as error:
-            self._notes.note(ALL, str(error))
+        except (NotRecorded, Unavailable) as error:
+            self._notes.delay(MergeWarning(Problem.CLUSTER_ERROR, str(error)))
+        except (RepositoryError, OSError) as error:
+            self._notes.delay(MergeWarning(Problem.REPOSITORY_ERROR, str(error)))
         if self._role is role and role is not _Role.STANDS_BY:
             with suppress(NotRecorded, Unavailable):
                 await self._log.explain()
+            if not self._warnings.are_recorded:
+                self._idle_at = None
 
     async def _pass(self) -> Progress:
         """Do the next thing that is due."""
         self._notes.begin_pass()
         if hold := await self._board.hold():
-            self._notes.note(ALL, f"nothing is merged now, because {hold}")
+            self._notes.delay(MergeWarning(Problem.PROJECT_HELD, f"nothing is merged now, because {hold}"))
             return Progress.BLOCKED
         snapshot = await self._log.read()
         if await self._pulls.record_rule(snapshot.rules):
@@ -211,16 +232,17 @@ class Merger:
             return Progress.BLOCKED
         if role is _Role.STANDS_BY:
             return await self._stand_by(snapshot)
-        if snapshot.rules.delivery:
+        for each in snapshot.queue.warnings or ():
+            if each.code in _OF_OTHER_ROLE[role]:
+                self._warnings.clear(Problem(each.code), each.task)
+        if role is _Role.DELIVERS:
             return await self._deliver(snapshot)
         target = await self._target.read(snapshot.rules)
-        # Before statechart 5, agents begin on the target also if a forge merges.
-        serve = self._serve_queue if role is _Role.MERGES else self._deliveries.advance
-        for part in (self._target.reconcile, self._report, self._target.take_in, serve):
+        for part in (self._target.reconcile, self._report, self._target.merge_base_branch, self._serve_queue):
             if (progress := await part(snapshot, target)) is not Progress.NOTHING:
                 return progress
         if not snapshot.waiting:
-            self._idle_at = target if role is _Role.MERGES else None
+            self._idle_at = target
             self._notes.all_done()
         return Progress.NOTHING
 
@@ -246,9 +268,7 @@ class Merger:
             return f"this helper has no token for {rule.forge}; `swoosh up --forge` or `swoosh helper --forge` has one"
         if not self._repository.is_remote:
             return f"{self._repository.place} shares no branches with the forge; type `git config swoosh.remote origin`"
-        if self._pulls.is_chart_too_old and not rule.reopens:
-            return "the cluster's statechart is too old for that; upgrade its nodes, then: swoosh upgrade activate"
-        return None
+        return self._pulls.refusal
 
     async def _stand_by(self, snapshot: Snapshot) -> Progress:
         """Touch no branch. A task gets a delay only if no other helper seems to deliver, and only once."""
@@ -265,7 +285,7 @@ class Merger:
         self._undelivered = {key: self._undelivered.get(key, now + UNDELIVERED_SECONDS) for key in keys}
         for name, task in waiting.items():
             if not task.delay and now >= self._undelivered[name, task.commit]:
-                await self._log.delayed(name, task, why)
+                await self._log.delayed(name, task, MergeWarning(Problem.CANNOT_DELIVER, why))
                 self._undelivered[name, task.commit] = float("inf")
         return Progress.BLOCKED
 
@@ -276,7 +296,7 @@ class Merger:
             seen and (seen[0].rules, seen[1]) == (snapshot.rules, merges) and now < seen[2] + REMOTE_LOOK_SECONDS
         )
         if not (seen and is_current) or self._deliveries.are_due(snapshot):
-            seen = self._base_seen = await self._base.read(), merges, now
+            seen = self._base_seen = await self._base.sync(), merges, now
         if seen[0].rules != snapshot.rules:
             return Progress.CHANGED
         progress = await self._deliveries.advance(snapshot, seen[0])
@@ -291,14 +311,14 @@ class Merger:
         checked = {
             name: task
             for name, task in snapshot.waiting.items()
-            if any(each.passed for each in task.checks or ()) or not self._log.records_checks
+            if any(each.passed for each in task.checks or ()) or not self._log.shares_checks
         }
         latest = await self._repository.history(target.tip, most=_LATEST_COMMITS) if checked else []
         found: dict[str, tuple[str, int]] = {}
         for name, task in checked.items():
             if where := landed(name, task, latest):
                 found[name] = where.commit, where.check.number
-            elif not self._log.records_checks:  # then nothing is known of other mergers' checks
+            elif not self._log.shares_checks:  # then nothing is known of other mergers' checks
                 found.update((name, (each.id, 0)) for each in latest if is_merge_of(each, name, task))
         if not found:
             return Progress.NOTHING

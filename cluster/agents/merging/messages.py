@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import NamedTuple
 
+from cluster.agents.merging.warnings import Warnings
 from cluster.agents.policy.forge.description import ISSUE, Evidence, own_issue
 from cluster.agents.policy.forge.text import inert
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.rules import LOWERED
 from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import listed, one_line
@@ -15,7 +17,7 @@ from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.text import command_line
 from cluster.agents.receipts.writing import batch_check, receipt_for, uncertified, without_secrets
 from swoosh.client import Board
-from swoosh.state import BoardTask, Check, TaskRules
+from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
 
 
 class Landing(NamedTuple):
@@ -27,14 +29,10 @@ class Landing(NamedTuple):
 
 
 class Messages:
-    """Writes messages for one merger. The key of the board's client signs the receipts.
+    """Writes messages for one merger. The key of the board's client signs the receipts."""
 
-    Args:
-        say: is told once about each key that an audit will not know.
-    """
-
-    def __init__(self, board: Board, say: Callable[[str], None] = lambda _: None) -> None:
-        self._board, self._say = board, say
+    def __init__(self, board: Board, warnings: Warnings) -> None:
+        self._board, self._warnings = board, warnings
         self._registry = Registry(board.client)
         self._uncertified: set[str] = set()
 
@@ -72,10 +70,9 @@ class Messages:
         )
         if new := [each for each in uncertified(receipt) if each not in self._uncertified]:
             self._uncertified.update(new)
-            self._say(
-                f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them. For "
-                "later merges, an admin fixes that with `swoosh identity certify`"
-            )
+            why = f"no admin has certified the keys of {listed(new)}, so `swoosh audit` will not know them"
+            advice = "For later merges, an admin fixes that with `swoosh identity certify`"
+            self._warnings.event(MergeWarning(Problem.KEYS_UNCERTIFIED, why, advice))
         text = f"{self._summary(name, task, rules)}\nChecked: {_checked(checked, index + 1)}"
         return with_receipt(text, receipt, tree, list(dict.fromkeys([parent, task.commit])), client.sign_statement)
 

@@ -1,67 +1,58 @@
-"""Tells the user why a merger waits, without repeating itself."""
+"""What a merger tells the user: why tasks wait, warnings, and news. Nothing is printed twice in a row."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 
-ALL, BASE = "all tasks", "the base branch"
-"""What a note can be about, besides one task. No task id has a space."""
+from cluster.agents.merging.warnings import Warnings
+from cluster.agents.policy.merge_problems import Problem, full_text
+from swoosh.state import MergeWarning
+
+_BLOCKING = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)
+"""The delays that matter also while no task waits, since the user's commits do not reach the target either."""
 
 
 class Notes:
-    """The reasons to wait that a merger has found in its present pass. ``say`` tells the user of a single event."""
+    """The reasons to wait that a merger has found in its present pass, and its ``warnings``, which outlast a pass.
 
-    def __init__(self, say: Callable[[str], None], *, tells_news: bool = True) -> None:
-        self.say, self._tells_news = say, tells_news
-        self._present: dict[str, str] = {}
-        self._said: dict[str, str] = {}
-        self._warned: set[Hashable] = set()
-        self._troubled: set[str] = set()
+    ``say`` only prints. Use it for what the log already has.
+    """
+
+    def __init__(self, warnings: Warnings, say: Callable[[str], None], *, tells_news: bool = True) -> None:
+        self.warnings, self.say, self._tells_news = warnings, say, tells_news
+        self._delays: dict[str, MergeWarning] = {}
+        self._said: dict[str, MergeWarning] = {}
+        """Both are by ``MergeWarning.task``."""
 
     def begin_pass(self) -> None:
         """Forget the reasons of the last pass. Those that still hold will be found again."""
-        self._present = {}
+        self._delays = {}
 
-    def note(self, about: str, text: str) -> None:
-        """Say why something waits, unless that was the last thing said about it."""
-        self._present[about] = text
-        if self._said.get(about) != text:
-            self._said[about] = text
-            self.say(text)
+    def delay(self, why: MergeWarning, *, quietly: bool = False) -> None:
+        """Note why a task waits, or all tasks if it names none. ``quietly`` is for a reason that was printed before."""
+        self._delays[why.task] = why
+        if not quietly and self._said.get(why.task) != why:
+            self._said[why.task] = why
+            self.say(full_text(why))
+
+    def delay_of(self, task: str) -> MergeWarning | None:
+        """Why a task waits, if anything is in its way."""
+        return self._delays.get(task) or self._delays.get("")
+
+    def warn_if_blocked(self) -> None:
+        """Make a warning of what has blocked this pass, and clear those of earlier passes."""
+        found = {each.code: each for each in self._delays.values()}
+        for code in _BLOCKING:
+            if code in found:
+                self.warnings.warn(found[code], quietly=True)
+            else:
+                self.warnings.clear(code)
 
     def news(self, text: str) -> None:
         """Tell of something that the board shows too, unless the user is shown the board's changes anyway."""
         if self._tells_news:
             self.say(text)
 
-    def keep(self, about: str, text: str) -> None:
-        """Keep a reason for the board that the user has been told in another way."""
-        self._present[about] = text
-
-    def trouble(self, about: str, text: str) -> None:
-        """Tell of a trouble that lasts longer than a pass, unless it has begun before."""
-        if about not in self._troubled:
-            self._troubled.add(about)
-            self.say(text)
-
-    def trouble_over(self, about: str, text: str) -> bool:
-        """Tell of the end of a trouble. Returns whether there was one."""
-        if about not in self._troubled:
-            return False
-        self._troubled.remove(about)
-        self.say(text)
-        return True
-
-    def warn_once(self, about: Hashable, text: str) -> None:
-        """Tell of something that holds up no task, and is found again whenever the target has moved."""
-        if about not in self._warned:
-            self._warned.add(about)
-            self.say(text)
-
-    def why(self, task: str) -> str:
-        """Why a task waits; empty if nothing is in its way."""
-        return self._present.get(task) or self._present.get(ALL, "")
-
     def all_done(self) -> None:
         """Nothing waits any more, so a reason that comes back later is said again."""
-        self._said = dict(self._present)
+        self._said = dict(self._delays)

@@ -14,7 +14,7 @@ from cluster.agents.git.branches import task_branch
 from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.reasons import conflict_reason
+from cluster.agents.merging.reasons import file_conflict
 from cluster.agents.merging.target import Progress
 from cluster.agents.policy.target import Target
 from swoosh.state import PullState
@@ -29,7 +29,7 @@ class PullConflicts:
         self._fitting: dict[str, tuple[str, frozenset[str]]] = {}
         """For each task whose request merges into that tip: its submission, and the files that the request changes."""
 
-    async def base_is(self, target: Target) -> None:
+    async def base_moved(self, target: Target) -> None:
         """Forget the results that may not hold for this commit of the base branch."""
         if self._fitting and self._tip and self._tip != target.tip:
             changed = frozenset(await self._repository.changed_files(self._tip, target.tip))
@@ -52,8 +52,7 @@ class PullConflicts:
             head = await self._head(task.pull_request.number, target)
             merged = await self._merge(snapshot, target, name, head) if head else None
         if isinstance(merged, Conflict):
-            reason = await conflict_reason(repository, task.commit, merged.files, target)
-            await self._log.conflicts(name, task, reason, merged.files)
+            await self._log.conflicts(name, task, await file_conflict(repository, task.commit, merged.files, target))
             return Progress.CHANGED
         files = await repository.changed_files(target.tip, merged.commit) if merged else ()
         self._fitting[name] = task.commit, frozenset(files)

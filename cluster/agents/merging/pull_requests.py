@@ -8,16 +8,15 @@ pull_watcher.py follows the request from there.
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import replace
 
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable, NotFound
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
+from cluster.agents.merging.log import ConflictReport, NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.notes import ALL, Notes
+from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_conflicts import PullConflicts
 from cluster.agents.merging.pull_log import PullLog
@@ -26,10 +25,11 @@ from cluster.agents.policy.forge import description
 from cluster.agents.policy.forge.comments import marked, marker_of
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
+from cluster.agents.policy.merge_problems import Problem, submission_error
 from cluster.agents.policy.target import Committer, Target, began_on
 from cluster.agents.policy.text import SHORT
 from cluster.runtime.clock import Clock
-from swoosh.state import BoardTask, PullState
+from swoosh.state import BoardTask, ConflictCause, ConflictSource, MergeWarning, PullState
 
 RETRY_SECONDS = 55.0
 """How soon a delivery that has failed is tried again. A merger's next look at the remote is after that."""
@@ -56,31 +56,28 @@ class Deliveries:
         self._conflicts = PullConflicts(forge, repository, log, batches)
         self._examined: set[tuple[str, str]] = set()
         """The tasks and submissions that only wait for their check."""
-        self._failed: dict[tuple[str, str], tuple[float, str]] = {}
+        self._failed: dict[tuple[str, str], tuple[float, MergeWarning]] = {}
         """When a delivery that has failed is tried again, and why it has failed."""
 
     def are_due(self, snapshot: Snapshot) -> bool:
         """Whether an accepted submission is in no request yet."""
-        return not all(task.is_delivered for task in self._known(snapshot).waiting.values())
+        return not all(task.is_delivered for task in snapshot.waiting.values())
 
     async def advance(self, snapshot: Snapshot, target: Target) -> Progress:
         """Send back the requests that conflict with ``target``, or else deliver the next submission."""
-        snapshot = self._known(snapshot)
         waiting = {(name, task.commit) for name, task in snapshot.waiting.items()}
         self._examined &= waiting
         self._failed = {key: each for key, each in self._failed.items() if key in waiting}
-        for name, task in snapshot.waiting.items():
-            if task.is_delivered and task.pull_request and self._pulls.is_chart_too_old:
-                self._notes.keep(name, _waits(name, task.pull_request.url))
-            elif failure := self._failed.get((name, task.commit)):
-                self._notes.keep(name, failure[1])
-        await self._conflicts.base_is(target)
+        for _, why in self._failed.values():
+            self._notes.delay(why, quietly=True)
+        await self._conflicts.base_moved(target)
         try:
             for name in sorted(snapshot.waiting, key=lambda name: not snapshot.waiting[name].is_delivered):
                 if await self._advance(snapshot, target, name) is Progress.CHANGED:
                     return Progress.CHANGED
         except ForgeUnusable as error:  # the watcher says that
-            self._notes.keep(ALL, f"gets no pull request yet: {error}")
+            why = MergeWarning(Problem.FORGE_UNAVAILABLE, f"gets no pull request yet: {error}")
+            self._notes.delay(why, quietly=True)
             return Progress.BLOCKED
         return Progress.NOTHING
 
@@ -96,8 +93,8 @@ class Deliveries:
         except ForgeUnusable:
             raise
         except (NotRecorded, RepositoryError, OSError) as error:
-            self._failed[key] = self._clock.monotonic() + RETRY_SECONDS, f"{name} cannot be merged yet: {error}"
-            self._notes.note(name, self._failed[key][1])
+            self._failed[key] = self._clock.monotonic() + RETRY_SECONDS, submission_error(name, str(error))
+            self._notes.delay(self._failed[key][1])
             return Progress.NOTHING
         self._failed.pop(key, None)
         return progress
@@ -130,17 +127,26 @@ class Deliveries:
         if isinstance(pull := await self._request(name, task, target), Progress):
             return pull
         is_unrecorded = pull and not task.open_pull_request and description.is_about(name, pull.text)
-        if pull and is_unrecorded and await self._has(pull, task):
+        if pull and is_unrecorded and await self._has_submission(pull, task):
             return await self._record(name, task, pull)  # of an earlier release, or of a helper that has died
         if not pull and await repository.contains(target.base_tip, task.commit):
             await self._log.merged(name, task, task.commit)  # somebody has pushed it there
             return Progress.CHANGED
         base = began_on(task)
         if base and await repository.has(base) and await repository.shares_beyond(task.commit, base, target.tip):
-            why = f"it builds on commits that {target.branch} in {repository.place} lacks"
-            return await self._send_back(name, task, f"{why}, up to {base[:SHORT]}; the next attempt leaves them out")
-        if pull and (tip := await self._tip(name)) and await self._would_lose(tip, task, target):
-            return await self._send_back(name, task, _pushed(name, tip))
+            reason = (
+                f"it builds on commits that {target.branch} in {repository.place} lacks, up to {base[:SHORT]}; "
+                "the next attempt leaves them out"
+            )
+            return await self._send_back(
+                name, task, ConflictReport(ConflictSource(ConflictCause.DROPPED_BASE, base), reason)
+            )
+        if (
+            pull
+            and (tip := await self._tip(name))
+            and (conflict := await self._pushed_commits(name, task, tip, target))
+        ):
+            return await self._send_back(name, task, conflict)
         return None
 
     async def _request(self, name: str, task: BoardTask, target: Target) -> Pull | Progress | None:
@@ -159,9 +165,11 @@ class Deliveries:
         if found.state == PullState.OPEN:
             return found
         is_known = task.pull_request and task.pull_request.number >= found.number
-        return await self._record(name, task, found) if not is_known and await self._has(found, task) else None
+        return (
+            await self._record(name, task, found) if not is_known and await self._has_submission(found, task) else None
+        )
 
-    async def _has(self, pull: Pull, task: BoardTask) -> bool:
+    async def _has_submission(self, pull: Pull, task: BoardTask) -> bool:
         """Whether a request has the task's submission. People may have added commits to it."""
         repository, head = self._repository, pull.head
         if head is None or head == task.commit:
@@ -176,8 +184,8 @@ class Deliveries:
         if isinstance(pull := await self._request(name, task, target), Progress):
             return pull
         if not (tip and await self._repository.contains(tip, task.commit)):
-            if pull and tip and await self._would_lose(tip, task, target):
-                return await self._send_back(name, task, _pushed(name, tip))
+            if pull and tip and (conflict := await self._pushed_commits(name, task, tip, target)):
+                return await self._send_back(name, task, conflict)
             if not await self._push(name, task, tip):
                 return Progress.CHANGED
         part = description.part(name, task, await self._messages.evidence(passed.batch[0], passed.check, target))
@@ -218,51 +226,41 @@ class Deliveries:
             with suppress(Forbidden):  # a token for an earlier release needed no right to comment
                 comments = (await self._forge.pull_conversation(number)).comments
                 if not any([await self._forge.has_rights(x.by) for x in comments if marker_of(x) == notice.marker]):
-                    if not await self._pulls.may_post(name, task, notice.marker):
+                    if not await self._pulls.claim_comment(name, task, notice.marker):
                         return False
                     await self._forge.comment_on_pull(number, marked(*notice))
         return True
 
     async def _record(self, name: str, task: BoardTask, pull: Pull) -> Progress:
         if task.delay:
-            await self._log.delayed(name, task, "")
-        is_taken = await self._pulls.delivered(name, task, pull.number, pull.url, Record(task.commit))
+            await self._log.delayed(name, task, None)
+        is_taken = await self._pulls.delivered(name, pull.number, pull.url, Record(task.commit))
         if is_taken and pull.state == PullState.OPEN:
-            self._notes.news(_waits(name, pull.url))
+            self._notes.news(f"{name} waits to be merged at {pull.url}")
         return Progress.CHANGED
 
-    async def _would_lose(self, tip: str, task: BoardTask, target: Target) -> bool:
-        """Whether people have commits on the task's branch that its submission lacks."""
+    async def _pushed_commits(self, name: str, task: BoardTask, tip: str, target: Target) -> ConflictReport | None:
+        """The conflict with people's commits on the task's branch, if its submission would overwrite any."""
         lost = await self._repository.history(tip, without=[task.commit, target.tip], first_parent=False)
-        is_their_work = any(each.committer is Committer.PERSON for each in lost)
-        return is_their_work and not await self._repository.contains(tip, task.commit)
+        theirs = [each for each in lost if each.committer is Committer.PERSON]
+        if not theirs or await self._repository.contains(tip, task.commit):
+            return None
+        reason = (
+            f"people have pushed commits to its pull request, up to {tip[:SHORT]} on {task_branch(name)}, and the work "
+            "lacks them; the next attempt begins with both, and must keep what both want"
+        )
+        return ConflictReport(ConflictSource(ConflictCause.PUSHED_COMMITS, theirs[0].id), reason)
 
-    async def _send_back(self, name: str, task: BoardTask, reason: str) -> Progress:
-        """That costs no try, unless an attempt has been told the same before. So it cannot go on for ever."""
-        await (self._log.failed if reason in task.reasons else self._log.conflicts)(name, task, reason)
+    async def _send_back(self, name: str, task: BoardTask, conflict: ConflictReport) -> Progress:
+        await self._log.conflicts(name, task, conflict)
         return Progress.CHANGED
 
     async def _still_due(self, snapshot: Snapshot, name: str) -> Snapshot | None:
         """The board as it is now, unless the rules, or the task's submission or request, have changed."""
-        now = self._known(await self._log.read())
+        now = await self._log.read()
         old, new = snapshot.waiting[name], now.waiting.get(name)
         is_same = new is not None and (new.commit, new.pull_request) == (old.commit, old.pull_request)
         return now if is_same and now.rules == snapshot.rules else None
 
     async def _tip(self, name: str) -> str:
         return (await self._repository.tips(task_branch(name))).get(task_branch(name), "")
-
-    def _known(self, snapshot: Snapshot) -> Snapshot:
-        waiting = {name: self._pulls.with_request(name, task) for name, task in snapshot.waiting.items()}
-        return replace(snapshot, waiting=waiting)
-
-
-def _waits(name: str, url: str) -> str:
-    return f"{name} waits to be merged at {url}"
-
-
-def _pushed(name: str, tip: str) -> str:
-    return (
-        f"people have pushed commits to its pull request, up to {tip[:SHORT]} on {task_branch(name)}, and the work "
-        "lacks them; the next attempt begins with both, and must keep what both want"
-    )

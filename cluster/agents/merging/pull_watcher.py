@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable
 from cluster.agents.git.branches import task_branch
 from cluster.agents.interfaces import RepositoryError
@@ -24,10 +25,18 @@ from cluster.agents.policy.forge import description, polling, pulls
 from cluster.agents.policy.forge.comments import marked
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Action, Close, Post, Record, ReportMerge, Request
+from cluster.agents.policy.merge_problems import Problem
 from cluster.runtime.clock import Bell, Clock
-from swoosh.client import Board, Unavailable
+from swoosh.client import Unavailable
 from swoosh.client.tasks import Seen
-from swoosh.state import BoardTask, Delivery, PullState, TaskState
+from swoosh.state import (
+    BoardTask,
+    Delivery,
+    MergeQueue,
+    MergeWarning,
+    PullState,
+    TaskState,
+)
 
 MERGE_SECONDS = 300.0
 """How long the report of a merge waits for the remote to show it. After that, the base branch was rewritten."""
@@ -35,8 +44,6 @@ RETRY_SECONDS = 30.0
 """How soon a request that could not be followed is tried again."""
 _ACTIONS_MAX = 16
 """For one task in one pass, so that a forge which never shows a change holds up no other task."""
-_FORGE, _CLUSTER = "the forge", "the cluster"
-_FOLLOWED_AGAIN = "pull requests are followed again"
 
 
 class PullWatcher:
@@ -44,7 +51,7 @@ class PullWatcher:
 
     def __init__(
         self,
-        board: Board,
+        board: MergerBoard,
         forge: Forge,
         repository: MergeRepository,
         base: BaseBranch,
@@ -53,12 +60,14 @@ class PullWatcher:
         clock: Clock,
     ) -> None:
         self._board, self._forge, self._repository, self._base = board, forge, repository, base
-        self._log, self._notes, self._clock = log, notes, clock
-        self._reader = PullReader(forge, repository, clock, self._lacks_right)
+        self._log, self._notes, self._warnings, self._clock = log, notes, notes.warnings, clock
+        self._reader = PullReader(forge, repository, clock, self._warn_of_rights)
         self._bell, self._changed_at = Bell(), clock.monotonic()
         self._settled: dict[str, tuple[BoardTask, Delivery, Request]] = {}
         """For each task, what the policy has last found nothing to do about."""
-        self._retry_at: dict[str, float] = {}
+        self._failed: dict[int, tuple[str, float]] = {}
+        """For each request that could not be followed: its task, and when it is tried again."""
+        self._is_cluster_away = False
         self._merged_since: dict[int, float] = {}
         """When each merge that the remote does not show yet was first seen."""
 
@@ -81,50 +90,59 @@ class PullWatcher:
                 await self._bell.rest(clock, due - clock.monotonic())
 
     async def catch_up(self) -> bool:
-        """Do all that is due now. Troubles are said, not raised. Returns whether one with the forge has ended."""
+        """Do all that is due now. Errors become warnings. Returns whether the forge answers again after one."""
         try:
-            await self._pass()
+            board, queue = await self._board.read_with_queue()
+            try:
+                await self._pass(board, queue)
+                has_recovered = self._warnings.clear(Problem.FORGE_UNAVAILABLE)
+            except OSError as error:
+                why = f"pull requests are neither opened nor followed now: {error}"
+                self._warnings.warn(MergeWarning(Problem.FORGE_UNAVAILABLE, why))
+                has_recovered = self._is_cluster_away = False
+            await self._warnings.record(queue)
         except Unavailable as error:
-            self._notes.trouble(_CLUSTER, f"pull requests are not followed now: {error}")
-        except OSError as error:
-            self._notes.trouble(_FORGE, f"pull requests are neither opened nor followed now: {error}")
-        else:
-            self._notes.trouble_over(_CLUSTER, _FOLLOWED_AGAIN)
-            return self._notes.trouble_over(_FORGE, _FOLLOWED_AGAIN)
-        return False
+            if not self._is_cluster_away:
+                self._notes.say(f"pull requests are not followed now: {error}")
+            self._is_cluster_away = True
+            return False
+        if has_recovered or self._is_cluster_away:
+            self._notes.say("pull requests are followed again")
+        self._is_cluster_away = False
+        return has_recovered
 
-    async def _pass(self) -> None:
-        board = await self._board.read()
-        followed = self._followed(board)
-        if await self._reader.poll({task.pull_request.number for task in followed.values() if task.pull_request}):
+    async def _pass(self, board: Seen, queue: MergeQueue) -> None:
+        followed = _followed(board)
+        numbers = {task.pull_request.number for task in followed.values() if task.pull_request}
+        if await self._reader.poll(numbers):
             self._changed_at = self._clock.monotonic()
-        if not self._log.is_chart_too_old and await self._deal_with_unrecorded(board):
-            followed = self._followed(board := await self._board.read())
+        numbers |= {each.number for each in self._reader.open_pulls}
+        self._failed = {number: each for number, each in self._failed.items() if number in numbers}
+        if self._board.takes_feedback and await self._deal_with_unrecorded(board):
+            followed = _followed(board := await self._board.read())
         self._settled = {name: each for name, each in self._settled.items() if name in followed}
         for name, task in followed.items():
-            if delivery := self._log.rule(board.rules):
-                await self._try(f"the pull request of {name}", partial(self._follow, name, task, delivery))
+            if board.rules.delivery and task.pull_request:
+                await self._try(name, task.pull_request.number, partial(self._follow, name, task, board.rules.delivery))
+        warned = {each.task for each in queue.warnings or () if each.code == Problem.PULL_REQUEST_ERROR}
+        for name in warned - {name for name, _ in self._failed.values()}:
+            self._warnings.clear(Problem.PULL_REQUEST_ERROR, name)
 
-    def _followed(self, board: Seen) -> dict[str, BoardTask]:
-        """The tasks with requests to follow, those that have changed last first."""
-        tasks = ((name, self._log.with_request(name, task)) for name, task in board.tasks.items())
-        followed = [(name, task) for name, task in tasks if pulls.is_followed(task)]
-        return dict(sorted(followed, key=lambda each: -each[1].since_ms))
-
-    async def _try(self, about: str, work: Callable[[], Awaitable[None]]) -> None:
+    async def _try(self, name: str, number: int, work: Callable[[], Awaitable[None]]) -> None:
         """Trouble with one request holds up no other."""
-        if self._clock.monotonic() < self._retry_at.get(about, 0):
+        if number in self._failed and self._clock.monotonic() < self._failed[number][1]:
             return
         try:
             await work()
         except ForgeUnusable:
             raise
         except (NotRecorded, RepositoryError, OSError) as error:
-            self._retry_at[about] = self._clock.monotonic() + RETRY_SECONDS
-            self._notes.trouble(about, f"{about} cannot be followed now: {error}")
+            self._failed[number] = name, self._clock.monotonic() + RETRY_SECONDS
+            why = f"the pull request of {name} cannot be followed now: {error}"
+            self._warnings.warn(MergeWarning(Problem.PULL_REQUEST_ERROR, why, task=name))
         else:
-            self._retry_at.pop(about, None)
-            self._notes.trouble_over(about, f"{about} is followed again")
+            if self._failed.pop(number, None) and self._warnings.clear(Problem.PULL_REQUEST_ERROR, name):
+                self._notes.say(f"the pull request of {name} is followed again")
 
     # --- requests that the log does not know --------------------------------------------------------------------------
 
@@ -134,7 +152,7 @@ class PullWatcher:
         for pull in self._reader.open_pulls:
             name = pull.branch.removeprefix(task_branch(""))
             if (task := board.tasks.get(name)) and pulls.for_unrecorded(name, task, pull, board.rules.base):
-                await self._try(pull.url, partial(self._record_or_close, name, pull.number))
+                await self._try(name, pull.number, partial(self._record_or_close, name, pull.number))
                 found = True
         return found
 
@@ -145,7 +163,7 @@ class PullWatcher:
             case Record() if pull and await is_from_stranger(self._forge, pull):
                 await close_with_notice(self._forge, pull, description.stranger_notice())
             case Record() as record if pull:
-                await self._log.delivered(name, task, number, pull.url, record)
+                await self._log.delivered(name, number, pull.url, record)
             case Close() if pull and task.pull_request:
                 if (await self._forge.pull(task.pull_request.number)).state != PullState.CLOSED:  # else it is the next
                     await close_with_notice(self._forge, pull, description.duplicate_notice(task.pull_request))
@@ -164,7 +182,7 @@ class PullWatcher:
             self._settled[name] = task, delivery, request
             return
         for _ in range(_ACTIONS_MAX):
-            task = self._log.with_request(name, (await self._board.read()).tasks[name])
+            task = (await self._board.read()).tasks[name]
             if not pulls.is_followed(task):
                 return
             request = await self._read(name, task, fresh=True)
@@ -173,22 +191,22 @@ class PullWatcher:
                 return
 
     async def _read(self, name: str, task: BoardTask, *, fresh: bool) -> Request:
-        return await self._reader.read(name, task, fresh=fresh, with_feedback=not self._log.is_chart_too_old)
+        return await self._reader.read(name, task, fresh=fresh, with_feedback=self._board.takes_feedback)
 
     async def _act(self, name: str, task: BoardTask, pull: Pull, action: Action) -> bool:
         """Carry out an action. Returns False if the task must wait for the next pass."""
         match action:
             case Record():
-                await self._log.delivered(name, task, pull.number, pull.url, action)
+                await self._log.delivered(name, pull.number, pull.url, action)
             case ReportMerge():
                 return await self._report_merge(name, task, pull)
             case Post(marker, text):
-                if not await self._log.may_post(name, task, marker):
+                if not await self._log.claim_comment(name, task, marker):
                     return False
                 try:
                     await self._forge.comment_on_pull(pull.number, marked(marker, text))
                 except Forbidden as error:
-                    self._lacks_right(error)
+                    self._warn_of_rights(error)
                 self._reader.note_posted(pull.number, marker)
             case Close():
                 await self._forge.close_pull(pull.number)
@@ -203,7 +221,7 @@ class PullWatcher:
         """Tasks that wait for this one begin at once, so the base branch must show the merge first."""
         assert task.pull_request, "it is followed"
         repository, now = self._repository, self._clock.monotonic()
-        merged, base = pull.merged or pull.head or task.pull_request.commit, await self._base.read()
+        merged, base = pull.merged or pull.head or task.pull_request.commit, await self._base.sync()
         is_shown = pull.base != base.branch or await repository.contains(base.tip, merged)
         if not is_shown and now < self._merged_since.setdefault(pull.number, now) + MERGE_SECONDS:
             return False
@@ -211,9 +229,17 @@ class PullWatcher:
             if pull.head and await repository.has(pull.head):
                 await repository.forget([name], pull.head)
         if await self._log.merged(name, task, pull.number, merged) and not task.is_delivered:
-            self._notes.say(f"{name} was merged at {pull.url}, without any work that was done on it since its delivery")
+            text = f"{name} was merged at {pull.url}, without any work that was done on it since its delivery"
+            self._warnings.event(MergeWarning(Problem.REWORK_UNMERGED, text, task=name, commit=merged))
         self._merged_since.pop(pull.number, None)
         return True
 
-    def _lacks_right(self, error: Forbidden) -> None:
-        self._notes.warn_once("rights", f"some feedback at pull requests is neither read nor answered: {error}")
+    def _warn_of_rights(self, error: Forbidden) -> None:
+        why = f"some feedback at pull requests is neither read nor answered: {error}"
+        self._warnings.warn(MergeWarning(Problem.FORGE_RIGHTS, why))
+
+
+def _followed(board: Seen) -> dict[str, BoardTask]:
+    """The tasks with requests to follow, those that have changed last first."""
+    followed = [(name, task) for name, task in board.tasks.items() if pulls.is_followed(task)]
+    return dict(sorted(followed, key=lambda each: -each[1].since_ms))

@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import Conflict, MergeRepository
-from cluster.agents.merging.log import Snapshot
+from cluster.agents.merging.log import ConflictReport, Snapshot
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.policy.target import Commit, Target, merged_tasks, named_commits
 from cluster.agents.policy.text import listed, named_files, short_line
-from swoosh.state import Check, CheckOutcome, CheckPurpose
+from swoosh.state import Check, CheckOutcome, CheckPurpose, ConflictCause, ConflictSource
 
 BACKLOG = 10
 """While more submissions than this wait, no checks are spent on finding the task together with which one fails."""
@@ -28,14 +28,22 @@ class Failure(NamedTuple):
     fails_with: str = ""
 
 
-async def conflict_reason(repository: MergeRepository, commit: str, files: Sequence[str], target: Target) -> str:
-    """The files in which a submission conflicts with the target, and the tasks that have changed them."""
-    others = merged_tasks(await repository.history(target.tip, without=[commit], paths=files))
+async def file_conflict(
+    repository: MergeRepository, commit: str, files: Sequence[str], target: Target
+) -> ConflictReport:
+    """The files in which a submission conflicts with the target, and the tasks that have changed them.
+
+    Its source is the oldest of those changes. An attempt that resolves the conflict has that commit from then on, and
+    one that ignores the target meets it again, however far the target has moved.
+    """
+    changes = await repository.history(target.tip, without=[commit], paths=files)
+    others = merged_tasks(changes)
     by = f", changed by {listed(others[::-1], _TASKS_NAMED)}" if others else ""
-    return (
+    reason = (
         f"the work conflicts with {target.branch} in {named_files(files)}{by}; the next attempt begins with these "
         "conflicts marked, and must keep what both sides want"
     )
+    return ConflictReport(ConflictSource(ConflictCause.FILES, changes[0].id if changes else target.tip), reason, files)
 
 
 class Reasons:
@@ -73,19 +81,19 @@ class Reasons:
         """The first of the target's newer commits with which a submission fails. None if it fails alone, too, or if
         that cannot be found out.
         """
-        if not since[0].parents or not await self._passes_on(snapshot, name, since[0].parents[0]):
+        if not since[0].parents or not await self._check_on(snapshot, name, since[0].parents[0]):
             return None
         good, bad = -1, len(since) - 1
         while bad - good > 1:
             middle = (good + bad) // 2
-            passes = await self._passes_on(snapshot, name, since[middle].id)
+            passes = await self._check_on(snapshot, name, since[middle].id)
             if passes is None:
                 return None
             good, bad = (middle, bad) if passes else (good, middle)
         return since[bad]
 
-    async def _passes_on(self, snapshot: Snapshot, name: str, commit: str) -> bool | None:
-        """Whether a submission passes the check on an older commit of the target. None if it conflicts there."""
+    async def _check_on(self, snapshot: Snapshot, name: str, commit: str) -> bool | None:
+        """Check a submission on an older commit of the target. Returns whether it passes; None if it conflicts."""
         merged = await self._repository.merge(commit, snapshot.waiting[name].commit, snapshot.rules)
         if isinstance(merged, Conflict):
             return None

@@ -9,8 +9,9 @@ from typing import NamedTuple
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.notes import ALL, BASE, Notes
+from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import (
     TARGET,
     Committer,
@@ -24,9 +25,10 @@ from cluster.agents.policy.target import (
 )
 from cluster.agents.policy.text import SHORT, listed, named_files
 from cluster.runtime.clock import Clock
-from swoosh.state import CheckPurpose, MergeQueue, TaskRules
+from swoosh.state import CheckPurpose, MergeQueue, MergeWarning, TaskRules
 
 _TASKS_NAMED = 10
+_GO_ON = "To go on from where it is: swoosh target reset"
 
 
 class Progress(Enum):
@@ -68,10 +70,9 @@ class TargetKeeper:
         self, repository: MergeRepository, log: QueueLog, checks: RecordedChecks, notes: Notes, clock: Clock
     ) -> None:
         self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
+        self._warnings = notes.warnings
         self._left_out: Target | None = None
         """The target when the newest commits of the base branch could not be merged into it."""
-        self.why_left_out: str | None = None
-        """What the user was told about those commits, for as long as the target lacks them."""
         self._up_to_date: Target | None = None
         """The target when it last had all commits of the base branch."""
         self._last_run: _Run | None = None
@@ -86,9 +87,8 @@ class TargetKeeper:
         """Whether the target may move. While it is checked out, that would change the user's files."""
         where = await self._repository.checked_out(target.branch)
         if where:
-            self._notes.note(
-                ALL, f"{target.branch} is checked out in {where}; switch to another branch there to let work merge"
-            )
+            why = f"{target.branch} is checked out in {where}; switch to another branch there to let work merge"
+            self._notes.delay(MergeWarning(Problem.TARGET_CHECKED_OUT, why))
         return not where
 
     async def move(self, snapshot: Snapshot, target: Target, commit: str, *tasks: str) -> bool:
@@ -118,7 +118,7 @@ class TargetKeeper:
         if not recorded or target.tip == recorded:
             return await self._record(snapshot, target.branch, target.tip)
         if not await repository.has(recorded):
-            return self._blocked(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.place}")
+            return self._diverged(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.place}")
         if await lags_behind_reset(repository, queue, target.tip):
             if not await self.can_move(target):
                 return Progress.BLOCKED
@@ -141,24 +141,28 @@ class TargetKeeper:
         base = target.rules.base or await self._repository.main()
         tip = (await self._repository.tips(base)).get(base) if base else None
         if not tip:
-            self._notes.note(ALL, f"{target.branch} cannot begin yet: there is no branch {base}".strip())
+            why = f"{target.branch} cannot begin yet: there is no branch {base}".strip()
+            self._notes.delay(missing := MergeWarning(Problem.BASE_MISSING, why))
+            self._warnings.warn(missing, quietly=True)
             return Progress.BLOCKED
         if tip == recorded:
             await self.move(snapshot, target, tip)
             return Progress.CHANGED
         lost = await self._lost_tasks(recorded, tip) if recorded and await self._repository.has(recorded) else []
         if await self._log.target_moved(snapshot, target.branch, tip) and lost:
-            self._notes.say(
+            text = (
                 f"{target.branch} was deleted or renamed, and begins anew at {base}, which lacks the work on "
-                f"{listed(lost, _TASKS_NAMED)}. To bring that back: git merge {recorded[:SHORT]}"
+                f"{listed(lost, _TASKS_NAMED)}"
             )
+            advice = f"To bring that back: git merge {recorded[:SHORT]}"
+            self._warnings.event(MergeWarning(Problem.WORK_LOST, text, advice, commit=recorded))
         return Progress.CHANGED
 
     async def _follow(self, snapshot: Snapshot, target: Target, recorded: str) -> Progress:
         """Record the branch's commit, and report what others than a merger have put there."""
         new = await self._repository.history(target.tip, without=[recorded, *filter(None, [target.base_tip])])
         checked = {each.tree for each in snapshot.queue.checks if each.passed}
-        if not self._log.records_checks:
+        if not self._log.shares_checks:
             checked = {each.tree for each in new}
         elif new and new[-1].tree not in checked:  # commits that change no file need no check
             checked.add(await self._repository.tree(recorded))
@@ -186,24 +190,20 @@ class TargetKeeper:
                 commit = await self._checked_merge(
                     snapshot, target, recorded, f"Restore merged work on {target.branch}"
                 )
-            except _DoesNotFit as why:
-                return self._blocked(
-                    target,
-                    f"it has lost the work on {lost}, and its new commits do not fit that work: {why}\nTo restore the "
-                    f"work, merge {recorded[:SHORT]} into the branch",
-                )
+            except _DoesNotFit as misfit:
+                why = f"it has lost the work on {lost}, and its new commits do not fit that work"
+                advice = f"To restore the work, merge {recorded[:SHORT]} into the branch. {_GO_ON}"
+                return self._diverged(target, why, advice, str(misfit))
         if commit and await self.move(snapshot, target, commit):
-            self._notes.say(
-                f"{target.branch} was moved to {target.tip[:SHORT]} and lost the work on {lost}, so that work was "
-                f"restored. To discard it for good: swoosh target reset {target.tip[:SHORT]}"
-            )
+            tip = target.tip[:SHORT]
+            text = f"{target.branch} was moved to {tip} and lost the work on {lost}, so that work was restored"
+            advice = f"To discard it for good: swoosh target reset {tip}"
+            self._warnings.event(MergeWarning(Problem.WORK_RESTORED, text, advice, commit=commit))
         return Progress.CHANGED
 
-    def _blocked(self, target: Target, why: str) -> Progress:
-        self._notes.note(
-            ALL,
-            f"nothing is merged into {target.branch}, because {why}. To go on from where it is: swoosh target reset",
-        )
+    def _diverged(self, target: Target, why: str, advice: str = _GO_ON, detail: str = "") -> Progress:
+        text = f"nothing is merged into {target.branch}, because {why}"
+        self._notes.delay(MergeWarning(Problem.TARGET_DIVERGED, text, advice, detail, commit=target.tip))
         return Progress.BLOCKED
 
     async def _lost_tasks(self, recorded: str, tip: str) -> list[str]:
@@ -211,42 +211,45 @@ class TargetKeeper:
 
     # --- the user's commits -------------------------------------------------------------------------------------------
 
-    async def take_in(self, snapshot: Snapshot, target: Target) -> Progress:
+    async def merge_base_branch(self, snapshot: Snapshot, target: Target) -> Progress:
         """Merge the user's newest commits into the target, so that agents begin with them."""
         base = target.rules.base
         if base and not target.base_tip:
             now = shlex.quote(await self._repository.main() or "BRANCH")
-            self._notes.note(
-                BASE,
+            why = (
                 f"there is no branch {base} any more, so agents get no new commits of yours; "
-                f"name the new one: `swoosh up --base {now}`",
+                f"name the new one: `swoosh up --base {now}`"
             )
+            self._warnings.warn(MergeWarning(Problem.BASE_MISSING, why), about=(base, now))
+        else:
+            self._warnings.clear(Problem.BASE_MISSING)
         if not target.base_tip or target == self._up_to_date:
-            self.why_left_out = None
+            self._left_out = None
+            self._warnings.clear(Problem.COMMITS_LEFT_OUT)
             return Progress.NOTHING
         if self._stays_out(snapshot, target):
             return Progress.NOTHING
-        is_older = await self._is_older(snapshot, target)
-        if not is_older and await self._repository.contains(target.tip, target.base_tip):
-            self._up_to_date, self.why_left_out = target, None
+        is_outdated = await self._is_outdated_base(snapshot, target)
+        if not is_outdated and await self._repository.contains(target.tip, target.base_tip):
+            self._up_to_date, self._left_out = target, None
+            self._warnings.clear(Problem.COMMITS_LEFT_OUT)
             return Progress.NOTHING
         if not await self.can_move(target):
             return Progress.BLOCKED
         try:
-            if is_older or await self._repository.contains(target.base_tip, target.tip):
+            if is_outdated or await self._repository.contains(target.base_tip, target.tip):
                 newest = Merged(target.base_tip, await self._repository.tree(target.base_tip))
                 commit = newest.commit if await self._has_passed(snapshot, target, newest) else None
             else:
                 commit = await self._checked_merge(
                     snapshot, target, target.base_tip, f"Merge {base} into {target.branch}"
                 )
-        except _DoesNotFit as why:
+        except _DoesNotFit as misfit:
             self._left_out = target
-            self.why_left_out = (
-                f"agents go on without the newest commits of {base}: {why}\nTo bring them in, merge "
-                f"{target.branch} into {base}, and fix the conflicts or failures there"
-            )
-            self._notes.warn_once((target.base_tip, target.rules.check_hash), self.why_left_out)
+            text = f"agents go on without the newest commits of {base}"
+            advice = f"To bring them in, merge {target.branch} into {base}, and fix the conflicts or failures there"
+            warning = MergeWarning(Problem.COMMITS_LEFT_OUT, text, advice, str(misfit), commit=target.base_tip)
+            self._warnings.warn(warning, about=target.rules.check_hash)
             return Progress.NOTHING
         if commit:
             await self.move(snapshot, target, commit)
@@ -258,26 +261,26 @@ class TargetKeeper:
             return False
         return bool(snapshot.waiting) or self._left_out == target
 
-    async def _is_older(self, snapshot: Snapshot, target: Target) -> bool:
+    async def _is_outdated_base(self, snapshot: Snapshot, target: Target) -> bool:
         """Whether the target is only an older version of the base branch, from before the user amended, rebased or
         reset it. If tasks were merged on top of the old commits, the target keeps them, and the user is told.
         """
-        if target.branch != TARGET:  # people commit there
-            return False
-        former = await self._repository.former_commits(target.rules.base)
-        if not former:
-            return False
-        own = await self._repository.history(target.tip, without=[target.base_tip], first_parent=False)
+        repository, is_shared = self._repository, target.branch != TARGET  # people commit to a target of their own
+        former = () if is_shared else await repository.former_commits(target.rules.base)
+        own = await repository.history(target.tip, without=[target.base_tip], first_parent=False) if former else []
         taken_back = [each for each in own if each.id in former and each.committer is Committer.PERSON]
         if taken_back:
             handed_in = {task.commit for task in snapshot.board.tasks.values()}
             taken_back = [each for each in taken_back if each.id not in handed_in]
         if taken_back and taken_back != own:
-            self._notes.warn_once(
-                tuple(each.id for each in taken_back),
+            text = (
                 f"{target.rules.base} was rewritten, but {target.branch} has work of agents on top of its old "
-                f"commits {named_commits(taken_back)}; merging it into your branch brings them back",
+                f"commits {named_commits(taken_back)}; merging it into your branch brings them back"
             )
+            warning = MergeWarning(Problem.BASE_REWRITTEN, text, commit=taken_back[-1].id)
+            self._warnings.warn(warning, about=len(taken_back))
+        else:
+            self._warnings.clear(Problem.BASE_REWRITTEN)
         return bool(taken_back) and taken_back == own
 
     # --- shared -------------------------------------------------------------------------------------------------------
@@ -298,7 +301,9 @@ class TargetKeeper:
         return await self._repository.commit(merged.tree, [target.tip, commit], f"{message}\n")
 
     async def _has_passed(self, snapshot: Snapshot, target: Target, merged: Merged) -> bool:
-        """Whether the log has a passed check of these files. If not, one is run, and the board must be read again.
+        """Run the check on these files, unless the log says that they have passed it.
+
+        Returns True only in that case. After a run, the board must be read again.
 
         Raises:
             _DoesNotFit: they have failed twice.

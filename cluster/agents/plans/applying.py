@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from cluster.agents.compatibility.plans import add_tasks
 from cluster.agents.policy.plan import Plan
-from cluster.agents.policy.refusals import is_chart_too_old, why_not
+from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.sync import Change, Sync, only_add
 from cluster.agents.policy.sync_steps import Step, StepKind
 from swoosh.client import Accepted, Board, Refused, Unknown
@@ -28,13 +29,7 @@ async def add_items(board: Board, plans: Sequence[Plan]) -> Sync:
     """
     known = (await board.read()).tasks
     sync = only_add(plans, known)
-    failure = await take(board, sync.steps)
-    if failure and is_chart_too_old(failure):
-        failure = await take(board, only_add(plans, (await board.read()).tasks, old_chart=True).steps)
-        sync.remarks.append(
-            "Priorities, labels and files were left out: this cluster's statechart is too old for them."
-        )
-    if failure:
+    if failure := await add_tasks(board, sync):
         added = len((await board.read()).tasks.keys() & sync.changes[Change.ADDED])
         rest = f". {added:,} tasks were added; the same command adds the others" if added else ""
         raise ValueError(why_not(failure) + rest)

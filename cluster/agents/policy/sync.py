@@ -45,8 +45,6 @@ Versions = Mapping[str, tuple[str, ...]]
 _UNBEGUN = (TaskState.OPEN, TaskState.STUCK)
 _WORDS = ("title", "text")
 _USUAL = {"text": "", "after": (), "priority": PRIORITY_NORMAL, "labels": (), "files": ()}
-_OLD_DEPENDENCIES_MAX = 64
-"""Of one task, up to statechart 4."""
 _WHY_CLOSED = {
     None: "removed from",
     ItemState.DONE: "ticked off in",
@@ -129,10 +127,8 @@ def follow(plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: Chec
     return _Follower(plans, board, checkout).decide()
 
 
-def only_add(plans: Sequence[Plan], board: Mapping[str, BoardTask], *, old_chart: bool = False) -> Sync:
+def only_add(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> Sync:
     """A sync that adds the open items that the board lacks, as tasks that follow no file.
-
-    With ``old_chart``, what statechart 4 does not know is left out: priorities, labels and files.
 
     Raises:
         PlanError: the plans are not valid for this board.
@@ -141,11 +137,6 @@ def only_add(plans: Sequence[Plan], board: Mapping[str, BoardTask], *, old_chart
     new = [item for item in sync.items if item.is_open and item.id not in board]
     _refuse_secrets(new)
     tasks = [_new_task(item, item.after) for item in new]
-    if old_chart:
-        tasks = [{name: task[name] for name in ("id", *_WORDS, "after") if name in task} for task in tasks]
-        for item in (item for item in new if len(item.after) > _OLD_DEPENDENCIES_MAX):
-            cause = f"{item.id} has {len(item.after)} dependencies, and this cluster's statechart allows"
-            raise PlanError(item.file, item.line, f"{cause} {_OLD_DEPENDENCIES_MAX}; run `swoosh upgrade activate`")
     sync.steps, sync.changes[Change.ADDED] = in_steps(tasks), [item.id for item in new]
     held = [item for item in sync.items if item.is_open and item.id in board]
     sync.remarks += _finished_already([item.id for item in held], board, all_of_them=bool(new))
