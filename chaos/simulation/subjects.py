@@ -11,6 +11,7 @@ from chaos.simulation.agents import plan as agent_plan
 from chaos.simulation.agents import run as agent_run
 from chaos.simulation.agents.checks import HANDED_OVER
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
+from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
 
 
@@ -29,7 +30,7 @@ class Subject(NamedTuple):
 
 
 NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
-_OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER)
+_OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED)
 AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 
 

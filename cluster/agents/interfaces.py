@@ -199,6 +199,14 @@ class Workspace(Protocol):
         """How to run a program in this workspace. A strict sandbox also lets it write the paths ``writable``."""
         ...
 
+    def read(self, name: str, bytes_max: int) -> bytes | None:
+        """The beginning of a file at its top. None unless that is an ordinary file: a link could lead anywhere."""
+        ...
+
+    def unlink(self, name: str) -> None:
+        """Delete a file or a link at its top, if there is one."""
+        ...
+
     async def save(self) -> Saved:
         """Put everything on refs of the user's repository. No remote is needed, and the workspace is only read, so a
         program may still be at work there. The same content gives the same result.

@@ -15,7 +15,18 @@ from dataclasses import dataclass
 from chaos.simulation.agents.git import Link, Tree, added_lines, lines
 from chaos.simulation.agents.people import PERSON_KEYS
 from chaos.simulation.agents.repository import FakeWorkspace
-from chaos.simulation.agents.truth import SECRET, Act, Guarantee, Life, ProgramRun, Trait, World
+from chaos.simulation.agents.truth import (
+    CORRECTIONS,
+    SECRET,
+    SYNC,
+    Act,
+    Guarantee,
+    Life,
+    ProgramRun,
+    Trait,
+    World,
+    key_of,
+)
 from cluster.agents.policy import status
 from cluster.agents.policy.routing import Workers
 from swoosh import budgets
@@ -27,6 +38,7 @@ from swoosh.wal import WalRecord
 NOTICE_SECONDS = 75.0
 """Without faults, an agent learns within this time that it has lost its task: a heartbeat, and a few lost requests."""
 LOST_LEASES_IN_A_ROW = 3
+REVIEWS_MAX = 10
 HANDED_OVER = "failed task that went to another kind of agent"
 _TASKS_FAULT = (
     Act.FAIL,
@@ -88,7 +100,7 @@ class AgentChecks:
             for judge, verdict in new.verdicts.items():
                 if verdict.verdict == APPROVE and judge not in old.verdicts and judge != self._person:
                     self._on_approval(name, new, self._agents[judge])
-            if new.state == TaskState.ACCEPTED != old.state:
+            if new.state == TaskState.ACCEPTED != old.state and not new.goal:
                 self._on_accepted(name, new)
         under_way = self._under_way()
         for claim in self._claims.values():
@@ -113,9 +125,10 @@ class AgentChecks:
         self.outcomes[f"{attempt.outcome} {attempt.cause}".strip()] += 1
         is_due = old.expires_ms <= records[-1].timestamp // 1000
         claim.is_lost = attempt.cause == AttemptCause.LEASE and (is_due or not claim.life.is_alive)
-        if not claim.is_lost and {old.owner, self._person}.isdisjoint(record.signer for record in records):
+        may_end = {old.owner, self._person, key_of(SYNC).principal}
+        if not claim.is_lost and may_end.isdisjoint(record.signer for record in records):
             self._broken(Guarantee.ONE_OWNER, f"somebody else has ended the claim of {claim.agent} on {name} early")
-        if attempt.outcome == AttemptOutcome.SUBMITTED:
+        if attempt.outcome == AttemptOutcome.SUBMITTED and not new.goal:
             if (author := self._world.objects.commits[new.commit].author) != claim.agent:
                 self._broken(Guarantee.ONE_OWNER, f"{author} has submitted {name}, which {claim.agent} has claimed")
             self._on_submission(name, new)
@@ -137,7 +150,8 @@ class AgentChecks:
             self._broken(Guarantee.ONE_OWNER, f"{run.agent} works on {run.task} without a claim")
             return
         earlier = self._work(run.task, run.number)[:-1]
-        if any(each.is_running for each in earlier) or len(earlier) > self._world.board.tasks[run.task].messages_sent:
+        task = self._world.board.tasks[run.task]
+        if any(each.is_running for each in earlier) or (not task.goal and len(earlier) > task.messages_sent):
             self._broken(Guarantee.ONE_OWNER, f"claim {run.number} on {run.task} has started a needless second program")
 
     def _on_publish(self, task: str, commit: str) -> None:
@@ -226,6 +240,8 @@ class AgentChecks:
             return "its program was stopped"
         if run is not None and run.act in _TASKS_FAULT:
             return None
+        if new.goal and len(self._work(name, old.claims)) > CORRECTIONS:
+            return None
         if run is not None and run.act is Act.GIVE_UP:
             if run.finished_meanwhile > 0:
                 return "the target has moved since it gave up"
@@ -264,8 +280,8 @@ class AgentChecks:
         return {
             name
             for name, task in tasks.items()
-            if task.state in (TaskState.DONE, TaskState.ACCEPTED)
-            or (task.state in (TaskState.OPEN, TaskState.CLAIMED) and name not in gave_up)
+            if (task.state in (TaskState.DONE, TaskState.ACCEPTED) and not task.is_finished)
+            or (task.state in (TaskState.OPEN, TaskState.CLAIMED) and name not in gave_up and not task.waits_for(tasks))
         }
 
     # --- progress -----------------------------------------------------------------------------------------------------
@@ -275,7 +291,7 @@ class AgentChecks:
         board = self._world.board
         waiting = {name: task for name, task in board.tasks.items() if not task.is_finished}
         needy = [name for name, task in waiting.items() if self.needs_a_person(name, task)]
-        needy += board.in_state(TaskState.ACCEPTED)  # or else the mergers would not be at rest
+        needy += self._world.accepted  # or else the mergers would not be at rest
         for name, task in waiting.items():
             is_behind = task.state == TaskState.OPEN and (task.waits_for(board.tasks) or task.wait)
             if name not in needy and not (needy and is_behind):
@@ -284,10 +300,11 @@ class AgentChecks:
                 self._broken(Guarantee.PROGRESS, f"{name} stays {task.state}, and the board shows no reason")
 
     def needs_a_person(self, name: str, task: BoardTask) -> bool:
-        """Whether the task is stuck, has a secret, baffles its reviewers or has no budget left for them, looks like a
-        broken command, or has no worker."""
+        """Whether the task is stuck, proposes a plan, has a secret, baffles its reviewers or has no budget left for
+        them, looks like a broken command, or has no worker."""
         if task.state == TaskState.DONE:
-            if budgets.task_spent(self._world.board.rules, task):
+            reviews = sum((each.role, each.number) == (AttemptRole.REVIEW, task.claims) for each in task.attempts or ())
+            if task.goal or budgets.task_spent(self._world.board.rules, task) or reviews >= REVIEWS_MAX:
                 return True
             is_undecided = any(run.act in _UNDECIDED for run in self._reviews(name, task.commit))
             return is_undecided or SECRET in self._new_lines(task.commit)

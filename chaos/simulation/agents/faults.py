@@ -46,14 +46,14 @@ class AgentFaults:
         ambushes.append(ambush)
         self._context.clock.call_later(AMBUSH_SECONDS, give_up_waiting)
 
-    def perform(self, step: Step, merger: Process | None = None) -> bool:
-        """Do what a step says to this merger, or else to a pool, best one at work. False if it is no such fault."""
+    def perform(self, step: Step, victim: Process | None = None) -> bool:
+        """Do what a step says to this process, or else to a pool, best one at work. False if it is no such fault."""
         if not hasattr(self, f"_do_{step.do}"):
             return False
         running = [each.process for each in self._terminals if isinstance(each.process, PoolProcess)]
         busy = [each for each in running if any(run.is_running and run.life is each.life for run in self._world.runs)]
-        if merger is not None:
-            self._strike(merger, step)
+        if victim is not None:
+            self._strike(victim, step)
         elif running:
             process = self._context.chance.pick(busy or running, "target", step.do, step.at)
             calls = int(self._context.chance.between(-CALLS_MAX, CALLS_MAX + 1, "calls", step.do, step.at))

@@ -107,7 +107,7 @@ class MergeChecks:
         world = self._world
         for name, new in world.board.tasks.items():
             old = before.tasks.get(name, new)
-            if new.state == old.state:
+            if new.state == old.state or new.goal:
                 continue
             if new.state == TaskState.ACCEPTED:
                 world.submissions[new.commit] = name
@@ -170,7 +170,7 @@ class MergeChecks:
         is_recorded = world.branches.get(TARGET) == world.queue.commit and not world.queue.resetting
         if not is_recorded:
             return self.cannot_be_restored()
-        return not world.board.in_state(TaskState.ACCEPTED) or self.cannot_be_mended()
+        return not world.accepted or self.cannot_be_mended()
 
     def cannot_be_restored(self) -> bool:
         """Whether the target has lost merged work, and has new commits that conflict with it or fail the check."""
@@ -187,7 +187,7 @@ class MergeChecks:
         tip = world.branches.get(TARGET)
         if not tip or not defects(self._objects.files(tip), board.rules):
             return False
-        return not any(self._fits(tip, board.tasks[name].commit) for name in board.in_state(TaskState.ACCEPTED))
+        return not any(self._fits(tip, board.tasks[name].commit) for name in world.accepted)
 
     def _fits(self, tip: str, commit: str) -> bool:
         files, conflicts = self._objects.merge(tip, commit)

@@ -10,23 +10,24 @@ from typing import Any
 
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
+from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.merging import merger, target
 from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.reasons import Reasons
 from cluster.agents.merging.target import Progress, TargetKeeper
-from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision
+from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision, sync
 from cluster.agents.policy.availability import Availability
 from cluster.agents.policy.queue import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land, Results
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.target import Commit, Drift, Remedy, Target
-from cluster.agents.runner import prompts
+from cluster.agents.runner import planning, planning_prompt, prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
 from swoosh import budgets, catalog
 from swoosh.client.tasks import Seen
-from swoosh.regions import attempts
-from swoosh.state import AttemptOutcome, ProjectUsage
+from swoosh.regions import attempts, plans
+from swoosh.state import AttemptOutcome, ProjectUsage, TaskState
 
 
 def _always(owner: Any, name: str, result: object) -> Callable[[], None]:
@@ -243,6 +244,57 @@ def _charge_for_a_stop() -> None:
     wrap(supervision.Stop, "ending", lambda _: property(lambda stop: outcomes.failure(stop.reason)))
 
 
+# --- plan files and goals ---------------------------------------------------------------------------------------------
+
+
+def _follow_a_torn_read() -> None:
+    def make(original: Any) -> Any:
+        async def read(self: PlanSync, *more: object) -> Any:
+            reading = await original(self, *more)
+            self._latest_stamp = self.checkout.stamp(self.paths)
+            return reading
+
+        return read
+
+    wrap(PlanSync, "_read", make)
+
+
+def _forget_stops_at_a_restart() -> None:
+    def make(original: Any) -> Any:
+        async def start(self: PlanSync, *more: object) -> None:
+            self._store_stopped(frozenset())
+            await original(self, *more)
+
+        return start
+
+    wrap(PlanSync, "start", make)
+
+
+def _reword_begun_work() -> None:
+    _without_guard("revisions_fit")()
+    wrap(sync, "_UNBEGUN", lambda states: (*states, TaskState.CLAIMED))
+
+
+def _accept_each_plan() -> None:
+    wrap(attempts, "amended", lambda original: lambda c, changed, **changes: original(c, changed, **_accepted(changes)))
+
+
+def _accepted(changes: dict[str, Any]) -> dict[str, Any]:
+    return changes | {"state": "ACCEPTED"} if attempts.PLAN_HOLD in (changes.get("holds") or ()) else changes
+
+
+def _lose_a_proposed_task() -> None:
+    wrap(plans, "with_proposal", lambda original: lambda board, name, drafts, ms: original(board, name, drafts[:1], ms))
+
+
+def _keep_the_faults_back() -> None:
+    wrap(planning_prompt, "planning", lambda original: lambda *more: original(*more[:-1], ()))
+
+
+def _correct_for_ever() -> None:
+    wrap(planning.Planning, "failure", lambda _: None)
+
+
 def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
     """Bugs that break this guarantee, each with its name, a seed that shows it, what it is, and what plants it."""
     return {name: Mutant(what, plant, kind=guarantee, seed=seed) for name, seed, what, plant in bugs}
@@ -307,6 +359,20 @@ MUTANTS = {
         ("fail-for-free", 1397, "a failure costs no try", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
         ("never-blame-a-task", 720, "a task that fails at once never stops", _always(Availability, "blames", False)),
+    ),
+    **_of(
+        Guarantee.PLAN_FOLLOWED,
+        ("follow-a-torn-read", 41, "a plan that changes while it is read is followed", _follow_a_torn_read),
+        ("forget-stops-at-a-restart", 41, "a task that the sync has stopped stays stuck", _forget_stops_at_a_restart),
+        ("reword-begun-work", 41, "a task is reworded while an agent has it", _reword_begun_work),
+        ("never-reopen", 41, "an item that is open again stays dropped", _always(sync._Follower, "_reopens", False)),
+    ),
+    **_of(
+        Guarantee.GOALS,
+        ("accept-each-plan", 41, "a proposal needs no person", _accept_each_plan),
+        ("lose-a-proposed-task", 41, "only a part of a plan is added", _lose_a_proposed_task),
+        ("keep-the-faults-back", 41, "an agent is not told what to correct", _keep_the_faults_back),
+        ("correct-for-ever", 21, "corrections have no bound", _correct_for_ever),
     ),
     **_of(
         Guarantee.LABELS,

@@ -16,7 +16,7 @@ from chaos.simulation.agents.repository import task_branch
 from chaos.simulation.agents.truth import BASE, HOPELESS, PROJECT, TARGET, Life, Reset, Work, World, key_of
 from cluster.agents.policy.status import question
 from swoosh.client import Accepted, Board, Outcome, Refused
-from swoosh.regions.tasks import APPROVE
+from swoosh.regions.tasks import APPROVE, REJECT
 from swoosh.state import TaskState
 
 PERSON_KEYS = "person:"
@@ -58,6 +58,10 @@ class Person(_Steps):
         self._world.note("user", f"helps {name}")
         if question(task) is not None:
             await self.step(self.board.answer, name, ANSWER)
+        elif task.state == TaskState.DONE and task.goal:
+            likes_it = task.past_verdicts or self._world.context.chance.at("likes the plan", name) < 0.6
+            if not (likes_it and await self.step(self.board.judge, name, task.evidence, APPROVE)):
+                await self.step(self.board.judge, name, task.evidence, REJECT, "plan it in another way")
         elif task.state == TaskState.DONE:
             await self.step(self.board.judge, name, task.commit, APPROVE)
         elif self._world.natures[name].trait in HOPELESS:

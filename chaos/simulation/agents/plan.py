@@ -4,7 +4,7 @@ It is a ``Plan`` like that of the nodes alone, with further kinds of steps, so i
 Each seed enables a random few kinds of trouble. Every third one is about the merge queue: it has bursts of accepted
 tasks and much trouble for mergers, and leaves the pools in peace. In another third, a person steers the agents;
 half of those have no faults. Every fourth seed that is not about the merge queue also has priorities, labels, file
-hints and two kinds of agents.
+hints and two kinds of agents, and every fifth a plan file and goals.
 """
 
 from __future__ import annotations
@@ -236,6 +236,28 @@ def _route(draft: Draft, seed: int) -> None:
     draft.steps = [routed(step) for step in draft.steps]
 
 
+# --- plan files and goals ---------------------------------------------------------------------------------------------
+
+
+def _planning(draft: Draft) -> None:
+    chance = draft.chance
+    for at in (0.0, _early(draft), _early(draft)):
+        draft.add("add_items", at=at, count=chance.randint(1, 2), saved_twice=chance.random() < 0.4)
+    for _ in draft.times(2, 6):
+        how = chance.choice(["reword", "reword", "tick", "tick", "depend", "remove"])
+        draft.add("edit_plan", how, chance.choice([0.0, draft.between(1.0, 60.0)]), at=_early(draft))
+    for _ in draft.times(1, 2):
+        draft.add("reword_running", "", 120.0, at=_early(draft), kills=chance.random() < 0.5)
+    for _ in draft.times(0, 3):
+        fault = chance.choice(["kill", "stop", "freeze", "offline"])
+        draft.add("disturb_sync", fault, draft.between(1.0, 40.0), at=_early(draft), calls=chance.randint(1, 6))
+    if chance.random() < 0.5:
+        draft.add("rebase", "", draft.between(2.0, 40.0), at=_early(draft))
+    for number in draft.times(1, 2):
+        faulty, auto_accept = chance.choice([0, 1, 2, 5]), chance.random() < 0.4
+        draft.add("goal", f"g{number}", at=0.0, faulty_proposals=faulty, auto_accept=auto_accept)
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
     nodes, is_about_merges, is_steered = nodes if seed % 5 == 4 else 1, seed % 3 == 1, seed % 3 == 2
@@ -258,6 +280,8 @@ def make(seed: int, nodes: int = 3) -> Plan:
             kind(draft)
     if not is_about_merges and seed % 4 == 3:
         _route(draft, seed)
+    if not is_about_merges and seed % 10 in (1, 4):
+        _planning(draft)
     steps = (msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps)
     http = Http(*(round(chance.uniform(0.0, 0.1), 3) if lossy else 0.0 for _ in range(3)))
     return with_steps(seed, nodes, http, steps)

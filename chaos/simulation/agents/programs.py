@@ -7,6 +7,7 @@ goes into the ``World``.
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -20,6 +21,7 @@ from chaos.simulation.agents.truth import (
     WORK_HABITS,
     Act,
     Life,
+    Nature,
     ProgramRun,
     Telling,
     Trait,
@@ -94,7 +96,7 @@ class ScriptedLauncher:
 
     def prepare(self, job: Job, workspace: Workspace) -> Program:
         assert isinstance(workspace, FakeWorkspace)
-        return Program(self, job, workspace)
+        return (Planner if job.plan_file else Program)(self, job, workspace)
 
 
 class Program:
@@ -300,3 +302,37 @@ class Program:
                 self._launcher.approve_later(self._job)
             case _:
                 pass
+
+
+class Planner(Program):
+    """A run for a goal. Different goals like to propose the same id."""
+
+    def __init__(self, launcher: ScriptedLauncher, job: Job, workspace: FakeWorkspace) -> None:
+        super().__init__(launcher, job, workspace)
+        workspace.number = int(job.log_name.rpartition(".")[2])
+
+    def _habit(self, habits: tuple[Act, ...], otherwise: Act) -> Act:
+        faulty = sum(run.task == self._job.task and run.act is Act.PROPOSE_BADLY for run in self._world.runs)
+        usual = Act.PROPOSE_BADLY if faulty < self._nature.faulty_proposals else Act.WORK
+        return super()._habit((Act.FAIL, Act.HANG, Act.CLAIM_SUCCESS, Act.ASK), usual)
+
+    def _write(self, path: str, ending: str = "") -> None:
+        self._append(path, "a note that is thrown away")
+
+    def _finish(self, act: Act) -> None:
+        run, job = self._run, self._job
+        assert run is not None and job.plan_file is not None
+        second = f"{job.task}-part-{len(self._world.runs)}"
+        first = f"{job.task}-base" if "- groundwork (" in job.prompt else "groundwork"
+        run.proposed = {first: (), second: (first,)}
+        if act is Act.PROPOSE_BADLY:
+            awaited, run.fault = (
+                (second, "wait for each other") if self._chance("fault") < 0.5 else ("absent", "absent")
+            )
+            run.proposed = {**run.proposed, first: (awaited,)}
+        self._world.natures |= dict.fromkeys(run.proposed, Nature(Trait.PLAIN))
+        tasks = [
+            {"id": name, "title": f"Do {name}", "acceptance": ["It is done"], "after": after}
+            for name, after in run.proposed.items()
+        ]
+        self._workspace.files[job.plan_file.name] = json.dumps({"tasks": tasks})

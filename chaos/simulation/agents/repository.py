@@ -116,6 +116,13 @@ class FakeWorkspace:
     def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
         return Command(tuple(words), self.folder, {})
 
+    def read(self, name: str, bytes_max: int) -> bytes | None:
+        content = self.files.get(name)
+        return content.encode()[:bytes_max] if isinstance(content, str) else None
+
+    def unlink(self, name: str) -> None:
+        self.files.pop(name, None)
+
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""
         objects = self._clone.objects

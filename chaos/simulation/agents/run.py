@@ -24,6 +24,9 @@ from chaos.simulation.agents.mergers import MergerTerminal
 from chaos.simulation.agents.nodes import LicenseOnly, Nodes
 from chaos.simulation.agents.people import APPROVER, AUTHOR, Colleagues, Person
 from chaos.simulation.agents.plan import LABELS
+from chaos.simulation.agents.plan_file import PlanFile, SyncTerminal
+from chaos.simulation.agents.planning import Planning
+from chaos.simulation.agents.planning_checks import PlanningChecks
 from chaos.simulation.agents.pools import PoolTerminal
 from chaos.simulation.agents.processes import Machine, Process, Terminal
 from chaos.simulation.agents.steering import Steering
@@ -32,6 +35,7 @@ from chaos.simulation.agents.truth import (
     BASE,
     MACHINES,
     PROJECT,
+    SYNC,
     TARGET,
     Act,
     Guarantee,
@@ -98,6 +102,9 @@ class AgentSimulation(Simulation):
         self._merge_checks = MergeChecks(world, self._checks.broken)
         self._steering = Steering(world, self._person, self._start)
         self._steering_checks = SteeringChecks(world, self._checks.broken)
+        self._sync = SyncTerminal(world, self._nodes, SYNC, self._machines[0], PlanFile(world))
+        self._planning = Planning(world, self._person, self._sync, self._agent_faults, self._start)
+        self._planning_checks = PlanningChecks(world, self._sync.file, self._checks.broken)
         until_midnight = (budgets.next_day_ms(world.now_ms) - world.now_ms) / 1000
         self._skipped_seconds = next((until_midnight - step.seconds for step in plan.steps if step.do == "midnight"), 0)
         """A run in which a new day begins starts that much later."""
@@ -154,6 +161,9 @@ class AgentSimulation(Simulation):
                     await self._add_pool(step.to, **how)
                 case "merger":
                     await self._add_merger(step.to, how["machine"])
+                case "add_items" if self._sync not in self._terminals:
+                    await self._register([SYNC], ("operator",))
+                    self._terminals.append(self._sync)
                 case "no_remote":
                     self._world.clones[0].is_local = True
                 case "broken_base":
@@ -205,7 +215,7 @@ class AgentSimulation(Simulation):
         if self._agent_faults.perform(step, merger):
             return
         world, person, how = self._world, self._person, step.with_
-        accepted = sorted(world.board.in_state(TaskState.ACCEPTED), key=lambda name: world.board.tasks[name].since_ms)
+        accepted = sorted(world.accepted, key=lambda name: world.board.tasks[name].since_ms)
         chosen = [self._context.chance.pick(accepted[:3], "task", step.at)] if accepted else []
         self._actions[step.do] += 1
         world.note("user", f"{step.do} {how}")
@@ -277,7 +287,7 @@ class AgentSimulation(Simulation):
             case "drop_task":
                 for name in world.board.in_state(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
                     self._start(person.step(board.drop, name, "the user no longer wants it"))
-            case _ if self._steering.perform(step):
+            case _ if self._steering.perform(step) or self._planning.perform(step):
                 self._actions[step.do] += 1
             case _ if not self._agent_faults.perform(step):
                 self._nodes.wake(step.seconds + RECOVERY_SECONDS)
@@ -306,6 +316,7 @@ class AgentSimulation(Simulation):
             self._guarantees.on_entry(before, records)
             self._steering_checks.on_entry(before, usage_before, records)
             self._merge_checks.on_entry(before)
+            self._planning_checks.on_entry(before, records)
             for listener in world.on_board:
                 self._loop.call_soon(listener, context=Variables())  # it must not die with this node
 
@@ -382,6 +393,8 @@ class AgentSimulation(Simulation):
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
         if any(run.is_running for run in self._world.runs) or not self._merge_checks.is_settled():
             return False
+        if any(self._planning_checks.differences()):
+            return False
         if is_day_spent(board, self._world.usage, self._world.now_ms):
             return not board.in_state(TaskState.CLAIMED)
         tasks = {  # to the policy, such a task looks like one that is held for a person
@@ -414,6 +427,7 @@ class AgentSimulation(Simulation):
             await asyncio.sleep(LOOK_SECONDS)
             self._guarantees.now_and_then()
             self._steering_checks.now_and_then()
+            self._planning_checks.now_and_then()
             if self._checks.violation is not None:
                 raise self._checks.violation
             if condition():
@@ -433,6 +447,7 @@ class AgentSimulation(Simulation):
             self._guarantees.counts
             + self._merge_checks.counts
             + self._steering_checks.counts
+            + self._planning_checks.counts
             + Counter({"check": len(world.check_runs)})
         )
         faults = Counter(result.faults) + self._agent_faults.counts + self._actions

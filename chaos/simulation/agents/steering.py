@@ -72,7 +72,8 @@ class Steering:
     async def _do_comment(self, step: Step) -> None:
         if name := await self._task_in(step, TaskState.DONE):
             comments = [LineComment(name, 1, f"Rename thing {next(self._texts)}.", "line 1")]
-            commit = self._world.board.tasks[name].commit
+            task = self._world.board.tasks[name]
+            commit = task.commit or task.evidence
             await self._person.step(self._board.judge, name, commit, REJECT, "see my comment", comments=comments)
 
     async def _do_budget(self, step: Step) -> None:

@@ -14,10 +14,14 @@ from chaos.simulation.context import Context
 from swoosh.client import Key
 from swoosh.client.tasks import Seen
 from swoosh.hashing import digest_bytes
-from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectUsage, TaskRules, Usage
+from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectUsage, TaskRules, TaskState, Usage
 
 PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
 MACHINES = 2
+SYNC = "plan-sync"
+"""Plan sync signs with a key of its own here, so that the checks can tell its steps from the user's."""
+CORRECTIONS = 3
+"""How often the manual lets an agent correct a proposal."""
 SECRET = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
 
 
@@ -36,6 +40,8 @@ class Guarantee(StrEnum):
     BUDGETS = "budgets and pauses hold"
     STEERING = "steering arrives"
     LABELS = "only an agent with its labels takes a task"
+    PLAN_FOLLOWED = "the board follows the plan"
+    GOALS = "a goal adds only the accepted plan"
 
 
 class Work(StrEnum):
@@ -94,6 +100,8 @@ class Act(StrEnum):
     GIVE_UP = auto()
     FAIL_AT_ONCE = auto()
     CRASH_THE_POOL = auto()
+    PROPOSE_BADLY = auto()
+    """Its proposal for a goal is not valid."""
 
     APPROVE = auto()
     REJECT = auto()
@@ -130,13 +138,15 @@ class Telling(StrEnum):
 class Nature(NamedTuple):
     """What a task is really like. The board does not know that it ``needs`` other tasks first.
 
-    It changes the ``shared_files`` besides its own one. Without ``seconds``, each run takes a random time.
+    It changes the ``shared_files`` besides its own one. Without ``seconds``, each run takes a random time. For a goal,
+    the first ``faulty_proposals`` are not valid.
     """
 
     trait: Trait
     needs: tuple[str, ...] = ()
     shared_files: tuple[str, ...] = ()
     seconds: float | None = None
+    faulty_proposals: int = 0
 
 
 @dataclass(eq=False)
@@ -170,6 +180,8 @@ class ProgramRun:
         written: the lines that it has written.
         asks: the text of the request for whose answer it waits.
         was_stopped: its driver has told it to stop.
+        proposed: the tasks that it has proposed for a goal, each with its dependencies.
+        fault: words that name what is wrong with that proposal.
     """
 
     life: Life
@@ -186,6 +198,8 @@ class ProgramRun:
     written: list[str] = field(default_factory=list)
     asks: str | None = None
     was_stopped: bool = False
+    proposed: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    fault: str | None = None
     ended: float | None = None
     finished_meanwhile: int = 0
     """How many tasks were finished while it ran."""
@@ -291,6 +305,11 @@ class World:
     def finished_tasks(self) -> int:
         """How many tasks are merged or dropped."""
         return sum(task.is_finished for task in self.board.tasks.values())
+
+    @property
+    def accepted(self) -> list[str]:
+        """The tasks that wait for their merge. An accepted goal does not."""
+        return [name for name in self.board.in_state(TaskState.ACCEPTED) if self.board.tasks[name].commit]
 
     def calm_seconds(self, since: float) -> float:
         """For how long there has been no fault, counted from ``since`` at the earliest."""

@@ -6,8 +6,6 @@ to the agent in a follow-up run. Only if it still has faults after ``CORRECTIONS
 
 from __future__ import annotations
 
-import os
-import stat
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -54,8 +52,7 @@ class Planning(Attempt):
         self.workspace = await self._connection.call(
             lambda: self._repository.open_review(self._agent, self.name, self.commit, self.board.rules)
         )
-        if not self.file.is_dir():
-            self.file.unlink(missing_ok=True)
+        self.workspace.unlink(proposals.FILE)
         return self.workspace
 
     @property
@@ -81,7 +78,9 @@ class Planning(Attempt):
 
     async def examine(self, run: Run, *, slept: bool) -> Submission | Faulty | Ending | Unavailability:
         """What follows from a run. A submission has no commit, and stands for the proposal."""
-        snapshot, data = await self._connection.snapshot(), _read(self.file)
+        assert self.workspace is not None, "the workspace is open"
+        snapshot = await self._connection.snapshot()
+        data = self.workspace.read(proposals.FILE, proposals.FILE_BYTES_MAX + 1)
         # The agent is asked for a missing file. But a command that fails without writing one may be at fault itself.
         changed = data is not None or run.succeeded
         about = Circumstances(self.name, snapshot.board, self.merges, changed, slept, len(self.executions) > 1)
@@ -128,12 +127,3 @@ class Planning(Attempt):
             self._proposal, self._faulty = Proposal(tasks, list(faults)), self._faulty + 1
             raise ProposalRefused(outcome)
         check_accepted(outcome)
-
-
-def _read(path: Path) -> bytes | None:
-    """The beginning of an ordinary file. The agent may have put anything there, such as a link to the user's files."""
-    try:
-        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW | os.O_NONBLOCK)) as file:
-            return file.read(proposals.FILE_BYTES_MAX + 1) if stat.S_ISREG(os.fstat(file.fileno()).st_mode) else None
-    except OSError:
-        return None

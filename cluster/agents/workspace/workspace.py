@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import os
+import stat
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
@@ -88,6 +89,20 @@ class GitWorkspace:
             "GIT_CEILING_DIRECTORIES": str(self.folder.parent),
         }
         return Command(self._sandbox.wrap(words, writable), self.folder, environment)
+
+    def read(self, name: str, bytes_max: int) -> bytes | None:
+        """The beginning of an ordinary file; see ``Workspace.read``."""
+        careful = os.O_NOFOLLOW | os.O_NONBLOCK
+        try:
+            with open(self.folder / name, "rb", opener=lambda path, flags: os.open(path, flags | careful)) as file:
+                return file.read(bytes_max) if stat.S_ISREG(os.fstat(file.fileno()).st_mode) else None
+        except OSError:
+            return None
+
+    def unlink(self, name: str) -> None:
+        """Delete a file or a link, if there is one."""
+        if (path := self.folder / name).is_symlink() or not path.is_dir():
+            path.unlink(missing_ok=True)
 
     async def git(self, *words: str, send: str = "", **variables: str) -> str:
         """Run ``git WORDS`` here, in the sandbox. Raises GitError."""

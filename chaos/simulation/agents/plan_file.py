@@ -1,0 +1,173 @@
+"""The user's plan file: how they edit it, and the process in which the real plan sync follows it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple, NoReturn
+
+from chaos.simulation.agents.processes import Process, Terminal
+from chaos.simulation.agents.truth import PROJECT, Nature, Trait, World
+from cluster.agents.local.plan_checkout import Copy
+from cluster.agents.local.plan_sync import PlanSync
+from cluster.agents.plans.reading import parse_plan
+from cluster.agents.policy.plan import Plan
+from swoosh.client import Board, ClientError
+
+NAME = "PLAN.md"
+GIT_SECONDS = 0.05
+_CUT_CHARS = 6
+"""What a half-saved file lacks: the end of the text of its last item."""
+
+
+class Item(NamedTuple):
+    """An item of the plan. Each rewording gives it a higher ``version``."""
+
+    version: int = 1
+    is_open: bool = True
+    after: tuple[str, ...] = ()
+
+    @property
+    def text(self) -> str:
+        """What it asks for."""
+        return f"Version {self.version} is wanted."
+
+
+class PlanFile:
+    """What the user wants, and what is on the disk. It outlives the processes that read it."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self.items: dict[str, Item] = {}
+        self.saves: list[dict[str, Item]] = []
+        """Each version of the plan."""
+        self.writes = 0
+        self.rebase_until = 0.0
+        """Until then, the file is that of an old commit."""
+        self.is_saved_while_read = False
+        """The next reader meets an editor that is just saving the file again."""
+        self.stored: bytes | None = None
+
+    @property
+    def is_rebasing(self) -> bool:
+        """Whether git has the file now."""
+        return self._world.now < self.rebase_until
+
+    @property
+    def text(self) -> str:
+        """The content of the file."""
+        items = dict.fromkeys(self.items, Item(version=0)) if self.is_rebasing else self.items
+        return "- [x] Begin {#begin}\n" + "".join(_written(name, item) for name, item in items.items())
+
+    def add(self, count: int) -> None:
+        """Add items at the end. Some come after the one before them."""
+        for _ in range(count):
+            name = f"item-{len(self._world.natures)}"
+            self._world.natures[name] = Nature(Trait.PLAIN)
+            self.items[name] = Item(after=self._last(self.items) if self._world.context.chance.at(name) < 0.4 else ())
+        self._save()
+
+    def edit(self, how: str, name: str) -> None:
+        """Change an item."""
+        item, names = self.items[name], list(self.items)
+        match how:
+            case "reword":
+                self.items[name] = item._replace(version=item.version + 1)
+            case "tick":
+                self.items[name] = item._replace(is_open=not item.is_open)
+            case "depend":
+                self.items[name] = item._replace(after=() if item.after else self._last(names[: names.index(name)]))
+            case "remove":
+                del self.items[name]
+                self.items |= {
+                    other: each._replace(after=()) for other, each in self.items.items() if name in each.after
+                }
+            case _:
+                raise ValueError(f"a plan has no edit {how}")
+        self._save()
+
+    @staticmethod
+    def _last(names: Iterable[str]) -> tuple[str, ...]:
+        return tuple(names)[-1:]
+
+    def _save(self) -> None:
+        self.writes += 1
+        self.saves.append(dict(self.items))
+
+
+def _written(name: str, item: Item) -> str:
+    after = "".join(f" after={each}" for each in item.after)
+    return f"- [{' ' if item.is_open else 'x'}] Do {name} {{#{name}{after}}}\n  {item.text}\n"
+
+
+@dataclass
+class FakePlanFiles:
+    """``PlanFiles`` for a plan that is committed on one branch. ``pause`` takes the time of a call to git."""
+
+    file: PlanFile
+    pause: Callable[[], Awaitable[None]]
+    has_board: bool = True
+    place: str = ""
+
+    def load(self) -> bytes:
+        if self.file.stored is None:
+            raise FileNotFoundError
+        return self.file.stored
+
+    def store(self, data: bytes) -> None:
+        self.file.stored = data
+
+    def read(self, path: Path) -> Plan:
+        file = self.file
+        if file.is_saved_while_read and file.items:
+            file.is_saved_while_read, file.writes = False, file.writes + 1
+            return parse_plan(file.text[:-_CUT_CHARS], NAME)
+        return parse_plan(file.text, NAME)
+
+    def stamp(self, plans: Iterable[Path]) -> object:
+        return self.file.writes, self.file.rebase_until, self.file.is_rebasing
+
+    async def copy_of(self, path: Path, name: str) -> Copy:
+        content = self.file.text.encode()
+        await self.pause()
+        return Copy({".": content}, "main", is_committed=True)
+
+    async def is_on_other_branch(self, now: Copy, before: Copy) -> bool:
+        return False
+
+    async def why_unsettled(self, name: str, now: Copy, before: Copy | None) -> str | None:
+        return "a rebase is in progress" if self.file.is_rebasing else None
+
+
+@dataclass(eq=False)
+class SyncTerminal(Terminal):
+    """Where a user runs `swoosh up --tasks`."""
+
+    file: PlanFile
+
+    def _new_process(self) -> SyncProcess:
+        return SyncProcess(self)
+
+
+class SyncProcess(Process):
+    """One process that follows the plan."""
+
+    terminal: SyncTerminal
+
+    async def _run(self) -> None:
+        board, say = Board(self._client(self.terminal.name), PROJECT), partial(self._world.note, self.terminal.name)
+        files = FakePlanFiles(self.terminal.file, partial(self._call, GIT_SECONDS))
+        with suppress(ClientError, ValueError):  # the start has failed, and the user starts again
+            sync = await PlanSync.read(files, [Path(NAME)], None, self.clock)
+            await sync.start(board, say)
+            await sync.run(board, say, _unexpected)
+
+    def _release(self) -> None:
+        """It holds no lock."""
+
+
+def _unexpected(error: Exception) -> NoReturn:
+    raise AssertionError("plan sync has raised an error that it does not know") from error

@@ -1,0 +1,91 @@
+"""The user as they plan: they set goals and edit the plan file, while faults strike the process that follows it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from chaos.simulation.agents.faults import AgentFaults
+from chaos.simulation.agents.people import Person
+from chaos.simulation.agents.plan_file import SyncTerminal
+from chaos.simulation.agents.truth import Nature, Trait, World
+from chaos.simulation.plan import Step
+from swoosh.state import TaskState
+
+REACTION_SECONDS = 5.0
+"""How soon the user reacts when they are told that an agent has the old version of an item."""
+
+
+@dataclass
+class Planning:
+    """Performs the person's steps of a plan. A step `do: edit_plan` is the method `_do_edit_plan`."""
+
+    world: World
+    person: Person
+    terminal: SyncTerminal
+    faults: AgentFaults
+    start: Callable[[Coroutine[Any, Any, object]], None]
+
+    def perform(self, step: Step) -> bool:
+        """Begin to do what a step says. False if it is no such step."""
+        action = getattr(self, f"_do_{step.do}", None)
+        if action is not None:
+            self.world.note("user", f"{step.do} {step.to} {step.with_}")
+            self.start(action(step))
+        return action is not None
+
+    async def _do_goal(self, step: Step) -> None:
+        self.world.natures[step.to] = Nature(Trait.PLAIN, faulty_proposals=step.with_["faulty_proposals"])
+        goal = {"id": step.to, "title": f"Reach {step.to}", "goal": True, "auto_accept": step.with_["auto_accept"]}
+        await self.person.step(self.person.board.add, [goal])
+
+    async def _do_add_items(self, step: Step) -> None:
+        self.terminal.file.add(step.with_["count"])
+        self.terminal.file.is_saved_while_read = step.with_["saved_twice"]
+        self.terminal.start()
+
+    async def _do_edit_plan(self, step: Step) -> None:
+        """Edit an item. A tick is undone after the step's seconds, if it has any."""
+        file = self.terminal.file
+        if file.items:
+            name = self.world.context.chance.pick(list(file.items), "item", step.at)
+            file.edit(step.to, name)
+            await self.world.context.clock.sleep(step.seconds)
+            if step.to == "tick" and step.seconds and name in file.items:
+                file.edit("tick", name)
+
+    async def _do_reword_running(self, step: Step) -> None:
+        """Reword an item that an agent works on, and release its task. An agent is then faster than the sync."""
+        world, file, deadline = self.world, self.terminal.file, self.world.now + step.seconds
+        while not (names := [name for name in world.board.in_state(TaskState.CLAIMED) if name in file.items]):
+            if world.now > deadline:
+                return
+            await world.context.clock.sleep(1.0)
+        file.edit("reword", names[0])
+        await world.context.clock.sleep(REACTION_SECONDS)
+        self._strike(replace(step, do="freeze", seconds=2.0))
+        await self.person.step(self.person.board.give_back, names[0], "the plan has changed")
+        if step.with_["kills"]:
+            world.on_board.append(listener := partial(self._kill_if_stopped, names[0], step))
+            await world.context.clock.sleep(REACTION_SECONDS)
+            world.on_board.remove(listener)
+
+    def _kill_if_stopped(self, name: str, step: Step) -> None:
+        if self.world.board.tasks[name].state == TaskState.STUCK:
+            self._strike(replace(step, do="kill", seconds=REACTION_SECONDS))
+
+    async def _do_rebase(self, step: Step) -> None:
+        self.terminal.file.rebase_until = max(self.terminal.file.rebase_until, self.world.now + step.seconds)
+        await self.world.context.clock.sleep(step.seconds)
+
+    async def _do_disturb_sync(self, step: Step) -> None:
+        if process := self.terminal.process:
+            process.strike_within(step.with_["calls"], partial(self._strike, replace(step, do=step.to)))
+
+    def _strike(self, fault: Step) -> None:
+        if process := self.terminal.process:
+            self.faults.perform(fault, process)
