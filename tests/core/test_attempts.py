@@ -46,6 +46,34 @@ def test_who_had_a_task_at_the_upgrade_stays_its_author(before, after):
     story.does("carol", "TASK_JUDGED", commit=WORK, verdict="approve")
 
 
+GIVE_BACK = ("alice", "TASK_RETURNED", {"reason": "not for me"})
+LATE_REPORT = {"role": "work", "agent": "alice", "outcome": "interrupted", "started_ms": 0, "attempt": {"number": 1}}
+
+
+@pytest.mark.parametrize(
+    ("steps", "may_review"),
+    [
+        ([GIVE_BACK], True),
+        ([("alice", "TASK_RENEWED", {"lease_ms": 60_000}), GIVE_BACK], True),
+        ([("alice", "TASK_RENEWED", {"lease_ms": 60_000, "usage": {"input_tokens": 9}}), GIVE_BACK], False),
+        ([("alice", "TASK_RETURNED", {"reason": "Ctrl-C", "attempt": {"number": 1}})], False),
+        ([("alice", "TASK_RETURNED", {"reason": "too hard", "failed": True})], False),
+        ([("op", "TASK_RETURNED", {"reason": "too slow"})], False),
+        ([GIVE_BACK, ("alice", "TASK_ATTEMPT_RECORDED", LATE_REPORT)], False),
+        ([SUBMIT, REJECT, ("alice", "TASK_CLAIMED", {"agent": "alice", "lease_ms": 60_000}), GIVE_BACK], False),
+    ],
+)
+def test_a_program_that_gives_a_task_back_untouched_may_review_it(steps, may_review):
+    """The SDK of 77dc4105 has no other way to say that it has changed nothing."""
+    story = Story(the_chart())
+    story.claims("alice")
+    for signer, transition, inputs in steps:
+        story.does(signer, transition, **inputs)
+    story.claims("bob")
+    story.does("bob", "TASK_DONE", commit=WORK)
+    assert isinstance(story.tries("alice", "TASK_JUDGED", commit=WORK, verdict="approve"), Accepted) == may_review
+
+
 def test_a_claim_from_before_the_upgrade_ends_as_a_recorded_attempt():
     story = Story(released_chart(4))
     story.claims("alice")

@@ -10,7 +10,7 @@ from unittest.mock import AsyncMock
 import aiohttp
 import pytest
 
-from cluster.http.whoosh import councils, tasks
+from cluster.http.whoosh import councils, results
 from cluster.http.whoosh.unserved import ROUTES
 from cluster.node.automatic_proposals import AutomaticProposals
 from cluster.providers import lenient
@@ -675,8 +675,8 @@ async def test_a_brief_is_kept_and_shown_whole(ask: Caller) -> None:
 
 def test_results_that_differ_only_at_their_end_are_told_apart() -> None:
     for said in ("result", "artifacts"):
-        assert tasks.evidence({said: LONG + "1"}) != tasks.evidence({said: LONG + "2"})
-    assert tasks.evidence({"result": "42 maps", "artifacts": []}) == digest("legacy-result", "42 maps")
+        assert results.evidence({said: LONG + "1"}) != results.evidence({said: LONG + "2"})
+    assert results.evidence({"result": "42 maps", "artifacts": []}) == digest("legacy-result", "42 maps")
 
 
 # --- what is not served -----------------------------------------------------------------------------------------------

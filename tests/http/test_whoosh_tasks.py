@@ -1,0 +1,247 @@
+"""Issues and tasks on WHOOSH's routes, in the numbers and with the endings of real traffic."""
+
+import asyncio
+
+import pytest
+
+from cluster.node.indexes import TasksByStatus
+from swoosh import limits
+from swoosh.hashing import digest
+from tests.helpers.desk import Desk
+from tests.http.test_whoosh import COUNCIL, FLEET, SERVICE, WHOOSH, bearer, regions, working
+
+REPOSITORY = "https://git.example/acme/atlas"
+TASK = "atlas.issue-1"
+SECRET = "ghp_" + "aB3dE5fG7hJ9kL1mN2pQ4rS6tU8vW0xYz1A3"
+
+
+@pytest.fixture
+def desk():
+    desk = Desk(whoosh=WHOOSH, settings={"window_source": "always_open"})
+    desk.begins("atlas", REPOSITORY)
+    return desk
+
+
+@pytest.fixture
+def steps(desk):
+    seen = []
+    desk.on_applied.append(lambda applied: seen.extend(record.transition for record, _ in applied.records))
+    return seen
+
+
+async def ingest(ask, number=1, *, body=None, **more):
+    issue = {"number": number, "title": f"Issue {number}", "html_url": f"{REPOSITORY}/issues/{number}", **more}
+    said = {"repository": REPOSITORY, "issue": issue, **(body or {})}
+    return await ask.post("/api/v1/tasks/ingest", said, checked=number == 1, **bearer(SERVICE))
+
+
+async def step(ask, what, agent="ada", task=TASK, **said):
+    return await ask.post(f"/api/v1/tasks/{task}/{what}", {"agent_id": agent, **said}, **bearer(FLEET))
+
+
+async def shown(ask, task=TASK):
+    return (await ask.get(f"/api/v1/tasks/{task}", **bearer(FLEET))).body
+
+
+@pytest.fixture
+async def claimed(ask):
+    assert (await ingest(ask)).status == 200
+    assert (await step(ask, "claim")).status == 200
+
+
+# --- issues -----------------------------------------------------------------------------------------------------------
+
+
+async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask, steps, monkeypatch):
+    refusals = []
+    monkeypatch.setattr(desk.store, "reject", lambda refused, *_: refusals.append(refused))
+    replies = await asyncio.gather(*(ingest(ask, number) for number in range(300)))
+    assert {(reply.status, *reply.body["sources"]) for reply in replies} == {(200, REPOSITORY)}
+    assert steps == ["INGESTION_SOURCES_RESOLVED", *["TASKS_ADDED"] * 300]
+    assert refusals == []
+
+
+async def test_issues_with_sources_of_their_own_arrive_together(desk, ask):
+    replies = await asyncio.gather(*(ingest(ask, n, body={"sources": [f"ucxl://{n}"]}) for n in range(40)))
+    assert {reply.status for reply in replies} == {200}
+    assert len(regions(desk, "atlas").ingestion.source_set) == len(regions(desk, "atlas").tasks.entries) == 40
+
+
+async def test_one_issue_that_arrives_in_several_forms_at_once_is_one_task(ask):
+    await ingest(ask, 2)
+    replies = await asyncio.gather(*(ingest(ask, comments=count) for count in range(8)))
+    assert {(reply.status, reply.body["task_id"]) for reply in replies} == {(200, TASK)}
+    assert sum(not reply.body["duplicate"] for reply in replies) == 1
+
+
+async def test_a_project_whose_sources_are_full_takes_issues_and_keeps_its_sources(desk, ask):
+    stored = sorted(f"{REPOSITORY}/issues/{number}" for number in range(limits.SOURCES_MAX))
+    desk.does("atlas", "INGESTION_SOURCES_RESOLVED", {"sources": stored})
+    assert (await ingest(ask, 300)).status == 200
+    assert list(regions(desk, "atlas").ingestion.source_set) == stored
+
+
+async def test_another_spelling_of_the_repository_does_not_restart_the_ingestion(ask, steps):
+    await ingest(ask, 1)
+    await ingest(ask, 2, body={"repository": f"{REPOSITORY}.git"})
+    assert steps == ["INGESTION_SOURCES_RESOLVED", "TASKS_ADDED", "TASKS_ADDED"]
+
+
+async def test_issues_without_a_number_differ_by_their_address(ask):
+    ids = [(await ingest(ask, None, title="Crash", html_url=f"ucxl://{n}")).body["task_id"] for n in "abab"]
+    assert ids[0] == ids[2] == "atlas.crash" != ids[1] == ids[3]
+
+
+async def test_an_address_or_a_title_is_enough_for_a_task(ask):
+    for said, name in (({"issue_url": f"{REPOSITORY}/issues/1"}, TASK), ({"title": "Crash"}, "atlas.crash")):
+        reply = await ask.post("/api/v1/tasks/ingest", {"project_id": "atlas", **said}, **bearer(SERVICE))
+        assert (reply.status, reply.body["task_id"], reply.body["sources"]) == (200, name, [])
+
+
+@pytest.mark.parametrize("labels", [["Bug", "a, b"], [{"name": "Bug"}, {"title": "a, b"}]])
+async def test_labels_and_priority_come_back_and_choose_no_agent(desk, ask, labels):
+    assert "warnings" not in (await ingest(ask, labels=labels, priority="P1")).body
+    task = await shown(ask)
+    assert (task["labels"], task["priority"]) == (["Bug", "a, b"], "P1")
+    assert not regions(desk, "atlas").tasks.entries["issue-1"].labels
+
+
+async def test_labels_that_cannot_be_kept_do_not_refuse_the_issue(ask):
+    labels = [SECRET, "x" * 129, *(f"label-{number}" for number in range(2_000))]
+    reply = await ingest(ask, labels=labels, priority=SECRET)
+    assert [warning.partition(":")[0] for warning in reply.body["warnings"]] == ["labels", "priority"]
+    task = await shown(ask)
+    assert (task["labels"], task["priority"]) == (labels[2 : limits.ISSUE_LABELS_MAX], "normal")
+
+
+# --- results ----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(("result", "kept"), [("é" * 4_096,) * 2, ({"passed": 3}, '{"passed": 3}')], ids=type)
+async def test_a_result_comes_back(ask, claimed, result, kept):
+    assert "warnings" not in (await step(ask, "complete", result=result, artifacts=["ucxl://it"])).body
+    task = await shown(ask)
+    assert (task["status"], task["result"], task["evidence"]) == ("completed", kept, "ucxl://it")
+
+
+@pytest.mark.parametrize("result", ["x" * 4_097, f"I used {SECRET}"], ids=["long", "secret"])
+@pytest.mark.parametrize(("status", "field"), [("completed", "result"), ("failed", "reason")])
+async def test_a_text_that_cannot_be_kept_is_kept_as_a_hash(ask, claimed, result, status, field):
+    reply = await step(ask, "complete", result=result, status=status)
+    assert (reply.status, len(reply.body["warnings"])) == (200, 1)
+    assert (await shown(ask))[field] == digest("legacy-result", result)
+
+
+async def test_an_unknown_status_completes_with_a_warning(ask, claimed):
+    reply = await step(ask, "complete", status="splendid")
+    assert (reply.body["status"], reply.body["warnings"][0][:7]) == ("completed", "status:")
+
+
+async def test_a_task_that_fails_three_times_is_blocked(ask):
+    await ingest(ask)
+    for status in ("open", "open", "blocked"):
+        await step(ask, "claim")
+        first, again = [await step(ask, "complete", status="FAILED", error="no compiler") for _ in range(2)]
+        task = await shown(ask)
+        assert first.body["status"] == again.body["status"] == task["status"] == status
+        assert (again.body["duplicate"], task["reason"], task["result"]) == (True, "no compiler", None)
+
+
+async def test_giving_a_task_back_costs_no_try_and_its_repeat_leaves_the_next_claim_alone(desk, ask, claimed):
+    assert (await step(ask, "complete", "eve", status="released")).status == 409
+    assert (await step(ask, "complete", status="released")).body["status"] == "open"
+    await step(ask, "claim", "bo")
+    assert (await step(ask, "complete", status="released")).body["claimed_by"] == "bo"
+    task = regions(desk, "atlas").tasks.entries["issue-1"]
+    assert (task.state, task.agent, task.failures) == ("CLAIMED", "bo", 0)
+
+
+async def test_a_late_result_counts_only_from_the_last_claimant(desk, ask, claimed):
+    desk.does("atlas", "TASK_RETURNED", {"task": "issue-1", "reason": "silent"})
+    await step(ask, "claim", "bo")
+    assert (await step(ask, "complete", result="mine")).status == 409
+    desk.does("atlas", "TASK_RETURNED", {"task": "issue-1", "reason": "silent"})
+    assert (await step(ask, "complete", result="mine")).status == 409
+    replies = [await step(ask, "complete", "bo", result="late") for _ in range(2)]
+    assert [reply.body["duplicate"] for reply in replies] == [False, True]
+    task = await shown(ask)
+    assert (task["status"], task["claimed_by"], task["result"]) == ("completed", "bo", "late")
+    assert (await step(ask, "review", "bo", verdict="approve")).status == 409
+
+
+async def test_a_rejected_result_that_is_sent_again_does_not_complete_the_task(ask, claimed):
+    await step(ask, "complete", result="wrong")
+    await step(ask, "review", "bo", verdict="reject", reason="it is wrong")
+    assert (await step(ask, "complete", result="wrong")).body["duplicate"]
+    assert (await step(ask, "complete", result="wrong", sent_at=2)).status == 409
+    assert (await shown(ask))["status"] == "open"
+
+
+async def test_the_task_of_a_council_can_fail_and_be_completed_late(serve):
+    desk = Desk(whoosh=WHOOSH, settings={"window_source": "always_open"})
+    ask = await serve(desk)
+    await working(desk, ask)
+    task = f"{COUNCIL}.{min(regions(desk).execution.tasks)}"
+    await step(ask, "claim", "chorus-7", task)
+    for _ in range(2):
+        assert (await step(ask, "complete", "chorus-7", task, success=False)).body["status"] == "open"
+    assert (await step(ask, "complete", "chorus-8", task, result="not mine")).status == 409
+    assert (await step(ask, "complete", "chorus-7", task, result="after all")).status == 200
+    assert (await shown(ask, task))["result"] == "after all"
+
+
+# --- lists ------------------------------------------------------------------------------------------------------------
+
+
+async def listed(ask, status):
+    reply = await ask.get(f"/api/v1/tasks?status={status}", **bearer(FLEET))
+    return [task["id"].removeprefix("atlas.") for task in reply.body["tasks"]]
+
+
+async def test_the_open_tasks_follow_claims_dependencies_and_holds(desk, ask):
+    tasks = [{"id": "c", "title": "C", "after": ["a", "b"]}, {"id": "b", "title": "B"}, {"id": "a", "title": "A"}]
+    why = {"reason": "so"}
+    for transition, inputs, claimable in (
+        ("TASKS_ADDED", {"tasks": tasks}, "ab"),
+        ("TASK_CLAIMED", {"task": "a", "agent": "ada", "lease_ms": 60_000}, "b"),
+        ("TASK_DROPPED", {"task": "a", **why}, "b"),
+        ("TASK_DROPPED", {"task": "b", **why}, "c"),
+        ("CONTROL_PAUSED", why, ""),
+        ("CONTROL_RESUMED", why, "c"),
+        ("TASK_REOPENED", {"task": "a", **why}, "a"),
+        ("TASKS_REVISED", {"tasks": [{"id": "c", "after": []}]}, "ac"),
+    ):
+        desk.does("atlas", transition, inputs)
+        assert await listed(ask, "open") == list(claimable), transition
+    assert [await listed(ask, status) for status in ("", "claimed", "cancelled")] == [["a", "b", "c"], [], ["b"]]
+
+
+async def test_requests_read_only_the_projects_that_have_changed(desk, ask, monkeypatch):
+    for number in range(20):
+        desk.does(f"other-{number}", "PROJECT_CREATED", {"brief": "idle"}, "proposer")
+
+    async def requests(number):
+        await ingest(ask, number)
+        await step(ask, "claim", task=f"atlas.issue-{number}")
+        for path in ("tasks", "tasks?status=open", "projects?limit=1", "topology", "assignments/ada"):
+            assert (await ask.get(f"/api/v1/{path}", **bearer(FLEET))).status == 200
+
+    await requests(1)
+    read, project = set(), desk.machine.project
+    monkeypatch.setattr(desk.machine, "project", lambda name: read.add(name) or project(name))
+    monkeypatch.setattr(desk.machine, "project_ids", None)
+    await requests(2)
+    assert read <= {"atlas", "default"}
+
+
+async def test_a_reader_that_hangs_up_leaves_the_index_whole(desk):
+    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": f"t-{number}", "title": "T"} for number in range(200)]})
+    index = TasksByStatus(desk.machine, desk.clock)
+    desk.on_applied.append(index.on_applied)
+    reader = asyncio.ensure_future(index.refresh())
+    await asyncio.sleep(0)
+    reader.cancel()
+    assert 0 < len(index.all) < 200
+    desk.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
+    await index.refresh()
+    assert (len(index.all), len(index.by_status["open"])) == (200, 199)
