@@ -22,6 +22,9 @@ import swoosh
 from chaos.workload import receipts
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
+from cluster.agents.forges.documents import Document
+from cluster.agents.forges.forge_type import ForgeType
+from cluster.agents.forges.registry import FORGES
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plan import PlanError
 from cluster.agents.policy.plan_validation import validate
@@ -29,7 +32,6 @@ from cluster.agents.receipts.audit import Demands, History, audit
 from cluster.agents.receipts.format import TRAILER, VERSION, Commit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import audit_lines
 from cluster.agents.receipts.trust import parse_trust
-from cluster.http.whoosh.forges import FORGES, Forge
 from cluster.integrity.stored import fields_of
 from cluster.providers import hmmm_votes, lenient
 from cluster.raft import wire
@@ -190,8 +192,8 @@ def _configuration() -> list[bytes]:
     ]
 
 
-def _event(forge: Forge, data: bytes) -> object:
-    return forge.read(lenient.parse(data))
+def _event(forge: ForgeType, data: bytes) -> object:
+    return forge.read_event(Document(lenient.parse(data)))
 
 
 def _audited(commit: Commit) -> object:

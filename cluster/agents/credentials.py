@@ -7,16 +7,13 @@ use a token to fetch and push; the sandbox, which hides the files that have one;
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from cluster.runtime import system
 
-TOKEN_VARIABLES = (
-    *("GH_TOKEN", "GITHUB_TOKEN", "GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"),
-    *("GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "GL_TOKEN", "CI_JOB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"),
-)
 _TOKEN_CHARS_MIN = 16
 """A shorter one is no real token, and would be found in ordinary text."""
 _TALKS_TO_A_REMOTE = ("ls-remote", "fetch", "push", "lfs")
@@ -39,7 +36,7 @@ class Held:
 
     Attributes:
         is_guarding: whether a forge is in use, so that a sandbox hides the usual places of tokens.
-        variables: the ``TOKEN_VARIABLES`` that were taken out of the environment.
+        variables: those with tokens that were taken out of the environment.
         tokens: all that this process has found, also those that have been replaced since.
         files: the token files, which a sandbox hides.
         logins: by the git folder of the repository whose fetches and pushes use them.
@@ -51,14 +48,14 @@ class Held:
     files: set[Path] = field(default_factory=set)
     logins: dict[Path, GitLogin] = field(default_factory=dict)
 
-    def guard(self) -> None:
-        """From now on, keep all tokens from the programs that this process starts.
+    def guard(self, variables: Iterable[str]) -> None:
+        """From now on, keep all tokens and these variables from the programs that this process starts.
 
         On Linux, other programs of the user then cannot read this process's memory or first environment either.
         """
         self.is_guarding = True
         system.forbid_dumps()
-        self.variables |= {name: os.environ.pop(name) for name in TOKEN_VARIABLES if name in os.environ}
+        self.variables |= {name: os.environ.pop(name) for name in variables if name in os.environ}
 
     def add(self, token: str) -> None:
         """Note a token. While guarding, variables of any name that contain it leave the environment."""

@@ -66,7 +66,7 @@ def helper(
     --sandbox limits them. See docs/merging.md.
     """
     from cluster.agents.credentials import HELD
-    from cluster.agents.forges.tokens import NoToken, Tokens
+    from cluster.agents.forges.tokens import NoToken, Tokens, guard_tokens
     from cluster.agents.workspace.sandbox import choose
     from cluster.worker.helper import ForgeAccess, Helper, Settings
 
@@ -77,7 +77,7 @@ def helper(
     if not forge and (kind is None) != (forge_token_file is None):
         raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
     if forge:
-        HELD.guard()
+        guard_tokens()
     tokens = Tokens(forge_token_file, SystemClock())
     access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
 

@@ -12,12 +12,13 @@ from urllib.parse import unquote
 
 from msgspec.structs import replace
 
+from cluster.agents.forges.documents import Document
+from cluster.agents.forges.registry import FORGES
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import Event
 from cluster.from_whoosh.parts import PARTS, PartName
 from cluster.http import responses
 from cluster.http.whoosh import briefs, councils, ingest, issues, results, teams, webhooks
-from cluster.http.whoosh.forges import FORGES
 from cluster.http.whoosh.unserved import ROUTES
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX, Whoosh
@@ -107,7 +108,7 @@ def _ingest(_: Whoosh, __: int, ___: str, said: _Said) -> Event:
 
 
 def _webhook(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event | None:
-    event = FORGES["gitea"].read(said)
+    event = FORGES["gitea"].read_event(Document(said))
     if briefs.is_brief(event):
         inputs = councils.created(briefs.project_of(event), briefs.brief(whoosh, now_ms, event)).inputs
         where = issues.repositories(said)

@@ -12,15 +12,14 @@ from collections.abc import Callable
 
 from aiohttp import web
 
+from cluster.agents.forges.registry import FORGES
 from cluster.http import responses
 from cluster.http.rate import charge_caller
 from cluster.http.request import LIMITS, NODE, stream_body
 from cluster.security.bearer_tokens import ANONYMOUS, ROLES, Caller, Unknown, identify
-from cluster.security.webhook_seals import Seal
 from swoosh.inputs import is_printable
 from swoosh.outcome import ADVICE, Code
 
-FORGES = {"gitea": "Gitea", "github": "GitHub", "gitlab": "GitLab"}
 REQUEST_ID_HEADER = "X-Request-Id"
 REQUEST_ID_CHARS_MAX = 128
 
@@ -129,10 +128,10 @@ async def verify_webhook(request: web.Request, forge: str, take: Callable[[bytes
         Malformed: the body is too slow, or ``take`` refuses it.
         Ended: too many requests came.
     """
-    node, name = request.app[NODE], FORGES[forge]
+    node, name = request.app[NODE], FORGES[forge].dialect.name
     config, key = node.config, f"issues.{forge}_secret"
     secrets = [config.issues.secrets.get(forge, ""), config.whoosh.gitea_secret if forge == "gitea" else ""]
-    seals = [Seal(forge, secret, request.headers) for secret in secrets if secret]
+    seals = [FORGES[forge].seal(secret, request.headers) for secret in secrets if secret]
     if not seals:
         charge_caller(request, "")
         do = f"an operator sets {key} of every node to the secret of the webhook"

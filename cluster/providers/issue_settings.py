@@ -10,6 +10,7 @@ from cluster.providers.system import Files, parsed
 from cluster.runtime.section import SealedFile, Section, opened
 from cluster.security import webhook_seals
 from swoosh.inputs import is_printable
+from swoosh.state import ForgeKind
 
 
 class Issues(Section, frozen=True):
@@ -32,8 +33,8 @@ class Issues(Section, frozen=True):
             yield "issues.label: must not be empty; every issue would be a task"
         for name in self.authors:
             forge, colon, rest = name.rpartition(":")
-            if not (is_printable(rest) and rest) or (colon and forge not in webhook_seals.HEADERS):
-                yield f"issues.authors: expected NAME, or {', '.join(webhook_seals.HEADERS)}:NAME, got {name[:80]!r}"
+            if not (is_printable(rest) and rest) or (colon and forge not in self.secrets):
+                yield f"issues.authors: expected NAME, or {', '.join(sorted(self.secrets))}:NAME, got {name[:80]!r}"
 
     def load(self, files: Files) -> Issues:
         """The table with its sealed files opened, and its label and authors in lower case.
@@ -48,7 +49,7 @@ class Issues(Section, frozen=True):
     @property
     def secrets(self) -> dict[str, str]:
         """The secret of each forge's webhooks; empty for a forge whose webhooks are refused."""
-        return {"github": self.github_secret, "gitlab": self.gitlab_secret, "gitea": self.gitea_secret}
+        return {kind.value: getattr(self, f"{kind}_secret") for kind in ForgeKind}
 
     def trusts(self, forge: str, author: str) -> bool:
         """Whether this author's issues are tasks without a label."""

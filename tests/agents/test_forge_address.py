@@ -5,6 +5,8 @@ import pytest
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.interface import ForgeUnusable
 from cluster.agents.forges.probing import find_forge
+from cluster.agents.forges.registry import FORGES
+from cluster.providers.issue_settings import Issues
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -93,9 +95,13 @@ async def test_a_gitea_that_shows_nothing_without_a_login_is_recognized():
 async def test_a_host_that_is_down_or_no_forge_is_named():
     server = GitLabServer(path="ada/tools/atlas")
     server.interfere = lambda request: reply_of(200, b"<html>Welcome</html>")
-    with pytest.raises(ValueError, match=r"forge\.example does not answer as GitHub, GitLab, Gitea or Forgejo"):
+    with pytest.raises(ValueError, match=r"forge\.example does not answer with an API .*GitHub, GitLab, Gitea"):
         await find_forge(server.remote, send=server.send)
     server.interfere = lambda request: reply_of(503)
     with pytest.raises(ForgeUnusable, match=r"forge\.example is down"):
         await find_forge(server.remote, send=server.send)
     assert (await find_forge(server.remote, ForgeKind.GITLAB, send=server.send)).api == server.api
+
+
+def test_every_kind_of_forge_is_registered_and_has_a_key_for_its_webhook_secret():
+    assert set(FORGES) == set(ForgeKind) == set(Issues().secrets)

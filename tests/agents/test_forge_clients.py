@@ -7,8 +7,8 @@ import pytest
 from cluster.agents.forges import http
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.base import RIGHTS_SECONDS
-from cluster.agents.forges.clients import forge_of
 from cluster.agents.forges.interface import ForgeError
+from cluster.agents.forges.registry import forge_of
 from cluster.agents.forges.transport import NoAnswer
 from cluster.agents.policy.forge.items import CheckState
 from cluster.runtime.clock import ManualClock

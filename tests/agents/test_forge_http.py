@@ -11,8 +11,8 @@ from aiohttp.test_utils import TestServer
 
 from cluster.agents.forges import http, transport
 from cluster.agents.forges.address import address_of
-from cluster.agents.forges.clients import forge_of
 from cluster.agents.forges.interface import Forbidden, ForgeError, ForgeUnusable, NotFound, TokenRefused
+from cluster.agents.forges.registry import forge_of
 from cluster.agents.forges.transport import NoAnswer, Request, proxy_for
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer

@@ -6,9 +6,10 @@ import subprocess
 
 import pytest
 
-from cluster.agents.credentials import HELD, TOKEN_VARIABLES, GitLogin, Held
+from cluster.agents.credentials import HELD, GitLogin, Held
 from cluster.agents.forges.discovery import GitRemote, check_rights, connect, find_remote
 from cluster.agents.forges.interface import Forbidden
+from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.forges.tokens import NamedBy, NoToken, Tokens
 from cluster.agents.git.command import GitError
 from cluster.agents.interfaces import SandboxMode

@@ -25,7 +25,7 @@ import pytest
 
 from chaos.live.programs import answers, free_port
 from cluster.agents.forges.address import address_of
-from cluster.agents.forges.clients import forge_of
+from cluster.agents.forges.registry import forge_of
 from cluster.runtime.clock import SystemClock
 from swoosh.state import ForgeKind
 

@@ -13,7 +13,7 @@ from contextlib import suppress
 import pytest
 
 from chaos.live import Program
-from cluster.agents.credentials import TOKEN_VARIABLES
+from cluster.agents.forges.registry import TOKEN_VARIABLES
 from tests.helpers import scripted_claude
 
 SECONDS = 200

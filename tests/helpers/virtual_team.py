@@ -15,7 +15,7 @@ from chaos.simulation.agents.repository import Clone
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from chaos.workload import steer
 from cluster.agents.forges.address import address_of
-from cluster.agents.forges.clients import forge_of
+from cluster.agents.forges.registry import forge_of
 from cluster.agents.git.branches import rework_branch, task_branch
 from cluster.agents.interfaces import Shell
 from cluster.agents.merging.interfaces import CheckResult

@@ -7,18 +7,14 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from urllib.parse import unquote, urlsplit
 
+from cluster.agents.forges.interface import ForgeAddress
+from cluster.agents.forges.registry import FORGES
 from swoosh.state import ForgeKind
 
-API_PATHS = {ForgeKind.GITHUB: "/api/v3", ForgeKind.GITLAB: "/api/v4", ForgeKind.GITEA: "/api/v1"}
-_KINDS = {
-    "github.com": ForgeKind.GITHUB,
-    "gitlab.com": ForgeKind.GITLAB,
-    "codeberg.org": ForgeKind.GITEA,
-    "gitea.com": ForgeKind.GITEA,
-}
-_ALIASES = {"www.github.com": "github.com", "ssh.github.com": "github.com", "altssh.gitlab.com": "gitlab.com"}
+_ALIASES = {alias: host for each in FORGES.values() for alias, host in each.host_aliases.items()}
 _WEB_PORTS = {"http": 80, "https": 443}
 _SCP_STYLE = re.compile(r"(?P<host>(?:[^/@]*@)?(?:\[[^/\]]+\]|[^/:]{2,})):(?!:)(?P<path>.*)")
 
@@ -48,32 +44,9 @@ class Remote:
     @property
     def known_kind(self) -> ForgeKind | None:
         """The kind of forge, if the host's name tells it."""
-        return ForgeKind.GITHUB if self.host.endswith(".ghe.com") else _KINDS.get(self.host)
-
-
-@dataclass(frozen=True, slots=True)
-class ForgeAddress:
-    """The repository ``path``, such as ``team/atlas``, at a forge whose pages are below ``site``."""
-
-    kind: ForgeKind
-    api: str
-    site: str
-    path: str
-
-    @property
-    def host(self) -> str:
-        """The forge's host, with its port if that is not the usual one."""
-        return urlsplit(self.site).netloc
-
-    @property
-    def origin(self) -> str:
-        """``site`` without its path."""
-        return f"{urlsplit(self.site).scheme}://{self.host}"
-
-    @property
-    def url(self) -> str:
-        """The repository's page."""
-        return f"{self.site}/{self.path}"
+        return next(
+            (each.kind for each in FORGES.values() for host in each.hosts if fnmatchcase(self.host, host)), None
+        )
 
 
 def parse_remote(url: str) -> Remote:
@@ -99,15 +72,15 @@ def parse_remote(url: str) -> Remote:
 def address_of(kind: ForgeKind, remote: str, api: str | None = None) -> ForgeAddress:
     """Where the repository of a remote is. ``api`` is the address of the REST API, if it is not the usual one.
 
-    GitLab has subgroups, so only ``api`` can tell that it is served below a path.
+    If the forge has subgroups, only ``api`` can tell that it is served below a path.
 
     Raises:
         ValueError: the remote is at no forge, or ``api`` is not a URL.
     """
-    found = parse_remote(remote)
+    forge, found = FORGES[kind], parse_remote(remote)
     api = _checked(api) if api else None
-    api_site = api.removesuffix(API_PATHS[kind]) if api and api.endswith(API_PATHS[kind]) else None
-    if kind is not ForgeKind.GITLAB:
+    api_site = api.removesuffix(forge.api_path) if api and api.endswith(forge.api_path) else None
+    if not forge.has_subgroups:
         path = "/".join(found.path.split("/")[-2:])
     elif found.is_web and api_site:
         path = f"/{found.path}".removeprefix(f"{urlsplit(api_site).path}/").lstrip("/")
@@ -115,9 +88,8 @@ def address_of(kind: ForgeKind, remote: str, api: str | None = None) -> ForgeAdd
         path = found.path
     prefix = f"/{found.path.removesuffix(path)}".rstrip("/")
     site = found.origin + prefix if found.is_web else api_site or found.origin
-    is_cloud = kind is found.known_kind is ForgeKind.GITHUB
-    usual = f"https://api.{found.host}" if is_cloud else site + API_PATHS[kind]
-    return ForgeAddress(kind, api or usual, site, path)
+    hosted = forge.hosted_api(found.host) if kind is found.known_kind else None
+    return ForgeAddress(kind, api or hosted or site + forge.api_path, site, path)
 
 
 def _checked(api: str) -> str:

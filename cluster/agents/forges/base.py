@@ -6,10 +6,9 @@ from abc import abstractmethod
 from collections.abc import Iterable
 from typing import ClassVar
 
-from cluster.agents.forges.address import ForgeAddress
 from cluster.agents.forges.documents import GHOST, Document
 from cluster.agents.forges.http import ForgeHttp, Rejected
-from cluster.agents.forges.interface import Forge, ForgeError, NotFound
+from cluster.agents.forges.interface import Forge, ForgeAddress, ForgeError, NotFound
 from cluster.agents.policy.forge.items import Comment, Conversation, Event, Pull, Review, ReviewComment, Reviews
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState

@@ -9,10 +9,10 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from cluster.agents.credentials import HELD, GitLogin
-from cluster.agents.forges.address import ForgeAddress, parse_remote
-from cluster.agents.forges.clients import forge_of
-from cluster.agents.forges.interface import Forbidden, Forge
+from cluster.agents.forges.address import parse_remote
+from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
 from cluster.agents.forges.probing import find_forge
+from cluster.agents.forges.registry import FORGES, forge_of
 from cluster.agents.forges.tokens import NamedBy, NoToken, Token, Tokens
 from cluster.agents.git.branches import Away, Branches
 from cluster.agents.git.command import Git, GitError
@@ -23,8 +23,6 @@ from swoosh.state import ForgeKind
 
 LABEL = "swoosh"
 GIT_SECONDS = 60.0
-NAMES = {ForgeKind.GITHUB: "GitHub", ForgeKind.GITLAB: "GitLab", ForgeKind.GITEA: "Gitea"}
-_GIT_USERS = {ForgeKind.GITHUB: "x-access-token", ForgeKind.GITLAB: "oauth2", ForgeKind.GITEA: "oauth2"}
 _NO_QUESTIONS = {"GIT_ASKPASS": "", "SSH_ASKPASS": "", "GCM_INTERACTIVE": "never"}
 _PUSH_REFUSED = re.compile(r"(?i)denied|not allowed|permission|40[13]|authentication failed|not read (?:username|pass)")
 
@@ -82,6 +80,11 @@ class Connection:
     renew_token: Callable[[], Awaitable[str]]
 
     @property
+    def forge_name(self) -> str:
+        """What messages call this kind of forge."""
+        return FORGES[self.address.kind].dialect.name
+
+    @property
     def git_uses_token(self) -> bool:
         """Whether git has no credentials of its own for the remote."""
         return self.remote.git_folder in HELD.logins
@@ -121,7 +124,7 @@ async def connect(
 
     def use(current: Token) -> None:
         if git_needs_it:
-            HELD.logins[remote.git_folder] = GitLogin(url, _GIT_USERS[address.kind], current.value)
+            HELD.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
 
     async def renewed() -> str:
         nonlocal token
@@ -191,11 +194,9 @@ async def create_label(connection: Connection, repository: Repository) -> None:
 
 
 def _api_origin(address: ForgeAddress) -> tuple[str, str]:
-    """The scheme of the API, and the host whose token it gets. GitHub's own service has a second name for its API."""
+    """The scheme of the API, and the host whose token it gets."""
     parts = urlsplit(address.api)
-    host = parts.netloc.lower()
-    is_cloud = host == "api.github.com" or (host.startswith("api.") and host.endswith(".ghe.com"))
-    return parts.scheme, host.removeprefix("api.") if is_cloud else host
+    return parts.scheme, FORGES[address.kind].host_of_api(parts.netloc.lower())
 
 
 async def _has_credentials(remote: GitRemote, url: str) -> bool:

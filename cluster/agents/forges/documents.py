@@ -9,6 +9,9 @@ from __future__ import annotations
 import json
 import re
 from datetime import datetime
+from typing import Any
+
+from cluster.network.received_text import clean
 
 GHOST = "ghost"
 """The author of an item whose account was deleted or is not known. It never has rights."""
@@ -54,6 +57,16 @@ class Document:
         if not isinstance(self.value, str):
             return ""
         return self.value.encode(errors="replace").decode().replace("\r\n", "\n")
+
+    @property
+    def cleaned(self) -> str:
+        """A string or a number, as text that a proposal may contain."""
+        return clean(str(self.value)) if type(self.value) in (str, int, float) else ""
+
+    @property
+    def members(self) -> dict[str, Any]:
+        """An object as it is."""
+        return self.value if isinstance(self.value, dict) else {}
 
     @property
     def login(self) -> str:

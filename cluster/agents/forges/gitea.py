@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
@@ -15,7 +16,8 @@ from cluster.agents.forges.base import (
     reviews,
 )
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, last_line
+from cluster.agents.forges.forge_type import ForgeType, IssueEvent
+from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, issue_event, last_line
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.policy.forge.items import (
@@ -32,17 +34,11 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
-from swoosh.state import PullState
+from cluster.security.webhook_seals import HexSignature, Seal
+from swoosh.state import ForgeKind, PullState
 
-DIALECT = Dialect(
-    name="Gitea",
-    rights="write access and the scopes write:repository, write:issue, read:user and read:organization",
-    authorization=lambda token: {"Authorization": f"token {token}"},
-    page_size=("limit", 50),
-    links_pages=False,
-)
 _WRITERS = ("write", "admin", "owner")
-_FEW = 10
+_PAGE, _FEW = 50, 10
 """Gitea has no ETags, and runs git for each request that it lists. So a poll first asks for a short page."""
 _LATEST_FIRST = {"sort": "recentupdate"}
 _VERDICTS = {
@@ -167,7 +163,7 @@ class Gitea(GitHubStyleClient):
         """Gitea finds only the oldest request between two branches, and before version 1.22 none at all."""
         oldest = self._pulls([await self._http.find(f"/pulls/{quote(base, safe='')}/{quote(branch)}")])
         if not oldest:
-            return newest_between(self._pulls(await self._latest_pulls(DIALECT.page_size[1])), branch, base)
+            return newest_between(self._pulls(await self._latest_pulls(_PAGE)), branch, base)
         if oldest[0].state is PullState.OPEN:
             return oldest[0]
         async for page in self._http.pages("/pulls", {"state": "all"}):  # the newest first
@@ -261,3 +257,41 @@ def _review_comments(items: list[Document], submitted_ms: int) -> list[ReviewCom
         for each in items
         if each["id"].number
     ]
+
+
+class GiteaType(ForgeType):
+    """See ``ForgeType``. Webhooks: https://docs.gitea.com/usage/repository/webhooks"""
+
+    kind, client = ForgeKind.GITEA, Gitea
+    dialect = Dialect(
+        name="Gitea",
+        rights="write access and the scopes write:repository, write:issue, read:user and read:organization",
+        authorization=lambda token: {"Authorization": f"token {token}"},
+        page_size=("limit", _PAGE),
+        links_pages=False,
+    )
+    api_path = "/api/v1"
+    hosts = ("codeberg.org", "gitea.com")
+    token_variables = ("GITEA_TOKEN", "FORGEJO_TOKEN")
+    host_variables = ("GITEA_HOST", "FORGEJO_HOST")
+    login_folders = ("tea",)
+    event_header = "X-Gitea-Event"
+
+    def recognizes(self, headers: Mapping[str, str], body: Document) -> bool:
+        return bool(body["version"]) or "Only signed in user" in body["message"].text
+
+    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
+        return HexSignature(secret, headers, "X-Gitea-Signature")
+
+    def read_event(self, body: Document) -> IssueEvent:
+        """Gitea sends the rights of the author or of the sender with the repository, but does not say which label
+        changed. After its first event, only people with rights can change the labels of an issue."""
+        event, action = issue_event(body), body["action"].cleaned
+        labels = frozenset() if action == "label_cleared" else event.labels  # that event still lists the old ones
+        hides_label = action in ("label_updated", "label_cleared")
+        return event._replace(
+            labels=labels,
+            is_member=event.sender == event.author != "" and body["repository"]["permissions"]["push"].value is True,
+            put_on=labels if hides_label and "" != event.sender != event.author != "" else frozenset(),
+            hides_label=hides_label,
+        )

@@ -6,6 +6,7 @@ Two things are only in its GraphQL API: when an issue's text was edited, and whi
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from contextlib import suppress
 from urllib.parse import quote
 
@@ -18,7 +19,8 @@ from cluster.agents.forges.base import (
     reviews,
 )
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, last_line
+from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_names
+from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, issue_event, last_line
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.policy.forge.items import (
@@ -35,19 +37,10 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
+from cluster.security.webhook_seals import HexSignature, Seal
+from swoosh.state import ForgeKind
 
 API_VERSION = "2022-11-28"
-DIALECT = Dialect(
-    name="GitHub",
-    rights=(
-        "the scope repo or, if it is fine-grained, write access to Contents, Issues and Pull requests "
-        "and read access to Actions and Commit statuses"
-    ),
-    authorization=lambda token: {"Authorization": f"Bearer {token}"},
-    page_size=("per_page", 100),
-    write_seconds=1.0,
-    headers={"Accept": "application/vnd.github+json", "X-GitHub-Api-Version": API_VERSION},
-)
 _LATEST_FIRST = {"sort": "updated", "direction": "desc"}
 _EVENTS = {
     "labeled": EventKind.LABELLED,
@@ -267,3 +260,62 @@ def _check(run: Document, *, is_job: bool) -> ForgeCheck:
         summary="\n".join(filter(None, (output["title"].text, output["summary"].text))),
         url=run["html_url"].text or None,
     )
+
+
+class GitHubType(ForgeType):
+    """See ``ForgeType``. Webhooks: https://docs.github.com/en/webhooks/webhook-events-and-payloads#issues"""
+
+    kind, client = ForgeKind.GITHUB, GitHub
+    dialect = Dialect(
+        name="GitHub",
+        rights=(
+            "the scope repo or, if it is fine-grained, write access to Contents, Issues and Pull requests "
+            "and read access to Actions and Commit statuses"
+        ),
+        authorization=lambda token: {"Authorization": f"Bearer {token}"},
+        page_size=("per_page", 100),
+        write_seconds=1.0,
+        headers={"Accept": "application/vnd.github+json", "X-GitHub-Api-Version": API_VERSION},
+    )
+    api_path, probe_path = "/api/v3", "/meta"
+    hosts, public_host = ("github.com", "*.ghe.com"), "github.com"
+    host_aliases = dict.fromkeys(("www.github.com", "ssh.github.com"), "github.com")
+    token_variables = ("GH_TOKEN", "GITHUB_TOKEN")
+    other_tokens = ("GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN")
+    host_variables = ("GH_HOST",)
+    git_user = "x-access-token"
+    program, program_variables = "gh", {"GH_NO_UPDATE_NOTIFIER": "1"}
+    login_folders, login_variables = ("gh", "hub"), ("GH_CONFIG_DIR",)
+    event_header = "X-GitHub-Event"
+
+    def hosted_api(self, host: str) -> str:
+        return f"https://api.{host}"
+
+    def host_of_api(self, api_host: str) -> str:
+        is_cloud = api_host == "api.github.com" or api_host.endswith(".ghe.com")
+        return api_host.removeprefix("api.") if is_cloud else api_host
+
+    def recognizes(self, headers: Mapping[str, str], body: Document) -> bool:
+        return "x-github-request-id" in headers or "x-github-enterprise-version" in headers
+
+    def variables_for(self, host: str, named: str | None) -> tuple[tuple[str, ...], str | None]:
+        """An Enterprise Server has variables of its own."""
+        if host == self.public_host:
+            return self.token_variables, host
+        return self.token_variables if host.endswith(".ghe.com") else self.other_tokens, named
+
+    async def login_token(self, host: str, run: Run) -> str | None:
+        return await run("auth", "token", "--hostname", host) or None
+
+    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
+        return HexSignature(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
+
+    def read_event(self, body: Document) -> IssueEvent:
+        """GitHub says what the author is to the repository. It names somebody else as the sender of a `labeled` event
+        only if that person has rights."""
+        event = issue_event(body)
+        is_put_on = body["action"].cleaned == "labeled" and "" != event.sender != event.author != ""
+        return event._replace(
+            is_member=body["issue"]["author_association"].cleaned in ("OWNER", "MEMBER", "COLLABORATOR"),
+            put_on=label_names([body["label"]], "name") if is_put_on else frozenset(),
+        )

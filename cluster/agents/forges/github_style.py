@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 from cluster.agents.forges.base import ForgeClient, number_in
 from cluster.agents.forges.documents import GHOST, Document
+from cluster.agents.forges.forge_type import IssueEvent, label_names
 from cluster.agents.forges.http import Query
 from cluster.agents.forges.interface import NotFound
 from cluster.agents.policy.forge.items import CheckState, Comment, ForgeCheck, Issue, Pull, Repository
@@ -171,3 +172,21 @@ def comment_of(item: Document) -> Comment:
 def last_line(diff_hunk: str) -> str:
     """The line of code that a review comment is about, which ends the comment's part of the diff."""
     return diff_hunk.rstrip("\n").rpartition("\n")[2][1:] if "\n" in diff_hunk else ""
+
+
+def issue_event(body: Document) -> IssueEvent:
+    """A webhook about an issue, without what it says about rights."""
+    issue, action = body["issue"], body["action"].cleaned
+    author, sender = (each["login"].cleaned or each["username"].cleaned for each in (issue["user"], body["sender"]))
+    return IssueEvent(
+        issue=issue.members,
+        number=issue["number"].cleaned,
+        labels=label_names(issue["labels"].objects, "name"),
+        is_open=issue["state"].cleaned != "closed" and action not in ("closed", "deleted", "transferred"),
+        is_reopened=action == "reopened",
+        author=author,
+        sender=sender,
+        is_member=False,
+        put_on=frozenset(),
+        repository=body["repository"].members,
+    )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from urllib.parse import quote
@@ -24,6 +24,7 @@ from cluster.agents.forges.base import (
     reviews,
 )
 from cluster.agents.forges.documents import GHOST, Document
+from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_names
 from cluster.agents.forges.http import Dialect, Query, Rejected
 from cluster.agents.forges.interface import Forbidden, NotFound
 from cluster.agents.policy.forge.items import (
@@ -41,20 +42,9 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
-from swoosh.state import PullState
+from cluster.security.webhook_seals import Seal, SharedToken, StandardSignature, is_signing_token
+from swoosh.state import ForgeKind, PullState
 
-
-def _authorization(token: str) -> dict[str, str]:
-    is_oauth = re.fullmatch("[0-9a-f]{64}", token)  # as after `glab auth login` in a browser
-    return {"Authorization": f"Bearer {token}"} if is_oauth else {"PRIVATE-TOKEN": token}
-
-
-DIALECT = Dialect(
-    name="GitLab",
-    rights="the scope api and at least the role Developer",
-    authorization=_authorization,
-    page_size=("per_page", 100),
-)
 _DEVELOPER = 30
 _ADDRESSES = ("http_url_to_repo", "web_url", "ssh_url_to_repo")
 _OLDEST_FIRST = {"order_by": "created_at", "sort": "asc"}
@@ -337,3 +327,68 @@ def _review_comment(note: Document) -> ReviewComment:
         removed=bool(old_line and not new_line),
         is_resolved=bool(note["resolved"]),
     )
+
+
+def _authorization(token: str) -> dict[str, str]:
+    is_oauth = re.fullmatch("[0-9a-f]{64}", token)  # as after `glab auth login` in a browser
+    return {"Authorization": f"Bearer {token}"} if is_oauth else {"PRIVATE-TOKEN": token}
+
+
+class GitLabType(ForgeType):
+    """See ``ForgeType``. Webhooks: https://docs.gitlab.com/user/project/integrations/webhook_events"""
+
+    kind, client = ForgeKind.GITLAB, GitLab
+    dialect = Dialect(
+        name="GitLab",
+        rights="the scope api and at least the role Developer",
+        authorization=_authorization,
+        page_size=("per_page", 100),
+    )
+    api_path, has_subgroups = "/api/v4", True
+    hosts, host_aliases = ("gitlab.com",), {"altssh.gitlab.com": "gitlab.com"}
+    public_host = "gitlab.com"
+    token_variables = ("GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "GL_TOKEN")
+    other_tokens = ("CI_JOB_TOKEN",)
+    host_variables = ("GITLAB_HOST", "GL_HOST", "GITLAB_URI")
+    program, program_variables = "glab", {"GLAB_CHECK_UPDATE": "false"}
+    login_folders, login_variables = ("glab-cli",), ("GLAB_CONFIG_DIR",)
+    event_header, issue_events = "X-Gitlab-Event", ("Issue Hook", "Confidential Issue Hook")
+    address_members = ("git_http_url", "web_url", "git_ssh_url")
+
+    def repository_path(self, path: str) -> str:
+        return f"/projects/{quote(path, safe='')}"
+
+    def recognizes(self, headers: Mapping[str, str], body: Document) -> bool:
+        return body["message"].text == "401 Unauthorized" or bool(body["revision"])
+
+    async def login_token(self, host: str, run: Run) -> str | None:
+        """For a host that it does not know, glab prints its global token, which is meant for its default host."""
+        words = ("config", "get", "token", "--host")
+        token = await run(*words, host)
+        is_for_host = token and (host == self.public_host or token != await run(*words, "no-such-host.invalid"))
+        return token if is_for_host else None
+
+    def seal(self, secret: str, headers: Mapping[str, str]) -> Seal:
+        if is_signing_token(secret):
+            return StandardSignature(secret, headers)
+        return SharedToken(secret, headers, "X-Gitlab-Token")
+
+    def read_event(self, body: Document) -> IssueEvent:
+        """GitLab gives the author only as a number, and no rights. Guests may label their own issues while they create
+        them; later changes of labels need rights."""
+        issue, sender = body["object_attributes"], body["user"]
+        name, action = sender["username"].cleaned, issue["action"].cleaned
+        changes = body["changes"]["labels"] if action == "update" else Document()
+        is_own = sender["id"].cleaned == issue["author_id"].cleaned != ""
+        return IssueEvent(
+            issue=issue.members,
+            number=issue["iid"].cleaned,
+            labels=label_names([*body["labels"].objects, *issue["labels"].objects], "title"),
+            is_open=issue["state"].cleaned != "closed" and action != "close",
+            is_reopened=action == "reopen",
+            author=name if is_own else "",
+            sender=name,
+            is_member=is_own and bool(changes.members),
+            put_on=label_names(changes["current"].objects, "title") - label_names(changes["previous"].objects, "title"),
+            repository=body["project"].members,
+        )

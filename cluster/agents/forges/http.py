@@ -14,10 +14,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from urllib.parse import parse_qsl, urlencode, urljoin, urlsplit
 
-from cluster.agents.forges.address import ForgeAddress
+from cluster.agents.forges.backoff import THROTTLED_SECONDS, Backoff, is_exhausted, is_throttled, seconds_asked, sent_ms
 from cluster.agents.forges.documents import Document
-from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound, TokenRefused
-from cluster.agents.forges.pause import THROTTLED_SECONDS, Pause, is_exhausted, is_throttled, seconds_asked, sent_ms
+from cluster.agents.forges.interface import Forbidden, ForgeAddress, ForgeError, NotFound, TokenRefused
 from cluster.agents.forges.transport import NoAnswer, Request, Send
 from cluster.agents.policy.text import as_shown, short_line
 from cluster.runtime.clock import Clock
@@ -99,7 +98,7 @@ class ForgeHttp:
         self._address, self._root, self._dialect = address, address.api + root, dialect
         self._find_token, self._clock, self._send = token, clock, send
         self._token: str | None = None
-        self._pause, self._cache = Pause(clock), ReplyCache()
+        self._backoff, self._cache = Backoff(clock), ReplyCache()
         self._next_write, self._server_errors = -math.inf, 0
         self.name = f"{dialect.name} at {address.host}"
         self.now_ms, self.has_moved = 0, False
@@ -114,7 +113,7 @@ class ForgeHttp:
 
     async def write(self, method: str, path: str, **body: object) -> Document:
         """Change something, after the time that the forge wants between writes."""
-        self._pause.check()
+        self._backoff.check()
         now = self._clock.monotonic()
         turn = max(now, self._next_write)
         self._next_write = turn + self._dialect.write_seconds
@@ -185,7 +184,7 @@ class ForgeHttp:
         somewhere else, since the pages may then be out of reach."""
         if not self._address.api.startswith(f"{self._address.site}/"):
             return Document()
-        self._pause.check()
+        self._backoff.check()
         try:
             reply = await self._send(Request("GET", self._address.site + path, HEADERS))
         except NoAnswer as error:
@@ -263,7 +262,7 @@ class ForgeHttp:
 
     async def _authorized(self, request: Request) -> Reply:
         """Send a request with the token, and once more if that is refused and there is a new one."""
-        self._pause.check()
+        self._backoff.check()
         token = self._token or await self._renew_token()
         reply = await self._send(self._with_token(request, token))
         if reply.status == 401 and (renewed := await self._renew_token()) != token:
@@ -278,7 +277,7 @@ class ForgeHttp:
         token = (await self._find_token()).strip()
         if not (token and token.isascii() and token.isprintable()):
             text = f"The token for {self.name} is empty or has characters that no token has. Copy it again."
-            raise self._pause.begin(text, self._pause.backoff(), TokenRefused)
+            raise self._backoff.begin(text, self._backoff.next_seconds(), TokenRefused)
         self._token = token
         return token
 
@@ -288,25 +287,25 @@ class ForgeHttp:
         self._server_errors = self._server_errors + 1 if reply.status >= 500 else 0
         asked = seconds_asked(reply, self.now_ms)
         if is_throttled(reply):
-            raise self._pause.begin(self._throttles(), asked or self._pause.backoff(THROTTLED_SECONDS))
+            raise self._backoff.begin(self._throttles(), asked or self._backoff.next_seconds(THROTTLED_SECONDS))
         if reply.status == 401:
             text = (
                 f"{self.name} does not accept the token: it is wrong, has expired or was revoked. "
                 f"Make a new one with {self._dialect.rights}."
             )
-            raise self._pause.begin(text, self._pause.backoff(), TokenRefused)
+            raise self._backoff.begin(text, self._backoff.next_seconds(), TokenRefused)
         if reply.status == 407:
             text = f"{self.name} cannot be reached: the proxy wants a password. Put it into HTTP_PROXY."
-            raise self._pause.begin(text, self._pause.backoff())
+            raise self._backoff.begin(text, self._backoff.next_seconds())
         if reply.status > 501 or self._server_errors >= SERVER_ERRORS_MAX:
             text = f"{self.name} is down (HTTP {reply.status}). Check the forge's status."
-            raise self._pause.begin(text, max(asked, self._pause.backoff()))
-        self._pause.succeeded()
+            raise self._backoff.begin(text, max(asked, self._backoff.next_seconds()))
+        self._backoff.succeeded()
         if is_exhausted(reply):
-            self._pause.begin(self._throttles(), asked or THROTTLED_SECONDS[0])
+            self._backoff.begin(self._throttles(), asked or THROTTLED_SECONDS[0])
 
     def _unanswered(self, error: NoAnswer) -> ForgeError:
-        return self._pause.begin(f"{self.name} {error}", self._pause.backoff())
+        return self._backoff.begin(f"{self.name} {error}", self._backoff.next_seconds())
 
     def _throttles(self) -> str:
         return (

@@ -1,8 +1,10 @@
-"""What SWOOSH reads and writes at a forge. github.py, gitlab.py and gitea.py each implement it."""
+"""What SWOOSH reads and writes at a forge. Each forge's file implements it."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Protocol
+from urllib.parse import urlsplit
 
 from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
 from swoosh.state import ForgeKind
@@ -35,6 +37,31 @@ class ForgeUnusable(ForgeError):
 
 class TokenRefused(ForgeUnusable):
     """The token is wrong, has expired or was revoked."""
+
+
+@dataclass(frozen=True, slots=True)
+class ForgeAddress:
+    """The repository ``path``, such as ``team/atlas``, at a forge whose pages are below ``site``."""
+
+    kind: ForgeKind
+    api: str
+    site: str
+    path: str
+
+    @property
+    def host(self) -> str:
+        """The forge's host, with its port if that is not the usual one."""
+        return urlsplit(self.site).netloc
+
+    @property
+    def origin(self) -> str:
+        """``site`` without its path."""
+        return f"{urlsplit(self.site).scheme}://{self.host}"
+
+    @property
+    def url(self) -> str:
+        """The repository's page."""
+        return f"{self.site}/{self.path}"
 
 
 class Forge(Protocol):

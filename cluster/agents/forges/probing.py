@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from cluster.agents.forges import transport
-from cluster.agents.forges.address import API_PATHS, ForgeAddress, address_of, parse_remote
+from cluster.agents.forges.address import address_of, parse_remote
+from cluster.agents.forges.backoff import BACKOFF_SECONDS
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.http import HEADERS
-from cluster.agents.forges.interface import ForgeUnusable
-from cluster.agents.forges.pause import BACKOFF_SECONDS
+from cluster.agents.forges.interface import ForgeAddress, ForgeUnusable
+from cluster.agents.forges.registry import FORGES
 from cluster.agents.forges.transport import NoAnswer, Request, Send
 from swoosh.state import ForgeKind
 
@@ -22,13 +23,14 @@ async def find_forge(
         ForgeUnusable: the host must be asked for its kind, and is down.
     """
     found = parse_remote(remote)
-    by_api = next((each for each, path in API_PATHS.items() if (api or "").rstrip("/").endswith(path)), None)
+    by_api = next((each.kind for each in FORGES.values() if (api or "").rstrip("/").endswith(each.api_path)), None)
     kind = kind or found.known_kind or by_api
-    candidates = [address_of(each, remote, api) for each in ([kind] if kind else ForgeKind)]
-    if kind in (None, ForgeKind.GITLAB) and found.is_web and not (api or found.known_kind):
-        folders = found.path.split("/")[:-2]  # each may be a group of GitLab, or part of the path that it is below
-        sites = ("/".join([found.origin, *folders[: count + 1]]) for count in range(len(folders)))
-        candidates += (address_of(ForgeKind.GITLAB, remote, site + API_PATHS[ForgeKind.GITLAB]) for site in sites)
+    forges = [FORGES[kind]] if kind else list(FORGES.values())
+    candidates = [address_of(each.kind, remote, api) for each in forges]
+    if found.is_web and not (api or found.known_kind):
+        folders = found.path.split("/")[:-2]  # each may be a group, or part of the path that the forge is below
+        for site in ("/".join([found.origin, *folders[: count + 1]]) for count in range(len(folders))):
+            candidates += (address_of(each.kind, remote, site + each.api_path) for each in forges if each.has_subgroups)
     if len(candidates) == 1:
         return candidates[0]
     try:
@@ -39,24 +41,18 @@ async def find_forge(
         if kind is None:
             raise ForgeUnusable(f"The forge at {candidates[0].host} {error}", BACKOFF_SECONDS[0]) from None
     if kind is None:
+        names = ", ".join(each.dialect.name for each in forges)
         raise ValueError(
-            f"{candidates[0].host} does not answer as GitHub, GitLab, Gitea or Forgejo does. "
-            "If it is one of them, give the address of its API with --forge-api."
+            f"{candidates[0].host} does not answer with an API that SWOOSH knows ({names}). "
+            "If it has one of them, give its address with --forge-api."
         )
     return candidates[0]
 
 
 async def _is_there(address: ForgeAddress, send: Send) -> bool:
-    """Whether that kind of API answers at the address. Even one that wants a token refuses in its own way."""
-    path = "/meta" if address.kind is ForgeKind.GITHUB else "/version"
-    reply = await send(Request("GET", address.api + path, HEADERS))
+    """Whether that kind of API answers at the address."""
+    forge = FORGES[address.kind]
+    reply = await send(Request("GET", address.api + forge.probe_path, HEADERS))
     if reply.status > 501 or reply.status == 429:
         raise NoAnswer(f"is down or busy (HTTP {reply.status}). Try again later.")
-    found = Document.parse(reply.body)
-    match address.kind:
-        case ForgeKind.GITHUB:
-            return "x-github-request-id" in reply.headers or "x-github-enterprise-version" in reply.headers
-        case ForgeKind.GITLAB:
-            return found["message"].text == "401 Unauthorized" or bool(found["revision"])
-        case ForgeKind.GITEA:
-            return bool(found["version"]) or "Only signed in user" in found["message"].text
+    return forge.recognizes(reply.headers, Document.parse(reply.body))

@@ -1,4 +1,4 @@
-"""Finds the token for a forge: in a file, in the usual variables, or from the login of `gh` or `glab`.
+"""Finds the token for a forge: in a file, in the usual variables, or from the login of its command line client.
 
 A token is only ever offered to a host that it is meant for. docs/forges.md has the table.
 """
@@ -12,18 +12,18 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from functools import partial
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from urllib.parse import urlsplit
 
-from cluster.agents.credentials import HELD, TOKEN_VARIABLES
+from cluster.agents.credentials import HELD
+from cluster.agents.forges.forge_type import ForgeType
+from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.runtime.clock import Clock, within
 from swoosh.state import ForgeKind
 
 PROGRAM_SECONDS = 20.0
-_NO_HOST = "no-such-host.invalid"
-_GITLAB_HOSTS = ("GITLAB_HOST", "GL_HOST", "GITLAB_URI")
-_PUBLIC_HOSTS = {ForgeKind.GITHUB: "github.com", ForgeKind.GITLAB: "gitlab.com"}
 
 
 class NoToken(ValueError):
@@ -60,14 +60,15 @@ class Tokens:
         Raises:
             NoToken: there is none.
         """
+        forge = FORGES[kind]
         if self._file is None:
-            token = next(_in_variables(kind, host, named_by), None) or await self._of_login(kind, host)
-        elif named_by is NamedBy.USER or host == _PUBLIC_HOSTS.get(kind):
+            token = next(_in_variables(forge, host, named_by), None) or await self._of_login(forge, host)
+        elif named_by is NamedBy.USER or host == forge.public_host:
             token = self.read_file()
         else:
             token = None
         if token is None:
-            raise NoToken(_advice(kind, host, named_by))
+            raise NoToken(_advice(forge, host, named_by))
         if not (token.value.isascii() and token.value.isprintable()) or " " in token.value:
             raise NoToken(f"{token.origin} has more than a token; put only the token there, on one line")
         HELD.add(token.value)
@@ -92,24 +93,17 @@ class Tokens:
             )
         return Token(self._in_file, str(self._file))
 
-    async def _of_login(self, kind: ForgeKind, host: str) -> Token | None:
-        if kind is ForgeKind.GITHUB:
-            value = await self._printed("gh", "auth", "token", "--hostname", host)
-            return Token(value, "the login of gh") if value else None
-        if kind is ForgeKind.GITLAB:
-            words = ("glab", "config", "get", "token", "--host")
-            value = await self._printed(*words, host)
-            # For a host that it does not know, glab prints its global token, which is meant for its default host.
-            if value and (host == _PUBLIC_HOSTS[kind] or value != await self._printed(*words, _NO_HOST)):
-                return Token(value, "the login of glab")
-        return None
+    async def _of_login(self, forge: ForgeType, host: str) -> Token | None:
+        value = await forge.login_token(host, partial(self._printed, forge))
+        return Token(value, f"the login of {forge.program}") if value else None
 
-    async def _printed(self, *words: str) -> str:
-        """What a program prints; nothing if it fails. It gets no token variable, which it would print for any host."""
-        if shutil.which(words[0]) is None:
+    async def _printed(self, forge: ForgeType, *arguments: str) -> str:
+        """See ``Run``. The program gets no token variable, which it would print for any host."""
+        if forge.program is None or shutil.which(forge.program) is None:
             return ""
+        words = (forge.program, *arguments)
         variables = {name: value for name, value in os.environ.items() if name not in (*TOKEN_VARIABLES, "OAUTH_TOKEN")}
-        variables |= {"GH_NO_UPDATE_NOTIFIER": "1", "GLAB_CHECK_UPDATE": "false"}
+        variables |= forge.program_variables
         with suppress(OSError):
             process = await asyncio.create_subprocess_exec(
                 *words, env=variables, cwd="/", start_new_session=True, stdin=DEVNULL, stdout=PIPE, stderr=DEVNULL
@@ -124,28 +118,18 @@ class Tokens:
         return ""
 
 
-def _in_variables(kind: ForgeKind, host: str, named_by: NamedBy) -> Iterator[Token]:
+def guard_tokens() -> None:
+    """From now on, keep the tokens of all forges from the programs that this process starts."""
+    HELD.guard(TOKEN_VARIABLES)
+
+
+def _in_variables(forge: ForgeType, host: str, named_by: NamedBy) -> Iterator[Token]:
     """The tokens in variables that are meant for this host."""
-    names, meant_for = _variables(kind, host)
+    names, meant_for = forge.variables_for(host, _host_in(*forge.host_variables))
     if meant_for == host or (meant_for is None and named_by is NamedBy.USER):
         for name in names:
             if value := (HELD.variables.get(name) or os.environ.get(name, "")).strip():
                 yield Token(value, name)
-
-
-def _variables(kind: ForgeKind, host: str) -> tuple[tuple[str, ...], str | None]:
-    """The variables that may have a token for such a forge, and the host that they are meant for, if that is known."""
-    match kind:
-        case ForgeKind.GITHUB if host == "github.com":
-            return ("GH_TOKEN", "GITHUB_TOKEN"), host
-        case ForgeKind.GITHUB if host.endswith(".ghe.com"):
-            return ("GH_TOKEN", "GITHUB_TOKEN"), _host_in("GH_HOST")
-        case ForgeKind.GITHUB:
-            return ("GH_ENTERPRISE_TOKEN", "GITHUB_ENTERPRISE_TOKEN"), _host_in("GH_HOST")
-        case ForgeKind.GITLAB:
-            return ("GITLAB_TOKEN", "GITLAB_ACCESS_TOKEN", "GL_TOKEN"), _host_in(*_GITLAB_HOSTS) or "gitlab.com"
-        case ForgeKind.GITEA:
-            return ("GITEA_TOKEN", "FORGEJO_TOKEN"), _host_in("GITEA_HOST", "FORGEJO_HOST")
 
 
 def _host_in(*variables: str) -> str | None:
@@ -154,15 +138,13 @@ def _host_in(*variables: str) -> str | None:
     return (urlsplit(value if "://" in value else f"//{value}").netloc or value) or None
 
 
-def _advice(kind: ForgeKind, host: str, named_by: NamedBy) -> str:
-    names, meant_for = _variables(kind, host)
-    if named_by is NamedBy.PROJECT and host != _PUBLIC_HOSTS.get(kind):
+def _advice(forge: ForgeType, host: str, named_by: NamedBy) -> str:
+    names, meant_for = forge.variables_for(host, _host_in(*forge.host_variables))
+    if named_by is NamedBy.PROJECT and host != forge.public_host:
         return (
             f"this helper has no token that is meant for {host}, and sends none to a host that only a project names. "
             "Name your forge with --forge-api, or the projects that you trust with --project"
         )
-    host_variable = {ForgeKind.GITHUB: "GH_HOST", ForgeKind.GITLAB: "GITLAB_HOST", ForgeKind.GITEA: "GITEA_HOST"}[kind]
-    variables = names[0] + ("" if meant_for in (None, host) else f" and {host_variable}={host}")
-    program = {ForgeKind.GITHUB: "gh", ForgeKind.GITLAB: "glab"}.get(kind)
-    login = f", log in with `{program} auth login --hostname {host}`," if program else ","
+    variables = names[0] + ("" if meant_for in (None, host) else f" and {forge.host_variables[0]}={host}")
+    login = f", log in with `{forge.program} auth login --hostname {host}`," if forge.program else ","
     return f"there is no token for {host}. Set {variables}{login} or name a file that has one with --forge-token-file"

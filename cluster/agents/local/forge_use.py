@@ -13,12 +13,11 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.credentials import HELD
 from cluster.agents.forges import discovery
 from cluster.agents.forges.address import parse_remote
-from cluster.agents.forges.discovery import NAMES, Connection, GitRemote
+from cluster.agents.forges.discovery import Connection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
-from cluster.agents.forges.tokens import NamedBy, Tokens
+from cluster.agents.forges.tokens import NamedBy, Tokens, guard_tokens
 from cluster.agents.git.branches import Away
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
@@ -129,7 +128,7 @@ class ForgeUse:
             forge_file(self.home).unlink(missing_ok=True)
 
     async def _try_to_connect(self, kind: ForgeKind, base: str) -> None:
-        HELD.guard()
+        guard_tokens()
         try:
             remote = await self._remote(base)
             try:
@@ -143,7 +142,7 @@ class ForgeUse:
         return await discovery.find_remote(self.home.git_folder, self.home.remote, base)
 
     async def _connect(self, remote: GitRemote, kind: ForgeKind | None) -> Connection:
-        HELD.guard()
+        guard_tokens()
         if self._remembered and self._remembered.origin != parse_remote(await remote.url()).origin:
             self._remembered = None
         known, api = self._remembered, self.options.api
@@ -183,9 +182,7 @@ def describe(connection: Connection, repository: Repository) -> str:
     """Which repository is used, as whom, and with which token."""
     user = f" as {repository.user}" if repository.user else ""
     git = ", which git uses too" if connection.git_uses_token else ""
-    return (
-        f"{NAMES[connection.address.kind]}, {repository.url}{user}, with the token from {connection.token_origin}{git}"
-    )
+    return f"{connection.forge_name}, {repository.url}{user}, with the token from {connection.token_origin}{git}"
 
 
 async def use_in_command(home: Home, clock: Clock) -> None:

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from cluster.agents.credentials import TOKEN_VARIABLES
+from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.local.sharing import Address, local_endpoint, node_variables
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by

@@ -17,7 +17,8 @@ from enum import Enum, auto
 from pathlib import Path
 from subprocess import DEVNULL, PIPE
 
-from cluster.agents.credentials import HELD, TOKEN_VARIABLES
+from cluster.agents.credentials import HELD
+from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.agents.home import Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
@@ -34,8 +35,6 @@ FORGE_VARIABLES = (*TOKEN_VARIABLES, "SSH_AUTH_SOCK", "SSH_ASKPASS", "GIT_ASKPAS
 """What a strict sandbox removes from the environment."""
 _CREDENTIALS_IN_HOME = (".ssh", ".git-credentials", ".netrc", ".git-credential-cache", ".cache/git/credential")
 _CREDENTIAL_VARIABLES = ("XDG_RUNTIME_DIR", "SSH_AUTH_SOCK")
-_FORGE_LOGINS_IN_CONFIG = ("gh", "glab-cli", "hub", "tea")
-_FORGE_LOGIN_VARIABLES = ("GH_CONFIG_DIR", "GLAB_CONFIG_DIR")
 _SUBMODULE_SETTINGS = ("modules/*/config", "modules/*/*/config", "modules/*/*/*/config")
 _BROWSERS_IN_HOME = (".mozilla", ".librewolf", ".zen", ".local/share/epiphany", ".local/share/qutebrowser")
 _BROWSERS_IN_CONFIG = (
@@ -239,8 +238,9 @@ def _forge_tokens() -> Iterator[Path]:
 
 
 def _forge_logins() -> Iterator[Path]:
-    yield from (config_folder().parent / name for name in _FORGE_LOGINS_IN_CONFIG)
-    yield from _named_by(_FORGE_LOGIN_VARIABLES)
+    for forge in FORGES.values():
+        yield from (config_folder().parent / name for name in forge.login_folders)
+        yield from _named_by(forge.login_variables)
 
 
 def _git_logins() -> list[Path]:

@@ -11,8 +11,9 @@ from weakref import WeakValueDictionary
 
 from aiohttp import web
 
+from cluster.agents.forges.registry import FORGES
 from cluster.http import health
-from cluster.http.access import FORGES, authorise
+from cluster.http.access import authorise
 from cluster.http.whoosh import agents, councils, ingest, projects, reading, tasks, teams, unserved, webhooks
 from cluster.node.indexes import ProjectIndex, TasksByStatus
 from cluster.node.node import Node

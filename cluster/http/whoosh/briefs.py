@@ -6,12 +6,12 @@ from http import HTTPStatus
 
 from aiohttp import web
 
+from cluster.agents.forges.forge_type import IssueEvent
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, councils, issues, projects
 from cluster.http.whoosh.adapter import Call
 from cluster.http.whoosh.councils import Opportunity
-from cluster.http.whoosh.forges import Event
 from cluster.network.repositories import place
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -24,12 +24,12 @@ LABEL = "chorus-entrypoint"
 TITLE = "design brief"
 
 
-def is_brief(event: Event) -> bool:
+def is_brief(event: IssueEvent) -> bool:
     """Whether an issue is an open Design Brief."""
     return event.is_open and LABEL in event.labels and TITLE in lenient.text(event.issue, "title").lower()
 
 
-async def begin(request: web.Request, call: Call, event: Event) -> web.Response:
+async def begin(request: web.Request, call: Call, event: IssueEvent) -> web.Response:
     """PROJECT_CREATED for a Design Brief."""
     node = request.app[NODE]
     missing = await node.reader.read("linearizable", deadline(request))
@@ -45,7 +45,7 @@ async def begin(request: web.Request, call: Call, event: Event) -> web.Response:
     return response
 
 
-def project_of(event: Event) -> str:
+def project_of(event: IssueEvent) -> str:
     """The id of the project that an issue begins: ``OWNER.REPOSITORY-NUMBER``. If the owner's name has a dot, another
     repository could have that one, too, so a hash follows.
 
@@ -57,7 +57,7 @@ def project_of(event: Event) -> str:
     return lenient.project_id(f"{full if has_dot else full.replace('/', '.')}-{event.number}")
 
 
-def _known_as(node: Node, event: Event) -> str | None:
+def _known_as(node: Node, event: IssueEvent) -> str | None:
     """The project that an earlier release made for this issue, under an id without a hash."""
     project = node.machine.project(lenient.project_id(f"{_full_name(event).replace('/', '.')}-{event.number}"))
     if project is None or not isinstance(project.regions, ProjectRegions):
@@ -66,14 +66,14 @@ def _known_as(node: Node, event: Event) -> str | None:
     return project.id if place(project.regions.meta.repository) in here else None
 
 
-def _full_name(event: Event) -> str:
+def _full_name(event: IssueEvent) -> str:
     name = lenient.text(event.repository, "name")
     if not name or not event.number:
         raise Malformed("the issue has no number, or its repository no name")
     return (lenient.text(event.repository, "full_name") or name).lower()
 
 
-def brief(whoosh: Whoosh, now_ms: int, event: Event) -> Opportunity:
+def brief(whoosh: Whoosh, now_ms: int, event: IssueEvent) -> Opportunity:
     """The council for an issue, with the configured core and optional roles.
 
     Raises:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from cluster.agents.forges.registry import FORGES
 from cluster.agents.policy.forge.issue_tasks import id_in_project, issue_task_id
 from cluster.network.repositories import place
 from cluster.node.node import Node
@@ -14,8 +15,8 @@ from swoosh.hashing import digest_hex
 from swoosh.state import BoardTask, ProjectRegions
 from swoosh.task_ids import task_id
 
-_ADDRESSES = ("clone_url", "html_url", "ssh_url", "git_http_url", "web_url", "git_ssh_url")
-"""Members of a repository; the last three are GitLab's."""
+_ADDRESSES = tuple(dict.fromkeys(name for forge in FORGES.values() for name in forge.address_members))
+"""Members of a repository."""
 
 
 class Issue(NamedTuple):

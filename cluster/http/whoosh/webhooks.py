@@ -26,6 +26,9 @@ from weakref import WeakValueDictionary
 import structlog
 from aiohttp import web
 
+from cluster.agents.forges.documents import Document
+from cluster.agents.forges.forge_type import IssueEvent
+from cluster.agents.forges.registry import FORGES
 from cluster.agents.policy.forge.issue_tasks import (
     CLOSED,
     REOPENED,
@@ -43,7 +46,6 @@ from cluster.http.fatal_errors import stop_if_fatal
 from cluster.http.request import NODE, check_media, context_of, deadline
 from cluster.http.whoosh import adapter, briefs, ingest, issues
 from cluster.http.whoosh.adapter import Call, Intent
-from cluster.http.whoosh.forges import FORGES, Event
 from cluster.http.whoosh.issues import Issue
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -79,7 +81,7 @@ async def post_webhook(request: web.Request) -> web.Response:
     Design Brief in Gitea."""
     name = request.path.rpartition("/")[2]
     forge = FORGES[name]
-    is_about_issue = request.headers.get(forge.header, "") in forge.about_issues
+    is_about_issue = request.headers.get(forge.event_header, "") in forge.issue_events
     check_media(request, responses.JSON)
     body = bytearray()
 
@@ -92,7 +94,8 @@ async def post_webhook(request: web.Request) -> web.Response:
     if not is_about_issue:
         return responses.ignored("only events about issues change anything")
     said = lenient.parse(bytes(body))
-    call, event = Call(Caller(name, frozenset({"service"})), PREFIX + name, bytes(body), said), forge.read(said)
+    call = Call(Caller(name, frozenset({"service"})), PREFIX + name, bytes(body), said)
+    event = forge.read_event(Document(said))
     if name == "gitea" and briefs.is_brief(event):
         return await _taken(request, event, partial(briefs.begin, request, call, event))
     person = f"{call.principal}:{event.sender}"  # whom the history names
@@ -122,7 +125,7 @@ class _Meaning(NamedTuple):
     labels: frozenset[str]
 
     @classmethod
-    def of(cls, rules: Issues, forge: str, event: Event) -> _Meaning:
+    def of(cls, rules: Issues, forge: str, event: IssueEvent) -> _Meaning:
         labels = frozenset({rules.label, TASK} if forge == "gitea" else {rules.label})
         is_listed = rules.trusts(forge, event.author)
         is_inside = is_listed or event.is_member
@@ -136,7 +139,7 @@ class _Meaning(NamedTuple):
         )
 
 
-async def _follow(request: web.Request, call: Call, event: Event) -> web.Response:
+async def _follow(request: web.Request, call: Call, event: IssueEvent) -> web.Response:
     """Make the board fit an issue."""
     node, forge = request.app[NODE], call.caller.name
     meaning = _Meaning.of(node.config.issues, forge, event)
@@ -163,7 +166,7 @@ async def _follow(request: web.Request, call: Call, event: Event) -> web.Respons
 
 
 async def _follow_task(
-    request: web.Request, call: Call, project_id: str, event: Event, meaning: _Meaning
+    request: web.Request, call: Call, project_id: str, event: IssueEvent, meaning: _Meaning
 ) -> web.Response:
     """Take the steps for the task of an issue."""
     node, propose = request.app[NODE], partial(adapter.propose, request, call, project_id)
@@ -186,13 +189,13 @@ async def _follow_task(
     return await propose(released, is_current=not (needs_label_off or meaning.reopens))
 
 
-def _as_body(event: Event) -> dict[str, Any]:
+def _as_body(event: IssueEvent) -> dict[str, Any]:
     """The issue of an event, as `POST /api/v1/tasks/ingest` takes it. Labels keep the spelling that the issue has."""
     labels = event.labels and (event.issue.get("labels") or sorted(event.labels))
     return {"issue": {**event.issue, "labels": labels or []}, "repository": event.repository}
 
 
-def _unreleased(label: str, event: Event) -> str:
+def _unreleased(label: str, event: IssueEvent) -> str:
     """Why an open issue is no task."""
     if label not in event.labels:
         return f"issue {event.number} is not labelled {label}, and its author is not in issues.authors"
@@ -206,7 +209,7 @@ def _has_board(node: Node) -> bool:
     return "TASK_EDITED" in node.chart.project.transitions
 
 
-def _opened_again(event: Event, project: Project) -> Intent | web.Response:
+def _opened_again(event: IssueEvent, project: Project) -> Intent | web.Response:
     """TASK_REOPENED, if the task was finished or dropped."""
     name, held = _held(event, project)
     if held is None or held.state not in ("DROPPED", "MERGED"):
@@ -215,7 +218,7 @@ def _opened_again(event: Event, project: Project) -> Intent | web.Response:
     return Intent("TASK_REOPENED", inputs, ("reopened",), says=_says(project, name), asked={"reopened": name})
 
 
-def _label_noted(event: Event, releasing: frozenset[str], project: Project) -> Intent | web.Response:
+def _label_noted(event: IssueEvent, releasing: frozenset[str], project: Project) -> Intent | web.Response:
     """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
     name, held = _held(event, project)
     text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
@@ -225,7 +228,7 @@ def _label_noted(event: Event, releasing: frozenset[str], project: Project) -> I
     return Intent("TASK_STEERED", inputs, ("label",), says=_says(project, name), asked={"label": name})
 
 
-def _closed(event: Event, project: Project) -> Intent | web.Response:
+def _closed(event: IssueEvent, project: Project) -> Intent | web.Response:
     """TASK_DROPPED, unless the task's work is kept or its merge may have closed the issue."""
     name, held = _held(event, project)
     if held is None:
@@ -259,7 +262,7 @@ def _released(
     return Intent("TASK_EDITED", {"task": name, **wording}, ("task",), says=says, asked={"task": name})
 
 
-def _held(event: Event, project: Project) -> tuple[str, BoardTask | None]:
+def _held(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:
     """The id of an issue's task on the board, and the task if it is there."""
     regions = as_project(project.regions)
     name = issues.numbered_id(regions, event.number, issues.repositories(_as_body(event)))
@@ -273,7 +276,7 @@ def _says(project: Project, name: str) -> dict[str, str]:
 # --- time -------------------------------------------------------------------------------------------------------------
 
 
-async def _taken(request: web.Request, event: Event, take: Take) -> web.Response:
+async def _taken(request: web.Request, event: IssueEvent, take: Take) -> web.Response:
     """Take an event, and answer in time. What cannot be decided by then goes on in the background."""
     node, issue = request.app[NODE], lenient.text(event.issue, "html_url", "url")
     turn = request.app[TURNS].setdefault(issue, asyncio.Lock())

@@ -17,8 +17,8 @@ from urllib.parse import parse_qsl, unquote, urlencode, urlsplit
 
 from aiohttp import web
 
-from cluster.agents.forges.address import API_PATHS, address_of
-from cluster.agents.forges.clients import forge_of
+from cluster.agents.forges.address import address_of
+from cluster.agents.forges.registry import FORGES, forge_of
 from cluster.agents.forges.transport import NoAnswer, Request
 from swoosh.client.transport import Reply
 from tests.helpers.forge_servers.model import ForgeModel
@@ -98,7 +98,7 @@ class ForgeServer(ForgeModel):
 
     @property
     def api(self):
-        return self.site + API_PATHS[self.kind]
+        return self.site + FORGES[self.kind].api_path
 
     @property
     def writes(self):

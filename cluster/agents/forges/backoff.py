@@ -18,7 +18,7 @@ THROTTLED_SECONDS = (60.0, 3_600.0)
 """The same for a forge that throttles without saying how long. GitHub asks for at least a minute."""
 
 
-class Pause:
+class Backoff:
     """The current pause, and its reason."""
 
     def __init__(self, clock: Clock) -> None:
@@ -39,7 +39,7 @@ class Pause:
             self._until, self._error, self._text = now + seconds, error, text
         return self._error(self._text, self._until - now)
 
-    def backoff(self, bounds: tuple[float, float] = BACKOFF_SECONDS) -> float:
+    def next_seconds(self, bounds: tuple[float, float] = BACKOFF_SECONDS) -> float:
         """Count a failure, and return how long to pause after it."""
         self._failures += 1
         return min(bounds[0] * 2.0 ** min(self._failures - 1, 20), bounds[1])
