@@ -23,8 +23,10 @@ from cluster.agents.local import background, records
 from cluster.agents.plans.goals import add_goal
 from cluster.agents.policy import goals, status
 from cluster.agents.policy.goals import NewGoal, awaited_proposal
+from cluster.agents.policy.news import sentence
 from cluster.agents.policy.proposal_text import proposal_text
 from cluster.agents.policy.routing import Workers
+from cluster.agents.policy.task_status import Asked, Asking, awaited_input
 from cluster.agents.policy.text import short_line
 from cluster.cli.board import accepted, ask, is_stopped, now_ms, users_home
 from cluster.cli.choices import Choice
@@ -201,14 +203,14 @@ class _Planning:
             self._print(task, awaited_proposal(task), presented(task))
             approve = f"swoosh task approve {name} --commit {task.evidence}"
             say(f"Accept it: {f'{goals.plan_command(name)} --yes' if self.is_alone else approve}")
-        elif self._can_ask and (task.open_request or status.question(task)):
+        elif self._can_ask and isinstance(awaited_input(task), Asked | Asking):
             session.answer(name, task)
             now = _find(session, name)
             if now.state == TaskState.STUCK or (now.open_request and now.open_request == task.open_request):
                 raise click.exceptions.Exit
             return True
         else:
-            why = goals.standing(name, task) if task.is_finished else f"{status.sentence(name, task)}."
+            why = goals.standing(name, task) if task.is_finished else f"{sentence(name, session.read())}."
             fail(why + " `swoosh task` works only while `swoosh up` runs." * self.is_alone)
         return False
 

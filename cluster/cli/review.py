@@ -17,9 +17,9 @@ from cluster.agents.changes.patch import for_terminal, summary
 from cluster.agents.changes.reply import Reply
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy import status
 from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.task_status import Asked, awaited_input
 from cluster.agents.policy.text import SHORT, one_line, scanner
 from cluster.cli.board import ask, users_home, your_key
 from cluster.cli.choices import Choice, choose
@@ -175,7 +175,7 @@ def _waiting(board: Seen, user: str) -> list[str]:
     tasks = board.tasks
     return [
         *(name for name in board.in_state(TaskState.CLAIMED) if tasks[name].open_request),
-        *(name for name in board.in_state(TaskState.STUCK) if status.question(tasks[name])),
+        *(name for name in board.in_state(TaskState.STUCK) if isinstance(awaited_input(tasks[name]), Asked)),
         *(name for name in board.in_state(TaskState.DONE) if user not in tasks[name].verdicts),
     ]
 
@@ -213,8 +213,9 @@ def _introduction(task: BoardTask) -> str:
 
 
 def _question(task: BoardTask) -> Iterator[str]:
+    if isinstance(asked := awaited_input(task), Asked):
+        yield f"An agent asks: {asked.question}"
     if (request := task.open_request) is None:
-        yield f"An agent asks: {status.question(task)}"
         return
     yield f"{one_line(task.agent)} waits for your answer: {request.text}"
     yield from filter(None, [request.detail])

@@ -14,9 +14,10 @@ from rich.rule import Rule
 from rich.text import Text
 
 from cluster.agents.policy.goals import planned_goals
-from cluster.agents.policy.report import RunRecord, counts_of, counts_text, needs_of
+from cluster.agents.policy.report import RunRecord, counts_of, counts_text, need_entries
 from cluster.agents.policy.status import today_text
 from cluster.agents.policy.text import one_line
+from cluster.agents.policy.views.needs import Needs
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.cli.shared import plain
 from cluster.runtime.clock import SystemClock
@@ -96,10 +97,12 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
         lines.append(Text(f"Today: {today}"))
     if not record.rules.check:
         lines.append(Text("Work is merged without a check.", "yellow"))
-    needs = list(needs_of(record, now_ms))
-    lines += [Text(one_line(f"Needs you: {need.subject}: {need.why}"), "yellow") for need in needs[:NEEDS_SHOWN]]
-    if needs:
-        more = f"{len(needs) - NEEDS_SHOWN} more, and " if len(needs) > NEEDS_SHOWN else ""
+    source = record.source(now_ms)
+    needs = Needs(source)
+    first = needs.first(NEEDS_SHOWN)
+    lines += [Text(f"Needs you: {next(need_entries([need], source))}", "yellow") for need in first]
+    if first:
+        more = f"{len(needs) - len(first)} more, and " if len(needs) > len(first) else ""
         lines.append(Text(f"`swoosh report` shows {more}what to type.", "dim"))
     for line in lines:
         line.no_wrap, line.overflow = True, "ellipsis"

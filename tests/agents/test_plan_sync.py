@@ -8,7 +8,7 @@ from cluster.agents.home import home_of
 from cluster.agents.local.dry_run import dry_run
 from cluster.agents.local.plan_checkout import PlanCheckout
 from cluster.agents.local.plan_sync import LOOK_SECONDS, RETRY_SECONDS, PlanSync
-from cluster.agents.policy.views.needs import Kind, Needs
+from cluster.agents.policy.views.needs import Needs
 from cluster.agents.policy.views.source import Source
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Accepted, Board, Unavailable
@@ -87,8 +87,8 @@ async def test_a_broken_file_changes_nothing_and_is_reported_once(run, content, 
         run.file.write_text(content)
     assert why in await run.look()
     assert not await run.look(RETRY_SECONDS) and (await run.board.read()).tasks == before
-    (need,) = Needs(Source(PROJECT, await run.board.snapshot(), 0, plan_notices=run.plans.notices))
-    assert need.kind is Kind.PLAN_FILE and why in need.sentence
+    (need,) = Needs(Source(PROJECT, await run.board.snapshot(), 0, notices=run.plans.notices))
+    assert need.kind == "plan_file" and why in need.sentence
     run.file.write_text(SHORTER)
     assert "dropped walrus" in await run.look() and not run.plans.notices
 

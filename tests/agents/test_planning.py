@@ -9,6 +9,7 @@ from cluster.agents.policy import availability, scheduling, status
 from cluster.agents.policy.goals import NewGoal
 from cluster.agents.policy.proposals import faults
 from cluster.agents.policy.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.task_status import Asked, awaited_input
 from cluster.agents.policy.views.needs import Needs, all_done
 from cluster.agents.policy.views.source import Source
 from cluster.agents.runner.planning import CORRECTIONS, Planning
@@ -76,7 +77,7 @@ async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_pla
     assert goal.attempts[0].base == shop.base and goal.attempts[0].transcript
     assert "cart" not in board.tasks and scheduling.only_a_person_can_help(board)
     assert scheduling.reviewable(board, shop.board("bob").client.principal) == []
-    assert status.next_step(GOAL.id, goal) == f"swoosh plan {GOAL.id}"
+    assert status.next_step(GOAL.id, await shop.board().read()) == f"swoosh plan {GOAL.id}"
     told = "alice proposes 2 tasks. Nothing begins before you accept the plan."
     assert await shop.events() == [("A plan to review", told)]
 
@@ -107,7 +108,7 @@ async def test_a_plan_that_stays_invalid_costs_one_try(shop):
 
 async def test_a_question_and_a_limit_cost_no_try(shop):
     assert not await shop.plan(f"{writes(CART)}; echo 'QUESTION: Green or black?'")
-    assert status.question(await shop.task(GOAL.id)) == "Green or black?"
+    assert awaited_input(await shop.task(GOAL.id)) == Asked("Green or black?")
     sure(await shop.board().answer(GOAL.id, "Green."))
     assert not await shop.plan("echo 'Usage limit reached. Try again later.'")
     goal = await shop.task(GOAL.id)

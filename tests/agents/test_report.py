@@ -6,7 +6,10 @@ from msgspec.structs import replace
 from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import record_file
-from cluster.agents.policy.report import RunRecord, RunState, news_beyond, report_lines, report_of
+from cluster.agents.policy.news import news
+from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
+from cluster.agents.policy.views.source import Activity, LocalAgent
+from swoosh.client.tasks import Seen
 from swoosh.state import (
     AgentPause,
     AgentRequest,
@@ -40,11 +43,16 @@ RECORD = RunRecord(
     rules=TaskRules("main", "swoosh/merged"),
     tasks=TASKS,
     options=("--agent", "claude --model opus"),
+    agents=(LocalAgent("reviewer", Activity.IDLE, 0, reviews=True),),
     halted={"claude-1": "paused: log in", "claude-2": "paused: log in"},
 )
 
 
-def report(now_ms=0, cluster_answers=False, **changes):
+def news_beyond(agents, before, after):
+    return list(news(Seen(TaskRules(), before), Seen(TaskRules(), after), agents))
+
+
+def report(now_ms=60_000, cluster_answers=False, **changes):
     record = replace(RECORD, **changes)
     return report_of(
         record, now_ms=now_ms, cluster_answers=cluster_answers, commits=2, take_over="git merge x", log="l"
@@ -53,9 +61,9 @@ def report(now_ms=0, cluster_answers=False, **changes):
 
 def test_while_agents_run_only_what_they_cannot_do_needs_the_user():
     running = report(cluster_answers=True)
-    assert [need.subject for need in running.needs_you] == ["asked", "failed", "held", "delayed", "claude-1, claude-2"]
+    assert [need.subject for need in running.needs_you] == ["asked", "held", "failed", "delayed", "claude-1, claude-2"]
     assert running.start_first is None
-    assert "unreviewed" in [need.subject for need in report(options=()).needs_you], "this run has no reviewer"
+    assert "unreviewed" in [need.subject for need in report(agents=()).needs_you], "this run has no reviewer"
 
 
 def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
@@ -107,10 +115,10 @@ def test_it_names_a_pause_a_stop_a_spent_budget_and_a_running_agent_that_asks():
     }
     needs = report(tasks=tasks, rules=TaskRules(paused=AgentPause(0, now=True)), halted={}).needs_you
     assert [(need.why, need.commands[-1].split(",")[0]) for need in needs] == [
-        ("the agents are paused", "swoosh resume"),
+        ("the agent asks for permission: Run rm?", "swoosh task answer asks 'your answer'"),
         ("stopped: wrong approach", "swoosh task retry stopped"),
         ("over budget: the task has used $6.00 of a budget of $5.00", "swoosh task retry dear gives it a new budget"),
-        ("the agent asks for permission: Run rm?", "swoosh task answer asks 'your answer'"),
+        ("The agents are paused.", "swoosh resume"),
     ]
     before = {"asks": replace(tasks["asks"], request=UNSET)}
     assert news_beyond(["ada"], before, {"asks": tasks["asks"]})[0].startswith("asks needs you, the agent asks for")

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.policy import status
+from cluster.agents.policy import news, status
 from swoosh.client.tasks import Seen
 from swoosh.state import (
     AnsweredQuestion,
@@ -37,6 +37,10 @@ def review(outcome, agent="bo", **members):
 
 def board(parser):
     return Seen(TaskRules(target="swoosh/merged"), {"parser": parser, "lexer": task(), "grammar": task("MERGED")})
+
+
+def told(before, after):
+    return news.news(Seen(TaskRules(), before), Seen(TaskRules(), after))
 
 
 ASKING = task("STUCK", wait=Wait("question", "Which format?"), reasons=("no test",), attempts=(attempt("question"),))
@@ -113,7 +117,7 @@ def test_every_cause_has_words(cause):
     ],
 )
 def test_what_a_person_can_do(parser, command):
-    assert status.next_step("parser", parser) == command
+    assert status.next_step("parser", board(parser)) == command
 
 
 @pytest.mark.parametrize(
@@ -131,23 +135,23 @@ def test_unknown_usage_is_not_zero(usage, text):
 
 
 def test_a_question_is_no_failure_in_the_news():
-    assert list(status.news({"parser": task("CLAIMED")}, {"parser": ASKING})) == [
+    assert list(told({"parser": task("CLAIMED")}, {"parser": ASKING})) == [
         "parser needs you, the agent asks: Which format? (`swoosh task answer parser 'your answer'`)"
     ]
-    assert list(status.news({"parser": ASKING}, {"parser": ANSWERED})) == ["parser is open again: answered: TOML."]
+    assert list(told({"parser": ASKING}, {"parser": ANSWERED})) == ["parser is open again: answered: TOML."]
 
 
 def test_trouble_with_a_review_is_news_once():
     done = task("DONE", agent="ada")
     once, twice = (replace(done, attempts=(review("failed"),) * times) for times in (1, 2))
-    assert list(status.news({"parser": done}, {"parser": once})) == [
+    assert list(told({"parser": done}, {"parser": once})) == [
         "ada has done parser; the reviewer bo came to no verdict (`swoosh task show parser`)"
     ]
-    assert list(status.news({"parser": once}, {"parser": twice})) == []
+    assert list(told({"parser": once}, {"parser": twice})) == []
 
 
 def test_many_new_tasks_are_counted():
-    assert list(status.news({}, {f"t{number}": task() for number in range(11)})) == ["11 new tasks"]
+    assert list(told({}, {f"t{number}": task() for number in range(11)})) == ["11 new tasks"]
 
 
 @pytest.mark.parametrize("outcome", ["question", "blocked", "unavailable", FOREIGN, None])
@@ -159,10 +163,10 @@ def test_text_from_others_stays_one_plain_line(state, outcome):
     parser = task(state, commit=WORK, attempts=attempts, verdicts={"cy": Verdict("reject", FOREIGN)}, **texts, **lists)
     parser = replace(parser, wait=Wait(outcome, FOREIGN)) if outcome else parser
     seen = board(parser)
-    lines = [status.summary("parser", seen), *status.details("parser", seen), *status.news({}, seen.tasks)]
+    lines = [status.summary("parser", seen), *status.details("parser", seen), *told({}, seen.tasks)]
     lines += [
         status.cause("parser", seen) or "",
-        status.sentence("parser", parser),
+        news.sentence("parser", seen),
         *map(status.attempt_line, attempts),
     ]
     assert [line for line in lines if not line.isprintable()] == []
@@ -177,5 +181,5 @@ def test_a_task_shows_its_pull_request_and_the_comments_that_it_must_follow():
     assert lines[1].startswith("Comment on parser.py:3: one parser is merged")
 
     accepted = task("ACCEPTED", commit=WORK)
-    news = status.news({"parser": accepted}, {"parser": replace(accepted, pull_request=pull)})
-    assert list(news) == ["parser waits to be merged at https://forge.example/pulls/4"]
+    lines = told({"parser": accepted}, {"parser": replace(accepted, pull_request=pull)})
+    assert list(lines) == ["parser waits to be merged at https://forge.example/pulls/4"]

@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from cluster.agents.policy import scheduling, status
 from cluster.agents.policy.file_hints import ExpectedFiles
-from cluster.agents.policy.report import RunRecord, needs_of
+from cluster.agents.policy.report import RunRecord, RunState
 from cluster.agents.policy.routing import HANDOVER_MS, Workers, worker_pool
 from cluster.agents.policy.views.agents import agents_of
-from cluster.agents.policy.views.needs import Kind, Needs
+from cluster.agents.policy.views.needs import Needs
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
 from swoosh.client import task_order
 from swoosh.client.task_index import Group, IndexedTasks, first_in_state, index_of
@@ -201,21 +201,21 @@ def test_page_and_report_name_the_command_that_starts_a_missing_worker():
     command, ui = "swoosh agent --label db --label ui --agent NAME", replace(CLAUDE, labels=("ui",))
     expired = replace(CODEX, labels=("ui", "db"), until_ms=NOW)
     (need,) = Needs(source(LABELLED, claude=ui, codex=expired))
-    assert (need.kind, need.task, need.command) == (Kind.LABELS, "b", command)
+    assert (need.kind, need.task, need.command) == ("labels", "b", command)
     assert not list(Needs(source(LABELLED)))
 
     options = ("--agent", "claude", "--label", "ui")
     record = RunRecord(project="atlas", as_of_ms=NOW, rules=TaskRules(), tasks=LABELLED.tasks, options=options)
-    (need,) = needs_of(record, NOW)
-    assert (need.subject, need.commands) == ("b", (command,))
-    assert need.why == "no agent that is present has the labels db and ui"
+    (need,) = Needs(replace(record, state=RunState.STOPPED).source(NOW))
+    assert (need.subject, need.command) == ("b", command)
+    assert need.sentence.startswith("No agent that is present has the labels db and ui.")
 
 
 def test_a_submission_is_no_need_while_another_process_reviews():
     seen, reviewers = board(a=task("DONE", owner="ada", claims=1)), replace(CODEX, role="review")
     assert not list(Needs(source(seen, codex=reviewers)))
     for pools in ({"codex": replace(reviewers, until_ms=NOW)}, {"ada": reviewers}, {"codex": CODEX}):
-        assert [need.kind for need in Needs(source(seen, **pools))] == [Kind.REVIEW]
+        assert [need.kind for need in Needs(source(seen, **pools))] == ["review"]
 
 
 def test_the_agents_of_other_processes_are_listed_once():

@@ -4,8 +4,9 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from cluster.agents.policy.notices import GRACE_MS, Notice, NoticeKind
 from cluster.agents.policy.views import graph
-from cluster.agents.policy.views.needs import DELAY_MS, Needs, all_done
+from cluster.agents.policy.views.needs import Needs, all_done
 from cluster.agents.policy.views.routes import VIEWS, view_for
 from cluster.agents.policy.views.slices import at_once
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
@@ -43,7 +44,7 @@ NO_RULES, NO_QUEUE, NO_USAGE = TaskRules(), MergeQueue(), ProjectUsage()
 def task(state="OPEN", **members):
     claimed = {} if state == "OPEN" else {"agent": "ada", "owner": "key-ada", "claims": 1, "expires_ms": NOW + 1}
     work = {"commit": WORK} if state in ("DONE", "ACCEPTED", "MERGED") else {}
-    return BoardTask(**{"title": "Write it", "state": state, "since_ms": NOW - DELAY_MS, **claimed, **work, **members})
+    return BoardTask(**{"title": "Write it", "state": state, "since_ms": NOW - GRACE_MS, **claimed, **work, **members})
 
 
 def attempt(outcome="submitted", agent="ada", **members):
@@ -90,7 +91,9 @@ def test_needs_come_in_their_order_of_urgency():
         LocalAgent("cy", Activity.STOPPED, NOW, detail="its command fails"),
         LocalAgent("di", Activity.STOPPED, 0),
     ]
-    needs = Needs(source(TROUBLED, **SPENT, agents=halted, left_out="main fails the check\nMend it."))
+    needs = Needs(
+        source(TROUBLED, **SPENT, agents=halted, notices=[Notice(NoticeKind.COMMITS, "main fails the check")])
+    )
     assert [(need.kind, need.task, need.actions[:1], need.sentence[:42]) for need in needs] == [
         ("permission", "wants", ("answer-request",), "ada asks for permission: Run it?"),
         ("request", "asks", ("answer-request",), "ada asks: Go on?"),
@@ -103,7 +106,7 @@ def test_needs_come_in_their_order_of_urgency():
         ("commits", None, (), "Main fails the check."),
         ("merge", "delayed", (), "The target is checked out."),
         ("login", None, (), "Log in with the agent's own program, and t"),
-        ("agent", None, (), "Its command fails."),
+        ("agent", None, (), "Stopped: its command fails."),
     ]
     assert len(needs) == 12 and [need.kind for need in needs.first(3)] == ["permission", "request", "day_budget"]
     assert [need.command for need in needs][:5:2] == [
@@ -287,7 +290,11 @@ def test_no_view_passes_on_control_characters():
     tasks = {state.lower(): task(state, **members) for state in ("OPEN", "DONE", "STUCK", "DROPPED")}
     tasks["claimed"] = task("CLAIMED", **members, request=AgentRequest(1, "question", bad, bad, (Choice("y", bad),)))
     tasks["accepted"] = task("ACCEPTED", **members, after=("open",))
-    more = {"names": {"key": bad}, "agents": [LocalAgent(bad, Activity.STOPPED, NOW, detail=bad)], "left_out": bad}
+    more = {
+        "names": {"key": bad},
+        "agents": [LocalAgent(bad, Activity.STOPPED, NOW, detail=bad)],
+        "notices": [Notice(NoticeKind.PLAN_FILE, bad, bad, None, bad, bad)],
+    }
     board = source(tasks, TaskRules(target=bad, check=bad), MergeQueue(target_failure=bad), **more)
     sent = msgspec.json.encode([view(name, board, task=each) for name in VIEWS for each in tasks]).decode()
     assert [each for each in ("\\u001b", "\\u0007", "\u202e", "\\r") if each in sent] == []
@@ -351,7 +358,7 @@ def test_reasons_read_as_sentences_without_what_the_badge_says():
     held = task("DONE", agent="ada", holds=("it changes protected paths: a.sql",))
     board = view("board", source({"failed": failed, "held": held, "asked": TROUBLED["asked"]}))
     assert {card.id: card.line for column in board.columns for card in column.cards} == {
-        "failed": "Nothing was changed. Last output: “no qrcode; sorry”",
+        "failed": "Nothing was changed; the last output was: no qrcode; sorry.",
         "held": "It changes protected paths: a.sql.",
         "asked": "Which format?",
     }

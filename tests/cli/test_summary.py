@@ -39,7 +39,7 @@ def test_it_shows_the_usage_and_a_spent_budget():
     usage = ProjectUsage(days={"1970-01-01": UsageTotal(Usage(2_000, 500), 1, without_cost=1)})
     lines = drawn([], replace(RECORD, usage=usage, rules=replace(RECORD.rules, day_budget=Budget(2_000))))
     assert lines[1] == "Today: 2.5k tokens, cost unknown; the budget is 2k tokens"
-    assert lines[2].startswith("Needs you: all tasks: today the agents have used 2,500 tokens")
+    assert lines[3].startswith("Needs you: all tasks: Today the agents have used 2,500 tokens")
 
 
 def test_of_many_agents_it_shows_the_busy_ones():

@@ -68,7 +68,7 @@ async def test_a_board_that_once_does_not_answer_ends_nothing(tmp_path: Path) ->
     home, clock = Home(tmp_path, tmp_path / "gone"), ManualClock()  # neither log nor record can be written
     record = RunRecord(project=PROJECT, as_of_ms=0, rules=TaskRules(), tasks={})
     log = Log(home, SimpleNamespace(say=said.append), clock)
-    await Monitor(home, Shaky(sdk(World(), "op"), PROJECT), record, log, clock).follow_board()
+    await Monitor(home, Shaky(sdk(World(), "op"), PROJECT), record, log, clock, list).follow_board()
     assert said == ["new task parser: Write it"]
 
 

@@ -53,6 +53,7 @@ from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy import scheduling, status
+from cluster.agents.policy.news import news
 from cluster.agents.policy.routing import Workers, worker_pool
 from cluster.agents.receipts.registry import registration
 from swoosh import budgets
@@ -311,7 +312,7 @@ class AgentSimulation(Simulation):
             world.boards.append(Seen(region.rules, dict(sorted(region.entries.entries()))))
             if any(record.transition_name == "TARGET_RESET" for record in records):
                 world.on_reset()
-            for sentence in status.news(before.tasks, world.board.tasks):
+            for sentence in news(before, world.board):
                 world.note("log", sentence)
             self._guarantees.on_entry(before, records)
             self._steering_checks.on_entry(before, usage_before, records)

@@ -25,7 +25,8 @@ from cluster.agents.policy.forge.issues import AddTask, EditTask, Steer, Step
 from cluster.agents.policy.forge.items import Comment
 from cluster.agents.policy.forge.polling import SECONDS_MIN, WriteAllowance, poll_seconds
 from cluster.agents.policy.forge.status_comment import AskQuestion, CloseIssue, Refusal, ShowStatus, Write
-from cluster.agents.policy.text import short_line
+from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.text import listed, short_line
 from cluster.network.repositories import place
 from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import until_one_ends
@@ -107,7 +108,7 @@ class IssueSync:
         self._own_place: str | None = None
         self._other_authors: set[str] = set()
         self._passes, self._allowance = 0, WriteAllowance()
-        self._trouble: type[Exception] | None = None
+        self._trouble: Exception | None = None
         self._news_at = self._paused_until = clock.monotonic()
         self._bell, self._is_idle = Bell(), asyncio.Event()
         self._is_idle.set()
@@ -119,6 +120,16 @@ class IssueSync:
     async def catch_up(self) -> None:
         """Make one pass now, also while ``run`` runs. It updates even a status that was written a moment ago."""
         await self._pass(is_urgent=True)
+
+    def notices(self) -> list[Notice]:
+        """Why all issues, or single ones, are not followed now."""
+        if self._trouble:
+            return [Notice(NoticeKind.ISSUES, f"issues are not followed for now: {self._trouble}")]
+        errors = {each.number: failure.error for each in self._followed.values() for failure in each.failures.values()}
+        if not errors:
+            return []
+        which = listed([str(number) for number in errors])
+        return [Notice(NoticeKind.ISSUES, f"these issues are left out for now: {which}. {errors[min(errors)]}")]
 
     # --- when ---------------------------------------------------------------------------------------------------------
 
@@ -151,9 +162,9 @@ class IssueSync:
         except (ForgeError, ClientError) as error:
             if isinstance(error, ForgeUnusable):
                 self._paused_until = self._clock.monotonic() + error.wait_seconds
-            if self._trouble is not type(error):
+            if type(self._trouble) is not type(error):
                 self._say(f"issues are not followed for now: {error}")
-            self._trouble = type(error)
+            self._trouble = error
         else:
             if self._trouble:
                 self._say("issues are followed again")

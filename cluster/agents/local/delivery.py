@@ -6,7 +6,7 @@ The merger obeys the project's rule by itself. This gives it a forge whenever th
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from msgspec import UNSET
@@ -21,6 +21,7 @@ from cluster.agents.local.sharing import share_branches
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.merger import Merger
 from cluster.agents.policy.forge.polling import poll_seconds
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import until_one_ends
@@ -48,9 +49,13 @@ class Deliverer:
         self.has_compared = asyncio.Event()
         """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
 
-    def why_left_out(self) -> str | None:
-        """As ``Merger.why_left_out``."""
-        return self._merger.why_left_out() if self._merger else None
+    def notices(self) -> Iterator[Notice]:
+        """Those of the merger and of the issue sync."""
+        if self._merger and (left_out := self._merger.why_left_out()):
+            why, _, rest = left_out.partition("\n")
+            yield Notice(NoticeKind.COMMITS, why, detail=rest)
+        if self._issues:
+            yield from self._issues.notices()
 
     async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
         """Work until this is cancelled. ``rule`` is the one that the user has been told of."""

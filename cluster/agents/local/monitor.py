@@ -6,7 +6,8 @@ A terminal that is gone or a disk that is full must not stop the agents, so fail
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import dataclasses
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
@@ -17,14 +18,15 @@ from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import log_file
 from cluster.agents.local.nodes import LOG_BYTES_MAX
-from cluster.agents.policy.report import RunRecord, RunState, news_beyond
+from cluster.agents.policy.news import news
+from cluster.agents.policy.notices import Notice
+from cluster.agents.policy.report import RunRecord, RunState
+from cluster.agents.policy.views.source import LocalAgent
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.runtime.clock import Clock, within
 from cluster.runtime.together import until_one_ends
 from swoosh.client import Board, ClientError, Unavailable
-from swoosh.client.tasks import Snapshot
 from swoosh.hlc import time_text
-from swoosh.state import AttemptCause
 from swoosh.text import legible
 
 REFRESH_SECONDS = 1.0
@@ -66,12 +68,25 @@ class Log:
 
 
 class Monitor:
-    """Keeps the record of one run. ``agents_started`` is set when the first agent reports what it does."""
+    """Keeps the record of one run. ``agents_started`` is set when the first agent reports what it does.
 
-    def __init__(self, home: Home, board: Board, record: RunRecord, log: Log, clock: Clock) -> None:
-        self._board, self._log, self._clock = board, log, clock
+    Args:
+        notices: asks the drivers for their notices.
+    """
+
+    def __init__(
+        self,
+        home: Home,
+        board: Board,
+        record: RunRecord,
+        log: Log,
+        clock: Clock,
+        notices: Callable[[], Iterable[Notice]],
+    ) -> None:
+        self._board, self._log, self._clock, self._ask_drivers = board, log, clock, notices
         self._record, self._file = record, records.RecordFile(home)
         self._agents: dict[str, AgentStatus] = {}
+        self._recorded_agents: dict[str, LocalAgent] = {}
         self.agents_started = asyncio.Event()
         self._store()
 
@@ -79,14 +94,20 @@ class Monitor:
         """Note what an agent does. If the run ends while it is paused, the report still gives the reason."""
         self._agents[status.agent] = status
         self.agents_started.set()
-        if status.activity is Activity.STOPPED and not status.detail:
-            return
-        halted = {agent: why for agent, why in self._record.halted.items() if agent != status.agent}
-        is_on_board = status.cause in (AttemptCause.BUDGET, AttemptCause.PAUSE)  # the report names those itself
-        if status.activity in (Activity.PAUSED, Activity.STOPPED) and not is_on_board:
-            halted[status.agent] = f"{status.activity}: {status.detail}"
-        if halted != self._record.halted:
-            self._record = replace(self._record, halted=dict(sorted(halted.items())))
+        old = self._recorded_agents.get(status.agent)
+        since_ms = old.since_ms if old and old.activity is status.activity else self._now_ms
+        new = LocalAgent(
+            status.agent, status.activity, since_ms, status.task, status.detail, status.reviews, status.cause
+        )
+        if new.is_halted:
+            self._recorded_agents[new.name] = new
+        elif not (old and old.is_halted and new.activity is Activity.STOPPED):
+            self._recorded_agents[new.name] = dataclasses.replace(new, detail="")  # no write for each tool call
+
+    def notices(self) -> tuple[Notice, ...]:
+        """The notices that hold now, each with the time at which it was first seen."""
+        since = {each.key: each.since_ms for each in self._record.notices}
+        return tuple(replace(each, since_ms=since.get(each.key, self._now_ms)) for each in self._ask_drivers())
 
     async def follow_board(self) -> None:
         """Tell what happens on the board, until this is cancelled."""
@@ -100,30 +121,41 @@ class Monitor:
             while await changed.wait():  # one read serves all changes that have come meanwhile
                 changed.clear()
                 with suppress(Unavailable):  # the next change tells of this one, too
-                    self._update(await self._board.snapshot())
+                    await self._read_board()
 
         await until_one_ends(listen(), read())
 
     async def refresh(self, display: Display) -> None:
         """Draw the summary and store the record every second, until this is cancelled."""
         while True:
-            display.show(self._record, list(self._agents.values()), self._clock.monotonic())
             self._store()
+            display.show(self._record, list(self._agents.values()), self._clock.monotonic())
             await self._clock.sleep(REFRESH_SECONDS)
 
-    async def finish(self, state: RunState, error: str | None, warnings: Sequence[str] = ()) -> RunRecord:
-        """Record the end of the run, with the board as the agents have left it, and with further ``warnings``."""
+    async def finish(self, state: RunState, error: str | None) -> RunRecord:
+        """Record the end of the run, with the board as the agents have left it."""
         with suppress(ClientError, TimeoutError):
-            self._update(await within(self._clock, records.ASK_SECONDS, self._board.snapshot()))
-        self._record = replace(self._record, state=state, error=error, warnings=(*self._record.warnings, *warnings))
+            await within(self._clock, records.ASK_SECONDS, self._read_board())
+        self._record = replace(self._record, state=state, error=error)
         self._store()
         return self._record
 
-    def _update(self, snapshot: Snapshot) -> None:
-        for line in news_beyond(self._agents, self._record.tasks, snapshot.board.tasks):
+    @property
+    def _now_ms(self) -> int:
+        return self._clock.wall_us() // 1000
+
+    async def _read_board(self) -> None:
+        snapshot = await self._board.snapshot()
+        for line in news(self._record.board, snapshot.board, self._agents):
             self._log.say(line)
-        self._record = records.updated(self._record, snapshot, self._clock.wall_us() // 1000)
+        self._record = records.updated(self._record, snapshot, self._now_ms)
+        if snapshot.pools.keys() - self._record.names.keys():
+            names = await self._board.names()
+            self._record = replace(self._record, names={each: names.get(each, each) for each in snapshot.pools})
 
     def _store(self) -> None:
+        agents, notices = tuple(self._recorded_agents.values()), self.notices()
+        if (agents, notices) != (self._record.agents, self._record.notices):
+            self._record = replace(self._record, agents=agents, notices=notices)
         with suppress(OSError):
             self._file.store(self._record)

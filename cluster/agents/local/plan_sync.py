@@ -18,10 +18,11 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.plan_checkout import Copy, PlanFiles
 from cluster.agents.plans.applying import add_items, take
 from cluster.agents.policy import plan_summary
+from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.plan import Plan, PlanError
 from cluster.agents.policy.plan_validation import validate
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
-from cluster.agents.policy.sync import Checkout, Notice, Sync, follow, only_add
+from cluster.agents.policy.sync import Checkout, Sync, follow, notice_line, only_add, plan_notice
 from cluster.runtime.clock import Clock, within
 from cluster.runtime.together import until_one_ends
 from swoosh.client import Accepted, Board, ClientError, Refused
@@ -134,7 +135,7 @@ class PlanSync:
         if reading.wait:
             remarks = (await add_items(board, reading.plans)).remarks if reading.only_adds else []
             if not can_wait and only_add(reading.plans, (await board.read()).tasks).steps:
-                raise ValueError(f"{reading.wait} Start again when that is settled, or leave out --until-done.")
+                raise ValueError(f"{reading.wait.text} Start again when that is settled, or leave out --until-done.")
             self._tell(say, [reading.wait], remarks)
         elif reading.plans:
             await self._sync(board, say, tells_changes=bool((await board.read()).tasks))
@@ -184,7 +185,7 @@ class PlanSync:
 
     def _give_up_for_now(self, say: Callable[[str], None], why: str) -> None:
         self._read_at = self.clock.monotonic() + RETRY_SECONDS
-        self._tell(say, [Notice(f"The board does not follow the plan for now: {why}")])
+        self._tell(say, [plan_notice(f"The board does not follow the plan for now: {why}")])
 
     async def _read(self, base: str | None = None) -> _Reading:
         plans = [self.checkout.read(path) for path in self.paths]
@@ -195,7 +196,7 @@ class PlanSync:
         for name, now in copies.items():
             before = self._followed[name].copy if name in self._followed else None
             if why := await self.checkout.why_unsettled(name, now, before):
-                return _Reading(plans, copies, Notice(f"The board does not follow {name} for now: {why}."))
+                return _Reading(plans, copies, plan_notice(f"The board does not follow {name} for now: {why}."))
             if before and not (base and base == now.branch) and await self.checkout.is_on_other_branch(now, before):
                 if now.files == before.files:
                     copies[name] = before
@@ -204,7 +205,7 @@ class PlanSync:
                     f"The board follows {name} on the branch {before.branch}, which is not checked out. Switch back, "
                     f"or start again with `swoosh up --base {now.branch or 'BRANCH'}` to follow it there."
                 )
-                return _Reading(plans, copies, Notice(text), only_adds=True)
+                return _Reading(plans, copies, plan_notice(text, f"branch:{now.branch}"), only_adds=True)
         return _Reading(plans, copies)
 
     async def _read_and_sync(self, board: Board, say: Callable[[str], None]) -> None:
@@ -296,7 +297,7 @@ class PlanSync:
 
     def _tell(self, say: Callable[[str], None], notices: Sequence[Notice], remarks: Iterable[str] = ()) -> None:
         """Say what was not said the last time."""
-        lines = [*map(str, notices), *remarks]
+        lines = [*map(notice_line, notices), *remarks]
         for line in (line for line in lines if line not in self._said):
             say(line)
         self.notices, self._said = notices, set(lines)

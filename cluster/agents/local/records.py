@@ -11,7 +11,9 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import log_file, nodes_folder, record_file
 from cluster.agents.merging.takeover import takeover
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
+from cluster.agents.policy.views.source import Source
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
@@ -88,21 +90,34 @@ async def current_report(home: Home, clock: Clock) -> Report:
     Raises:
         FileNotFoundError: there is neither.
     """
-    project, is_up = home.membership().project, home.is_up
-    answer = await read_board(home)
+    project, answer = home.membership().project, await read_board(home)
     record, now_ms = load(home), clock.wall_us() // 1000
     if answer is not None:
         empty = RunRecord(project=project, as_of_ms=now_ms, rules=answer.board.rules, tasks={}, state=RunState.STOPPED)
         record = updated(record or empty, answer, now_ms)
     if record is None:
         raise FileNotFoundError(f"no report is stored for {home.top}, and its cluster does not answer; run `swoosh up`")
-    if is_up and record.state is not RunState.RUNNING:  # a new run is just starting
-        record = replace(record, state=RunState.RUNNING, error=None, warnings=(), halted={})
-    elif not is_up and record.state is RunState.RUNNING:
-        record = replace(record, state=RunState.KILLED)
+    record = _with_true_state(home, record)
     if answer is None and (why := shortage([home.folder])):  # on a full disk, the run could not record that
-        record = replace(record, halted={**record.halted, "this machine": why})
+        record = replace(record, notices=(*record.notices, Notice(NoticeKind.MACHINE, why)))
     return await report_on(home, record, now_ms, cluster_answers=answer is not None)
+
+
+def current_source(home: Home, project: str, snapshot: Snapshot, now_ms: int) -> Source:
+    """A board with what the latest run in this repository knows about it, so that a command sees the report's needs."""
+    record = load(home)
+    if record is None or record.project != project:
+        return Source(project, snapshot, now_ms)
+    return _with_true_state(home, updated(record, snapshot, now_ms)).source(now_ms)
+
+
+def _with_true_state(home: Home, record: RunRecord) -> RunRecord:
+    """The record, corrected if its run was killed, or if a new one is just starting."""
+    if home.is_up == (record.state is RunState.RUNNING):
+        return record
+    if record.state is RunState.RUNNING:
+        return replace(record, state=RunState.KILLED)
+    return replace(record, state=RunState.RUNNING, error=None, warnings=(), notices=(), agents=(), halted={})
 
 
 async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answers: bool) -> Report:

@@ -42,6 +42,7 @@ from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
 from cluster.agents.plans.goals import add_goal
 from cluster.agents.policy.goals import NewGoal, standing
+from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
@@ -261,11 +262,10 @@ class _Run:
     ) -> RunRecord:
         """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
         home, board, agents = self.home, self.board, self.request.agents
-        monitor = Monitor(home, board, record, self.log, self.clock)
         repository = GitMergeRepository(home, self.clock, self.sandbox)
         deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say, self._say_for_merger)
-        self.page.why_left_out = deliverer.why_left_out
-        self.page.plan_notices = lambda: self.plans.notices
+        monitor = Monitor(home, board, record, self.log, self.clock, partial(self._notices, deliverer))
+        self.page.notices = monitor.notices
         parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
         if self.start.merges:
             parts[:0] = [
@@ -284,8 +284,10 @@ class _Run:
             await end_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
             return await monitor.finish(RunState.FAILED, self._explain(error))
-        not_followed = [notice.text for notice in self.plans.notices if notice.task is None]
-        return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None, not_followed)
+        return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
+
+    def _notices(self, deliverer: Deliverer) -> list[Notice]:
+        return [*deliverer.notices(), *self.plans.notices, *self.notifier.notices()]
 
     async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
         """Send the last notification, unless the user has stopped the run or does so meanwhile."""

@@ -335,7 +335,7 @@ def _about(name: str, board: Seen, since: str, running: RunningCheck | None, hom
     yield f"{name} is {task.state}{by}."
     if waits := task.waits_for(board.tasks):
         yield f"It waits for {', '.join(f'{each} ({board.tasks[each].state})' for each in waits)}."
-    elif (task.wait or task.holds or task.state == TaskState.ACCEPTED) and (why := status.cause(name, board, running)):
+    elif why := status.cause(name, board, running):
         yield f"Why it waits: {why}"
     elif task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
         yield reverted

@@ -16,6 +16,7 @@ from functools import partial
 from cluster.agents.home import Home
 from cluster.agents.notifications import sending
 from cluster.agents.notifications.sent import SentEvents
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.notifications import Event, Message, events_of, message_of
 from cluster.agents.policy.views.slices import in_slices
 from cluster.agents.policy.views.source import Source
@@ -44,7 +45,7 @@ class _Destination:
     delivery: asyncio.Task[None] | None = None
     backoff: Backoff = field(default_factory=partial(Backoff, RETRY_SECONDS, RETRY_SECONDS_MAX))
     retry_at: float = -math.inf
-    is_failing: bool = False
+    failure: Notice | None = None
 
 
 class Notifier:
@@ -72,6 +73,10 @@ class Notifier:
             for number, url in enumerate(urls, start=1)
             if url not in urls[: number - 1]
         ]
+
+    def notices(self) -> list[Notice]:
+        """One for each destination whose last message has failed."""
+        return [to.failure for to in self._destinations if to.failure]
 
     async def run(self) -> None:
         """Notify until this is cancelled. A message that is then under way goes on, so that it is not sent twice."""
@@ -126,13 +131,15 @@ class Notifier:
             if new := [each for each in events if each.key not in to.sent]:
                 message = message_of(self._project, new, page, scrubber_for(self._logs).scrub)
                 await self._send(to.url, message, self._clock)
-                to.is_failing = False
+                to.failure = None
                 to.backoff.succeeded()
                 to.sent.record([each.key for each in events])
         except sending.SendFailed as error:
-            if not to.is_failing:
-                self._say(f"A notification to {to.name} has failed, and is tried again: {error}")
-            to.is_failing, to.retry_at = True, self._clock.monotonic() + to.backoff.failed()
+            text = f"A notification to {to.name} has failed, and is tried again: {error}"
+            if not to.failure:
+                self._say(text)
+            to.failure = Notice(NoticeKind.NOTIFICATIONS, text, about=to.name)
+            to.retry_at = self._clock.monotonic() + to.backoff.failed()
         except OSError as error:
             self._say(f"A notification could not be recorded, so the next start sends it again: {error}")
         finally:

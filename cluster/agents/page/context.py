@@ -11,7 +11,7 @@ from pathlib import Path
 from aiohttp import web
 
 from cluster.agents.home import Home
-from cluster.agents.policy.sync import Notice
+from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.views.source import LocalAgent, Source
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
@@ -31,8 +31,7 @@ class Page:
         log: writes a line to the log of `swoosh up`.
         agents: what each agent of this process is doing, by its name.
         agents_changed: is set at the next change of ``agents``, and then replaced by a new event.
-        why_left_out: asks the merger of this process why it leaves out the user's newest commits.
-        plan_notices: asks where the board does not follow the plans of this run.
+        notices: asks for the notices of the drivers of this process.
     """
 
     home: Home
@@ -41,8 +40,7 @@ class Page:
     log: Callable[[str], None]
     agents: dict[str, LocalAgent] = field(default_factory=dict)
     agents_changed: asyncio.Event = field(default_factory=asyncio.Event)
-    why_left_out: Callable[[], str | None] = lambda: None
-    plan_notices: Callable[[], Sequence[Notice]] = tuple
+    notices: Callable[[], Sequence[Notice]] = tuple
     _statuses: dict[str, AgentStatus] = field(default_factory=dict)
     _names: Mapping[str, str] = field(default_factory=dict)
     _names_until: float = -math.inf
@@ -78,7 +76,7 @@ class Page:
         if other:
             return Source(board.project, snapshot, self.now_ms, names=names)
         agents = tuple(self.agents.values())
-        return Source(board.project, snapshot, self.now_ms, agents, names, self.why_left_out(), self.plan_notices())
+        return Source(board.project, snapshot, self.now_ms, agents, names, self.notices())
 
     def observe(self, status: AgentStatus) -> None:
         """Note what an agent is doing, and tell the open tabs if that is new. Each tab then reads its view again."""

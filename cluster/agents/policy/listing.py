@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.agents.policy.status import waits_for_person
+from cluster.agents.policy.task_status import status_of, waits_for_person
 from swoosh.client.task_index import LISTED_STATES
 from swoosh.state import TaskState
 
@@ -31,7 +31,7 @@ def in_order(board: Seen, names: Iterable[str]) -> list[str]:
         task = board.tasks[name]
         waits = task.state == TaskState.OPEN and bool(task.waits_for(board.tasks))
         state, number = LISTED_STATES.index(task.state), 0 if task.state == TaskState.OPEN else task.number
-        return task.is_finished, not waits_for_person(task, board.rules), state, waits, number
+        return task.is_finished, not _needs_user(name, board), state, waits, number
 
     return sorted(names, key=rank)
 
@@ -43,7 +43,7 @@ def most_urgent(board: Seen, names: Iterable[str]) -> list[str]:
         return unfinished
     shown, taken = [], Counter[str | None]()
     for name in unfinished:
-        kind = None if waits_for_person(board.tasks[name], board.rules) else board.tasks[name].state
+        kind = None if _needs_user(name, board) else board.tasks[name].state
         taken[kind] += 1
         if taken[kind] <= (ROWS_EACH if kind else ROWS_FOR_USER):
             shown.append(name)
@@ -57,6 +57,10 @@ def left_out(board: Seen, shown: Sequence[str]) -> str | None:
         return f"{finished:,} more are finished; --all shows them" if finished else None
     counts = [f"{count:,} {state}" for state, count in rest.items()] + [f"{finished:,} finished"] * bool(finished)
     return f"Not shown: {', '.join(counts)}; --all shows them"
+
+
+def _needs_user(name: str, board: Seen) -> bool:
+    return waits_for_person(status_of(name, board))
 
 
 def _unfinished(board: Seen) -> Counter[str]:

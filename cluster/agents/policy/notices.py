@@ -19,18 +19,9 @@ class NoticeKind(StrEnum):
     """The reason code of a notice."""
 
     COMMITS = "commits"
-    BASE_MISSING = "base_missing"
-    BASE_REWRITTEN = "base_rewritten"
-    TARGET_BLOCKED = "target_blocked"
-    WORK_LOST = "work_lost"
-    """The target was deleted, and has begun anew without some merged work."""
-    WORK_RESTORED = "work_restored"
-    """The target was moved, and the merger has brought back the work that it had lost."""
     PLAN_FILE = "plan_file"
     REMOTE = "remote"
-    FORGE = "forge"
-    FORGE_RIGHTS = "forge_rights"
-    """The token lacks a right without which the work still goes on."""
+    ISSUES = "issues"
     MACHINE = "machine"
     NOTIFICATIONS = "notifications"
     """A notification was not sent."""
@@ -47,12 +38,9 @@ class Heading(NamedTuple):
 
 AS_NEED = {
     NoticeKind.COMMITS: Heading("Your commits", "Your newest commits are left out", "commit"),
-    NoticeKind.BASE_MISSING: Heading("Your branch", "Your branch is gone", "commit"),
-    NoticeKind.BASE_REWRITTEN: Heading("Your commits", "The target has commits that you have dropped", "commit"),
-    NoticeKind.TARGET_BLOCKED: Heading("Target", "The target cannot move", "merge", GRACE_MS),
     NoticeKind.PLAN_FILE: Heading("Plan file", "The board does not follow the plan"),
     NoticeKind.REMOTE: Heading("Remote", "The remote cannot be used", after_ms=GRACE_MS),
-    NoticeKind.FORGE: Heading("Forge", "The forge is not followed", after_ms=GRACE_MS),
+    NoticeKind.ISSUES: Heading("Issues", "Issues are not followed", after_ms=GRACE_MS),
     NoticeKind.MACHINE: Heading("This machine", "This machine lacks resources"),
 }
 """The kinds that last until a person acts. The report lists all others as warnings."""

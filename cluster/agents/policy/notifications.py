@@ -14,7 +14,7 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from cluster.agents.policy.text import one_line, short_line
-from cluster.agents.policy.views.needs import Kind, all_done, needs_of
+from cluster.agents.policy.views.needs import all_done, needs_of
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Source
 from swoosh.hashing import digest_hex
@@ -57,8 +57,9 @@ class Message(NamedTuple):
 def events_of(source: Source) -> Sliced[list[Event]]:
     """All that needs a person, most urgent first, and the news that all is done."""
     events: list[Event] = []
-    for need in filter(None, chain((yield from needs_of(source)), [all_done(source)])):
-        tone = Tone.SUCCESS if need.kind is Kind.ALL_DONE else Tone.WARNING
+    done = all_done(source)
+    for need in filter(None, chain((yield from needs_of(source)), [done])):
+        tone = Tone.SUCCESS if need is done else Tone.WARNING
         events.append(Event(need.key, need.label, f"{need.title.rstrip('.')}. {need.sentence}", tone, need.task))
         if len(events) % EVENTS_PER_SLICE == 0:
             yield

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from cluster.agents.policy.plan import Plan, PlanItem
 from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.sync import Change, Sync
+from cluster.agents.policy.sync import Change, Sync, notice_line
 from cluster.agents.policy.text import listed, one_line, short_line
 from swoosh.state import PRIORITY_NORMAL, BoardTask
 
@@ -65,4 +65,4 @@ def preview(sync: Sync, board: Mapping[str, BoardTask]) -> Iterator[str]:
         yield from (f"  {change}: {listed(names)}" for change, names in sync.changes.items() if names)
     else:
         yield "No task on the board would change."
-    yield from (*map(str, sync.notices), *sync.remarks)
+    yield from (*map(notice_line, sync.notices), *sync.remarks)

@@ -8,10 +8,17 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.task_status import (
+    Checking,
+    Delayed,
+    Delivered,
+    TaskStatus,
+    status_of,
+)
 from cluster.agents.policy.text import SHORT, listed, one_line, short_line
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.hlc import duration_text
-from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskRules, TaskState
+from swoosh.state import BoardTask, Check, CheckOutcome, CheckPurpose, MergeQueue, RunningCheck, TaskState
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -150,7 +157,7 @@ def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
         check=rules.check or None,
         running=Running(running.purpose, running.tasks, max(0, now_ms - running.since_ms)) if running else None,
         waiting=[
-            Waiting(name, max(0, now_ms - task.since_ms), why_waiting(name, task, rules, queue, now_ms))
+            Waiting(name, max(0, now_ms - task.since_ms), why_waiting(name, board, queue, now_ms))
             for name, task in accepted
         ],
         checks=[_finished(check, now_ms) for check in reversed(queue.checks)],
@@ -162,31 +169,32 @@ def queue_status(board: Seen, queue: MergeQueue, now_ms: int) -> QueueStatus:
     )
 
 
-def why_not_merged(name: str, task: BoardTask, running: RunningCheck | None) -> str | None:
-    """What happens to an accepted task, or what holds it up. None if it simply has not had its turn yet.
+def why_not_merged(status: TaskStatus) -> str | None:
+    """What happens to an accepted task, or what holds it up. None if it simply has not had its turn yet."""
+    match status:
+        case Delayed(reason):
+            return short_line(reason)
+        case Delivered(url):
+            return f"waits to be merged at {one_line(url)}"
+        case Checking(check) if check.purpose == CheckPurpose.BATCH:
+            return f"being checked {company(len(check.tasks))}"
+        case Checking():
+            return "has failed the check; being checked on an older target to find the cause"
+        case _:
+            return None
 
-    A reason to wait goes first: a merger clears it before a check, so the check's merger must have ended since.
-    """
-    if task.is_delivered and task.pull_request and (not task.delay or task.delay.endswith(task.pull_request.url)):
-        return f"waits to be merged at {one_line(task.pull_request.url)}"
-    if task.delay or not running or name not in running.tasks:
-        return short_line(task.delay) or None
-    if running.purpose == CheckPurpose.BATCH:
-        return f"being checked {company(len(running.tasks))}"
-    return "has failed the check; being checked on an older target to find the cause"
 
-
-def why_waiting(name: str, task: BoardTask, rules: TaskRules, queue: MergeQueue, now_ms: int) -> str:
+def why_waiting(name: str, board: Seen, queue: MergeQueue, now_ms: int) -> str:
     """Why an accepted task is not merged yet, also if it only waits for its turn."""
-    running = running_check(queue, now_ms)
-    if why := why_not_merged(name, task, running):
+    task, running = board.tasks[name], running_check(queue, now_ms)
+    if why := why_not_merged(status_of(name, board, running)):
         return why
     failed = [each for each in (task.checks or ())[-1:] if not each.passed]
     note = f"; check {failed[0].number} included it, and failed" if failed else ""
     if running:
         return f"waits for the running check{note}"
     last_ms = max([task.since_ms, *(each.ended_ms for each in queue.checks[-1:])])
-    if rules.delivery and now_ms - last_ms > IDLE_MS:
+    if board.rules.delivery and now_ms - last_ms > IDLE_MS:
         return "nobody with the forge's token seems to open pull requests; `swoosh up --forge` does"
     if queue.commit and now_ms - last_ms > IDLE_MS:
         return "no merger seems to run; `swoosh up` or `swoosh helper` starts one"

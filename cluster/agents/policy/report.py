@@ -3,38 +3,48 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from itertools import pairwise
 
 import msgspec
 
 from cluster.agents.policy.goals import planned_goals
+from cluster.agents.policy.notices import AS_NEED, Notice
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.revert import is_reverted
-from cluster.agents.policy.routing import Workers, start_command, worker_pool
+from cluster.agents.policy.routing import Workers, worker_pool
 from cluster.agents.policy.status import (
-    cause,
+    cause_text,
     diff_command,
-    news,
     next_step,
-    no_worker_text,
-    question,
-    standstill,
+    return_text,
+    times,
     today_text,
-    waits_for_person,
+)
+from cluster.agents.policy.task_status import (
+    Asked,
+    Delayed,
+    Delivered,
+    InReview,
+    OutOfTries,
+    PlanProposed,
+    Queued,
+    status_of,
 )
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.policy.usage import Used, used
+from cluster.agents.policy.views.needs import Need, Needs
+from cluster.agents.policy.views.source import Activity, LocalAgent, Source
 from swoosh.client.check_status import CheckStatus, check_status
-from swoosh.client.task_index import IndexedTasks, changed_tasks, totals_of
-from swoosh.client.tasks import Seen
+from swoosh.client.task_index import IndexedTasks, totals_of
+from swoosh.client.tasks import Seen, Snapshot
 from swoosh.hlc import duration_text
 from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules, TaskState
 
 LISTED_MAX = 20
 """How many merged tasks, and how many waiting ones, the report lists for a person."""
-FOREIGN_LISTED_MAX = NAMED_MAX = 5
+FOREIGN_LISTED_MAX = 5
 _STATE_WORDS = {
     TaskState.OPEN: "open",
     TaskState.CLAIMED: "in progress",
@@ -66,8 +76,10 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         error: why it has failed.
         options: the options that start the same agents again.
         plans: the plans that the board has followed, by their paths from the top of the repository.
-        warnings: what was wrong at the start, such as a missing sandbox, and why a plan was not followed at the end.
-        halted: why an agent has paused or has stopped by itself, by its name.
+        warnings: what was wrong at the start, such as a missing sandbox.
+        agents: those of the run. One that was halted when the run ended is kept as it was.
+        names: the registered name of each principal in ``pools``.
+        halted: what 0.7.0 stored instead of ``agents``: why each had paused or stopped, by its name.
     """
 
     project: str
@@ -82,6 +94,9 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     options: tuple[str, ...] = ()
     plans: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    notices: tuple[Notice, ...] = ()
+    agents: tuple[LocalAgent, ...] = ()
+    names: dict[str, str] = {}
     halted: dict[str, str] = {}
 
     @property
@@ -94,19 +109,28 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         """What starts the same agents again, and follows the same plans."""
         return shlex.join(("swoosh", "up", *self.options, *(word for plan in self.plans for word in ("--tasks", plan))))
 
-    @property
-    def workers(self) -> Workers:
-        """The workers that were present. The run's own count even if they have left, since it starts them again."""
-        labels = [word for option, word in pairwise(self.options) if option == "--label"]
-        return Workers.of(self.pools, self.as_of_ms, *([worker_pool(labels)] if self.options else []))
+    def source(self, now_ms: int) -> Source:
+        """What the views are made from. After the end, the workers that were present still count."""
+        has_ended, workers = self.state is not RunState.RUNNING, []
+        if has_ended:
+            labels = [word for option, word in pairwise(self.options) if option == "--label"]
+            workers = list(Workers.of(self.pools, self.as_of_ms, *[worker_pool(labels)] * bool(self.options)).pools)
+        halted = (LocalAgent(name, Activity.STOPPED, self.as_of_ms, detail=why) for name, why in self.halted.items())
+        snapshot, agents = Snapshot(self.board, self.queue, self.usage, self.pools), (*self.agents, *halted)
+        return Source(self.project, snapshot, now_ms, agents, self.names, self.notices, has_ended, workers)
 
 
-class Need(msgspec.Struct, frozen=True):
-    """A task or agent that waits for the user, why, and the commands that help."""
+class NeedEntry(msgspec.Struct, frozen=True):
+    """A need as the terminal shows it: what waits, why, and the commands that help. ``kind`` is its reason code."""
 
+    kind: str
     subject: str
     why: str
     commands: tuple[str, ...] = ()
+    detail: str | None = None
+
+    def __str__(self) -> str:
+        return one_line(f"{self.subject}: {self.why}")
 
 
 class MergedTask(msgspec.Struct, frozen=True):
@@ -133,7 +157,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         today: what was used today in UTC, and the day's budget, in words.
         commits: how many commits of the target the base branch lacks; None if git could not tell.
         take_over: the command that brings them there.
-        start_first: the command that starts the cluster, if the commands in ``needs_you`` need that first.
+        start_first: the command that lets the agents go on, if the cluster is not running.
     """
 
     project: str
@@ -145,7 +169,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     planned: dict[str, tuple[str, ...]]
     merged: tuple[MergedTask, ...]
     reverted: tuple[MergedTask, ...]
-    needs_you: tuple[Need, ...]
+    needs_you: tuple[NeedEntry, ...]
     waiting: dict[str, str]
     warnings: tuple[str, ...]
     flaky_checks: int
@@ -165,8 +189,9 @@ def report_of(
     record = msgspec.structs.replace(record, tasks=IndexedTasks.of(record.tasks))  # a stored one has no index
     merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
     reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
-    is_running, board, workers = record.state is RunState.RUNNING, record.board, record.workers
-    needs = needs_of(record, now_ms, unattended=not (is_running and record.options))
+    source = record.source(now_ms)
+    needs = Needs(source)
+    noticed = (notice.text for notice in record.notices if notice.kind not in AS_NEED)
     return Report(
         project=record.project,
         state=record.state,
@@ -177,16 +202,16 @@ def report_of(
         planned=planned_goals(record.board),
         merged=tuple(_merged(name, record.board) for name in merged if name not in reverted),
         reverted=tuple(_merged(name, record.board) for name in reverted),
-        needs_you=(*needs, *_halted(record.halted)),
-        waiting={name: why for name in board.in_state(TaskState.OPEN) if (why := cause(name, board, workers=workers))},
-        warnings=record.warnings,
+        needs_you=tuple(need_entries(needs, source)),
+        waiting={name: why for name in source.in_state(TaskState.OPEN) if (why := cause_text(source.status(name)))},
+        warnings=(*record.warnings, *noticed, *map(str, need_entries(needs.passing, source))),
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,
         usage=used(record.usage.total, (record.tasks[name] for name in record.board.in_state(TaskState.CLAIMED))),
         today=today_text(record.board, record.usage, now_ms),
         commits=commits,
         take_over=take_over,
-        start_first=None if cluster_answers or is_running else record.command,
+        start_first=None if cluster_answers or not source.has_ended else record.command,
         log=log,
     )
 
@@ -194,22 +219,6 @@ def report_of(
 def _merged(name: str, board: Seen) -> MergedTask:
     task = board.tasks[name]
     return MergedTask(name, task.title, task.merged, check_status(task))
-
-
-def news_beyond(agents: Collection[str], before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> list[str]:
-    """The news of the board, without what these agents say themselves: that they take, submit or give back a task."""
-
-    def is_told(name: str, task: BoardTask) -> bool:
-        old = before.get(name)
-        if old is None or task.open_request:
-            return False
-        if task.state == TaskState.OPEN:
-            return old.state == TaskState.CLAIMED and old.agent in agents
-        is_plain_submission = task.state == TaskState.DONE and not task.holds
-        return task.agent in agents and (task.state == TaskState.CLAIMED or is_plain_submission)
-
-    untold = {name: task for name, task in changed_tasks(before, after).items() if not is_told(name, task)}
-    return list(news({name: before[name] for name in untold if name in before}, untold))
 
 
 def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
@@ -225,37 +234,44 @@ def counts_text(counts: Mapping[str, int], planned: int) -> str:
     return f"{told}; {counted(planned, 'goal')} planned" if planned else told
 
 
-def needs_of(record: RunRecord, now_ms: int, *, unattended: bool = False) -> Iterator[Need]:
-    """What waits for the user. ``unattended``: no agents of this run are there to review a submission."""
-    if (why := standstill(record.board, record.usage, now_ms)) and record.board.totals.finished < len(record.tasks):
-        yield Need("all tasks", why, ("swoosh resume" if record.rules.paused else "swoosh budget --day AMOUNT",))
-    for name in record.board.active:
-        task = record.tasks[name]
-        why, step = cause(name, record.board), next_step(name, task)
-        if task.is_delivered:
-            yield Need(name, why or "waits to be merged")
-        elif task.state == TaskState.ACCEPTED:
-            if task.delay or record.state is not RunState.RUNNING:
-                then = "gets its pull request" if record.rules.delivery else "is merged"
-                why = f"waits to be merged: {why}" if why else f"{then} when `swoosh up` runs again"
-                yield Need(name, why, (f"swoosh task show {name}",) if task.delay else ())
-        elif task.state == TaskState.DONE:
-            if unattended or waits_for_person(task, record.rules):
-                look = diff_command(name) if task.commit else None
-                yield Need(name, why or "awaits a review", tuple(filter(None, (look, step))))
-        elif (asked := question(task)) is not None:
-            yield Need(name, f"the agent asks: {one_line(asked)}", tuple(filter(None, [step])))
-        elif waits_for_person(task, record.rules):
-            why = f"has no tries left: {why}" if task.state == TaskState.STUCK and not task.wait else why or "needs you"
-            yield Need(name, why, tuple(filter(None, (f"swoosh task show {name}", step))))
-    for labels, names in record.workers.cannot_take(record.board).items():
-        yield Need(listed(names, NAMED_MAX), no_worker_text(labels), (start_command(labels),))
+def need_entries(needs: Iterable[Need], source: Source) -> Iterator[NeedEntry]:
+    """The needs for a terminal, which has no links: where one stands for several tasks, each gets its own entry."""
+    for need in needs:
+        if need.subject:
+            commands = (need.command,) if need.command else ()
+            yield NeedEntry(need.kind, need.subject, need.sentence, commands, need.detail)
+        else:
+            yield from (_task_entry(need, name, source) for name in need.tasks)
 
 
-def _halted(halted: Mapping[str, str]) -> Iterator[Need]:
-    """One need for all agents that cannot work for the same reason. The reason says what to do."""
-    for why in dict.fromkeys(halted.values()):
-        yield Need(", ".join(agent for agent, each in halted.items() if each == why), why)
+def _task_entry(need: Need, name: str, source: Source) -> NeedEntry:
+    board, status = source.board, status_of(name, source.board)
+    why, look = cause_text(status), [f"swoosh task show {name}"]
+    match status:
+        case Asked(question):
+            why, look = f"the agent asks: {one_line(question)}", []
+        case OutOfTries(last=last):
+            why = f"has no tries left: {return_text(last)}"
+        case InReview() | PlanProposed():
+            why, look = why or "awaits a review", [diff_command(name)] if board.tasks[name].commit else []
+        case Delayed():
+            why = f"waits to be merged: {why}"
+        case Queued():
+            then = "gets its pull request" if board.rules.delivery else "is merged"
+            why, look = f"{then} when `swoosh up` runs again", []
+        case Delivered():
+            look = []
+        case _:
+            pass
+    return NeedEntry(need.kind, name, why or need.sentence, tuple(filter(None, (*look, next_step(name, board)))))
+
+
+def need_lines(entries: Iterable[NeedEntry]) -> Iterator[str]:
+    """The lines below "Needs you"."""
+    for entry in entries:
+        yield f"  {entry}"
+        yield from (f"    | {one_line(line)}" for line in (entry.detail or "").splitlines())
+        yield from (f"      {command}" for command in entry.commands)
 
 
 def report_lines(report: Report) -> Iterator[str]:
@@ -271,9 +287,7 @@ def report_lines(report: Report) -> Iterator[str]:
         yield f"\nMerged, and then reverted: {listed([each.task for each in report.reverted], LISTED_MAX)}"
     if report.needs_you:
         yield "\nNeeds you:"
-        for need in report.needs_you:
-            yield f"  {one_line(f'{need.subject}: {need.why}')}"
-            yield from (f"      {command}" for command in need.commands)
+        yield from need_lines(report.needs_you)
     if report.waiting:
         more = len(report.waiting) - LISTED_MAX
         yield "\nStill open:" if more <= 0 else f"\nStill open, besides {more} more (`swoosh tasks`):"
@@ -293,15 +307,14 @@ def report_lines(report: Report) -> Iterator[str]:
         waiting = "1 commit waits" if report.commits == 1 else f"{report.commits} commits wait"
         yield f"Take over: {report.take_over}   ({waiting})"
     if report.start_first and not report.finished:
-        first = "   (`swoosh task` works only while it runs)" if report.needs_you else ""
-        yield f"Go on:     {report.start_first}{first}"
+        yield f"Go on:     {report.start_first}"
     yield f"Log:       {report.log}"
 
 
 def _queue_lines(report: Report) -> Iterator[str]:
     if report.flaky_checks:
-        times = "once" if report.flaky_checks == 1 else f"{report.flaky_checks} times"
-        yield f"\nThe check is flaky: {times} it failed and then passed on the same files. No task was blamed for that."
+        often = times(report.flaky_checks)
+        yield f"\nThe check is flaky: {often} it failed and then passed on the same files. No task was blamed for that."
     if report.foreign_commits:
         latest = ", ".join(commit[:SHORT] for commit in report.foreign_commits[-FOREIGN_LISTED_MAX:])
         yield f"\nThe target has commits that did not come through the merge queue. The latest: {latest}"
@@ -314,6 +327,8 @@ def _state_text(report: Report) -> str:
             return "`swoosh up` is running."
         case RunState.STOPPED:
             return "`swoosh up` was stopped."
+        case RunState.DONE if report.finished and report.needs_you:
+            return "all tasks are finished, but something needs you."
         case RunState.DONE:
             return "all tasks are finished." if report.finished else "the agents could do no more without you."
         case RunState.FAILED:

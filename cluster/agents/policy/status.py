@@ -1,4 +1,4 @@
-"""Everything that SWOOSH says about the state of a task: why it waits, what a person can do, and what has changed.
+"""The status of a task in words: why it waits, what a person can do, and how its attempts have ended.
 
 Titles, reasons, questions and agents' names come from others. Each becomes one line of plain text here, so that it
 cannot pass for a line of ours. The terminal and the page's views share this wording.
@@ -10,15 +10,41 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.agents.policy import scheduling
-from cluster.agents.policy.goals import awaited_proposal, is_planned, plan_command, standing
+from cluster.agents.policy.goals import plan_command
 from cluster.agents.policy.queue_status import counted, why_not_merged
-from cluster.agents.policy.revert import is_reverted, revert_note
+from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.routing import Workers, labels_text, start_command
+from cluster.agents.policy.task_status import (
+    After,
+    Answered,
+    Asked,
+    Asking,
+    Blocked,
+    Checking,
+    Completed,
+    Delayed,
+    Delivered,
+    Dropped,
+    InReview,
+    LeftToOthers,
+    Merged,
+    NoWorker,
+    OutOfTries,
+    Planned,
+    PlanProposed,
+    Queued,
+    Ready,
+    RedoneAfter,
+    Returned,
+    Stuck,
+    TaskStatus,
+    Working,
+    status_of,
+)
 from cluster.agents.policy.text import SHORT, one_line, short_line
 from cluster.agents.policy.usage import budget_text, task_budget_use, used, used_by
 from swoosh import budgets, limits
-from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.client.check_status import CheckStatus
 from swoosh.hlc import duration_text, time_text
 from swoosh.state import (
     AgentPause,
@@ -58,54 +84,74 @@ _WAITS: Mapping[str, str] = {
     WaitCause.BUDGET: "over budget",
     WaitCause.STOPPED: "stopped",
     WaitCause.DECLINED: "declined",
+    WaitCause.NO_PROGRESS: "making no progress",
 }
 
 # --- why a task waits -------------------------------------------------------------------------------------------------
 
 
 def cause(name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None) -> str | None:
-    """Why a task waits, in one line. None if it gets on, is finished, or simply has not had its turn yet.
+    """The ``cause_text`` of a task. The arguments are those of ``status_of``."""
+    return cause_text(status_of(name, board, running, workers))
 
-    ``running`` is the check that runs now, and ``workers`` are those present, if the caller knows them.
-    """
-    task = board.tasks[name]
-    match task.state:
-        case TaskState.OPEN:
-            return _why_open(name, board, workers)
-        case TaskState.CLAIMED if request := task.open_request:
-            return f"{_asks(request)}: {short_line(request.text)}"
-        case TaskState.STUCK:
-            return _why_returned(task)
-        case TaskState.DONE if proposal := awaited_proposal(task):
-            return f"a plan of {counted(len(proposal), 'task')} waits for you to accept it"
-        case TaskState.DONE:
-            spent = budgets.task_spent(board.rules, task)
-            unreviewed = spent and f"no agent reviews it, because {spent}"
-            return "; ".join(filter(None, (_why_unapproved(task), unreviewed))) or None
-        case TaskState.ACCEPTED:
-            return why_not_merged(name, task, running)
-        case _:
+
+def cause_text(status: TaskStatus) -> str | None:
+    """Why a task waits, in one line. None if it gets on, is finished, or simply has not had its turn yet."""
+    match status:
+        case Ready(Returned(reason, AttemptOutcome.BLOCKED)):
+            return f"no longer blocked: {short_line(reason)}"
+        case Ready(last) | OutOfTries(last=last):
+            return return_text(last) if last else None
+        case After(tasks):
+            return f"after {', '.join(tasks)}"
+        case Blocked(reason, after) if after:
+            return f"after {', '.join(after)}; blocked: {short_line(reason)}"
+        case Blocked(reason, merges=merges):
+            more = "1 more task is" if merges == 1 else f"{merges} more tasks are"
+            return f"blocked until {more} finished, or nothing else is under way: {short_line(reason)}"
+        case NoWorker(labels):
+            return f"{no_worker_text(labels)}; start one: {start_command(labels)}"
+        case RedoneAfter(first):
+            return f"redone after {first}, which conflicts in the same files"
+        case LeftToOthers(kinds, last):
+            return f"left to {one_line(' or '.join(kinds))} after a failure: {return_text(last)}"
+        case Asking(request):
+            return f"the agent {asks_text(request)}: {short_line(request.text)}"
+        case Asked(question):
+            return f"question: {short_line(question)}"
+        case Stuck(code, reason):
+            return f"{stuck_text(code)}: {short_line(reason)}"
+        case PlanProposed(tasks):
+            return f"a plan of {counted(len(tasks), 'task')} waits for you to accept it"
+        case InReview(holds):
+            held = [f"only a person can approve it: {short_line('; '.join(holds))}"] if holds else []
+            return "; ".join([*held, *why_unreviewed(status)]) or None
+        case Queued() | Checking() | Delayed() | Delivered():
+            return why_not_merged(status)
+        case Working() | Planned() | Completed() | Merged() | Dropped():
             return None
 
 
-def waits_for_person(task: BoardTask, rules: TaskRules) -> bool:
-    """Whether only a person can move the task on, or its running agent waits for one."""
-    return task.open_request is not None or scheduling.needs_a_person(task, rules)
+def return_text(last: Returned | Answered | None) -> str:
+    """What last happened to an open or stuck task."""
+    if last is None:
+        return "no reason was given"
+    if isinstance(last, Answered):
+        return f"answered: {short_line(last.answer)}"
+    reason = short_line(last.reason)
+    return f"{_outcome(last.outcome, last.cause, last.until_ms)}: {reason}" if last.outcome else reason
 
 
-def question(task: BoardTask) -> str | None:
-    """The whole question that a stuck task waits to have answered."""
-    if task.state == TaskState.STUCK and task.wait and task.wait.outcome == AttemptOutcome.QUESTION:
-        return task.wait.reason
-    return None
+def stuck_text(code: str) -> str:
+    """A word or two for the code of a stuck task."""
+    return _WAITS.get(code, "stuck")
 
 
-def why_stuck(task: BoardTask) -> str:
-    """Why a stuck task without a question waits, in words that follow "it"."""
-    why = _why_returned(task) or "no reason was given"
-    if task.wait and task.wait.outcome in tuple(WaitCause):
-        return f"{'is' if task.wait.outcome == WaitCause.BUDGET else 'was'} {why}"
-    return f"failed {times(task.failures)}: {why}"
+def why_stuck(status: OutOfTries | Stuck) -> str:
+    """Why a task waits for a retry, in words that follow "it"."""
+    if isinstance(status, OutOfTries):
+        return f"failed {times(status.failures)}: {return_text(status.last)}"
+    return f"{'was' if status.code in (WaitCause.STOPPED, WaitCause.DECLINED) else 'is'} {cause_text(status)}"
 
 
 def standstill(board: Seen, usage: ProjectUsage, now_ms: int) -> str | None:
@@ -132,8 +178,9 @@ def unread_messages(task: BoardTask) -> str | None:
     return counted(unread, "unread message") if unread > 0 else None
 
 
-def _asks(request: AgentRequest) -> str:
-    return "the agent asks for permission" if request.kind == RequestKind.PERMISSION else "the agent asks"
+def asks_text(request: AgentRequest) -> str:
+    """What a running agent does, in words that follow its name."""
+    return "asks for permission" if request.kind == RequestKind.PERMISSION else "asks"
 
 
 def no_worker_text(labels: Sequence[str]) -> str:
@@ -141,65 +188,14 @@ def no_worker_text(labels: Sequence[str]) -> str:
     return f"no agent that is present has {labels_text(labels)}"
 
 
-def _why_open(name: str, board: Seen, workers: Workers | None) -> str | None:
-    task = board.tasks[name]
-    needed = ", ".join(task.waits_for(board.tasks))
-    if not needed and workers and task.labels and not workers.have(task.labels):
-        return f"{no_worker_text(task.labels)}; start one: {start_command(task.labels)}"
-    if not needed and (first := scheduling.redone_after(board, name, workers)):
-        return f"redone after {first}, which conflicts in the same files"
-    if not needed and workers and (kinds := workers.left_to(task)):
-        return f"left to {one_line(' or '.join(kinds))} after a failure: {_why_returned(task)}"
-    if not task.wait or task.wait.outcome != AttemptOutcome.BLOCKED:
-        return f"after {needed}" if needed else _why_returned(task)
-    reason = short_line(task.wait.reason)
-    merges = task.wait.until_merges - scheduling.merges(board)
-    if needed:
-        return f"after {needed}; blocked: {reason}"
-    if merges > 0:
-        more = "1 more task is" if merges == 1 else f"{merges} more tasks are"
-        return f"blocked until {more} finished, or nothing else is under way: {reason}"
-    return f"no longer blocked: {reason}"
+def why_unreviewed(status: InReview) -> Iterator[str]:
+    """Why agents have given no verdict, other than that none has come to it yet."""
+    yield from map(_review_trouble, status.undecided[-1:])
+    if status.budget_spent:
+        yield f"no agent reviews it, because {status.budget_spent}"
 
 
-def _why_returned(task: BoardTask) -> str | None:
-    """What last happened to an open or stuck task. None if it is new."""
-    last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
-    if task.wait and task.wait.outcome in _WAITS:
-        return f"{_WAITS[task.wait.outcome]}: {short_line(task.wait.reason)}"
-    if task.wait:
-        label = _outcome(task.wait.outcome, last.cause if last else "", task.wait.until_ms)
-        return f"{label}: {short_line(task.wait.reason)}"
-    if last and last.outcome == AttemptOutcome.QUESTION and task.answers:
-        answered = task.answers[-1]
-        if answered.question.startswith(last.reason):
-            return f"answered: {short_line(answered.answer)}"
-    if not task.reasons:
-        return None
-    reason = short_line(task.reasons[-1])
-    if last and last.outcome == AttemptOutcome.INTERRUPTED and last.ended_ms == task.since_ms:
-        return f"{_outcome(last.outcome, last.cause)}: {reason}"
-    return reason
-
-
-def _why_unapproved(task: BoardTask) -> str | None:
-    """What keeps a submission from being accepted, other than that no reviewer has come to it yet."""
-    causes = [f"only a person can approve it: {short_line('; '.join(task.holds))}"] if task.holds else []
-    causes += [review_trouble(review) for review in reviews_without_verdict(task)[-1:]]
-    return "; ".join(causes) or None
-
-
-def reviews_without_verdict(task: BoardTask) -> list[Attempt]:
-    """The latest review of the present submission by each reviewer who came to no verdict, oldest first."""
-    latest: dict[str, Attempt] = {}
-    for each in task.attempts or ():
-        if (each.role, each.number) == (AttemptRole.REVIEW, task.claims) and each.owner not in task.verdicts:
-            latest.pop(each.owner, None)
-            latest[each.owner] = each
-    return [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
-
-
-def review_trouble(review: Attempt) -> str:
+def _review_trouble(review: Attempt) -> str:
     """Why a review has ended without a verdict."""
     match review.outcome:
         case AttemptOutcome.QUESTION:
@@ -211,7 +207,7 @@ def review_trouble(review: Attempt) -> str:
     return _with_reason(f"the reviewer {one_line(review.agent)} {what}", review.reason)
 
 
-def _outcome(outcome: str, why: str, until_ms: int = 0) -> str:
+def _outcome(outcome: str, why: str | None, until_ms: int = 0) -> str:
     """An outcome with its cause, such as ``unavailable (rate or usage limit, until 2026-01-01 17:00 UTC)``."""
     notes = [_CAUSES.get(why, why)] if why else []
     if 0 < until_ms <= limits.HLC_MS_MAX:  # an agent may report a time for which no date can be written
@@ -241,24 +237,25 @@ def _with_reason(text: str, reason: str) -> str:
 # --- what a person can do ---------------------------------------------------------------------------------------------
 
 
-def next_step(name: str, task: BoardTask) -> str | None:
+def next_step(name: str, board: Seen) -> str | None:
     """The commands with which a person can move a task on. None if there is nothing for them to do."""
-    match task.state:
-        case TaskState.STUCK if question(task) is not None:
+    task = board.tasks[name]
+    match status_of(name, board):
+        case Asked():
             return f"swoosh task answer {name} 'your answer'"
-        case TaskState.STUCK if task.wait and task.wait.outcome == WaitCause.BUDGET:
+        case Stuck(WaitCause.BUDGET):
             return f"swoosh task retry {name} gives it a new budget, or raise all with swoosh budget --task AMOUNT"
-        case TaskState.STUCK:
+        case Stuck() | OutOfTries():
             return f"swoosh task retry {name}, or swoosh task drop {name}"
-        case TaskState.DONE if awaited_proposal(task):
+        case PlanProposed():
             return plan_command(name)
-        case TaskState.DONE:
+        case InReview():
             which = f"{name} --commit {task.commit[:SHORT]}" if task.commit else name
             return f"swoosh task approve {which}, or swoosh task reject {which} 'what is wrong'"
-        case TaskState.CLAIMED if request := task.open_request:
+        case Asking(request):
             choices = ", ".join(shlex.quote(one_line(choice.id)) for choice in request.choices)
             return f"swoosh task answer {name} " + (f"CHOICE, one of: {choices}" if choices else "'your answer'")
-        case TaskState.CLAIMED:
+        case Working():
             return f"swoosh task release {name} takes it from the agent"
         case _:
             return None
@@ -280,21 +277,23 @@ def _git_command(task: BoardTask, target: str) -> str:
 
 def summary(name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None) -> str:
     """The title of a task and what to know about its state, for a row of a table."""
-    task = board.tasks[name]
-    notes = [cause(name, board, running, workers)]
-    if question(task) is not None or task.open_request or awaited_proposal(task):
-        notes.append(next_step(name, task))
-    elif task.state in (TaskState.CLAIMED, TaskState.DROPPED):
-        notes.append(short_line(task.note))
-    elif task.goal and is_planned(task):
-        notes.append(f"planned as {counted(len(task.goal.added), 'task')}")
-    elif task.state == TaskState.DONE and task.commit:
-        notes.append(f"look: {diff_command(name)}")
-    elif task.state == TaskState.MERGED and is_reverted(name, board.tasks):
-        notes.append("reverted")
-    elif task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
-        notes.append(checked)
-    told = "; ".join(filter(None, (*notes, unread_messages(task))))
+    task, status = board.tasks[name], status_of(name, board, running, workers)
+    match status:
+        case Asked() | Asking() | PlanProposed():
+            note = next_step(name, board)
+        case Working() | Dropped():
+            note = short_line(task.note)
+        case Planned(added):
+            note = f"planned as {counted(len(added), 'task')}"
+        case InReview() if task.commit:
+            note = f"look: {diff_command(name)}"
+        case Merged(is_reverted=True):
+            note = "reverted"
+        case Merged(check=check) if check is not CheckStatus.CHECKED:
+            note = check
+        case _:
+            note = None
+    told = "; ".join(filter(None, (cause_text(status), note, unread_messages(task))))
     return one_line(task.title) + (f" ({told})" if told else "")
 
 
@@ -302,30 +301,16 @@ def details(
     name: str, board: Seen, running: RunningCheck | None = None, workers: Workers | None = None
 ) -> Iterator[str]:
     """All that the board knows about the present state of a task, and what a person can do, line by line."""
-    task = board.tasks[name]
-    if task.delay or task.note:
-        yield one_line(task.delay or task.note)
-    if (asked := question(task)) is not None:
-        yield f"The agent asks: {one_line(asked)}"
-    elif request := task.open_request:
-        yield f"{capitalized(_asks(request))}: {one_line(request.text)}"
-        yield from (f"    {one_line(line)}" for line in request.detail.splitlines())
-        yield from (f"  {one_line(choice.id)}: {one_line(choice.label)}" for choice in request.choices)
-    elif task.state in (TaskState.OPEN, TaskState.STUCK) and (why := cause(name, board, workers=workers)):
-        yield f"Cause: {why}"
-    elif running and name in running.tasks and task.state == TaskState.ACCEPTED:
-        yield f"Cause: {cause(name, board, running)}"
+    task, status = board.tasks[name], status_of(name, board, running, workers)
+    if task.note:
+        yield one_line(task.note)
+    yield from _cause_lines(status)
     if task.state == TaskState.MERGED and (reverted := revert_note(name, board.tasks)):
         yield reverted
     if pull := task.pull_request:
         yield f"Pull request ({pull.state}): {one_line(pull.url)}"
     if task.state in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK):
         yield from _line_comments(task)
-    if task.state == TaskState.DONE:
-        yield from (f"Only a person can approve it: {one_line(hold)}" for hold in task.holds or ())
-        yield from (f"Cause: {review_trouble(review)}" for review in reviews_without_verdict(task))
-        if spent := budgets.task_spent(board.rules, task):
-            yield f"No agent reviews it, because {spent}"
     if task.state in (TaskState.DONE, TaskState.ACCEPTED):
         yield from (f"For the reviewer: {one_line(remark)}" for remark in task.remarks or ())
     for verdict in task.verdicts.values():
@@ -338,13 +323,34 @@ def details(
         yield f"Used: {used_by(task).text}" + (f"; of its budget: {budget.text}" if budget else "")
     if task.commit:
         yield f"Look at the work: {diff_command(name)}, or {_git_command(task, board.rules.target)}"
-    if awaited_proposal(task):
+    if isinstance(status, PlanProposed):
         which = f"{name} --commit {shlex.quote(one_line(task.evidence))}"
         yield f"Accept it as it is: swoosh task approve {which}"
         yield f"Ask for another plan: swoosh task reject {which} 'what must change'"
         yield f"Edit it first: {plan_command(name)}"
-    elif step := next_step(name, task):
+    elif step := next_step(name, board):
         yield f"You can: {step}"
+
+
+def _cause_lines(status: TaskStatus) -> Iterator[str]:
+    """As ``cause_text``, but with the whole of what a person must read in order to act."""
+    match status:
+        case Asked(question):
+            yield f"The agent asks: {one_line(question)}"
+        case Asking(request):
+            yield f"The agent {asks_text(request)}: {one_line(request.text)}"
+            yield from (f"    {one_line(line)}" for line in request.detail.splitlines())
+            yield from (f"  {one_line(choice.id)}: {one_line(choice.label)}" for choice in request.choices)
+        case InReview(holds, undecided, spent):
+            yield from (f"Only a person can approve it: {one_line(hold)}" for hold in holds)
+            yield from (f"Cause: {_review_trouble(review)}" for review in undecided)
+            if spent:
+                yield f"No agent reviews it, because {spent}"
+        case Delayed(reason):
+            yield one_line(reason)
+        case _:
+            if why := cause_text(status):
+                yield f"Cause: {why}"
 
 
 def _line_comments(task: BoardTask) -> Iterator[str]:
@@ -404,63 +410,3 @@ def usage_text(usage: Usage) -> str:
 
 def _cost(micros: int | None) -> str:
     return "cost unknown" if micros is None else budgets.money_text(micros)
-
-
-# --- news -------------------------------------------------------------------------------------------------------------
-
-
-def news(before: Mapping[str, BoardTask], after: Mapping[str, BoardTask]) -> Iterator[str]:
-    """One sentence for each task that is new or has changed its state, asks something, or has trouble in review."""
-    new = after.keys() - before.keys()
-    if len(new) > MANY:
-        yield f"{len(new)} new tasks"
-    for name, task in after.items():
-        old = before.get(name)
-        if old is None and len(new) <= MANY:
-            yield f"new task {name}: {one_line(task.title)}"
-        if _is_news(old, task):
-            yield sentence(name, task)
-
-
-def _is_news(old: BoardTask | None, task: BoardTask) -> bool:
-    if old is None:
-        return task.state != TaskState.OPEN
-    if (old.state, old.claims, old.failures) != (task.state, task.claims, task.failures):
-        return True
-    if task.open_request:
-        return task.request != old.request
-    if task.is_delivered:
-        return not old.is_delivered
-    return task.state == TaskState.DONE and _why_unapproved(task) not in (None, _why_unapproved(old))
-
-
-def sentence(name: str, task: BoardTask) -> str:
-    """Where a task stands."""
-    agent = one_line(task.agent)
-    match task.state:
-        case TaskState.CLAIMED if request := task.open_request:
-            return f"{name} needs you, {_asks(request)}: {short_line(request.text)} (`{next_step(name, task)}`)"
-        case TaskState.CLAIMED:
-            return f"{agent} {'plans' if task.goal else 'works on'} {name}"
-        case TaskState.DONE if proposal := awaited_proposal(task):
-            return f"{name} needs you, {agent} proposes {counted(len(proposal), 'task')} (`{next_step(name, task)}`)"
-        case TaskState.ACCEPTED if is_planned(task):
-            return standing(name, task)
-        case TaskState.DONE if trouble := _why_unapproved(task):
-            return f"{agent} has done {name}; {trouble} (`swoosh task show {name}`)"
-        case TaskState.DONE:
-            return f"{agent} has done {name}; somebody else must look at it"
-        case TaskState.ACCEPTED if task.is_delivered:
-            return f"{name} {why_not_merged(name, task, None)}"
-        case TaskState.ACCEPTED:
-            return f"{name} is accepted" + ("" if task.is_finished else " and waits to be merged")
-        case TaskState.MERGED:
-            return f"{name} is merged as {task.merged[:SHORT]}"
-        case TaskState.DROPPED:
-            return f"{name} is dropped: {short_line(task.note)}"
-        case TaskState.STUCK if (asked := question(task)) is not None:
-            return f"{name} needs you, the agent asks: {short_line(asked)} (`{next_step(name, task)}`)"
-        case TaskState.STUCK:
-            return f"{name} needs you, it {why_stuck(task)} (`swoosh task show {name}`)"
-        case _:
-            return f"{name} is open again: {_why_returned(task) or 'no reason was given'}"

@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import NamedTuple
 
 from msgspec.structs import astuple
 
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.plan import ItemState, Plan, PlanError, PlanItem
 from cluster.agents.policy.plan_validation import validate
 from cluster.agents.policy.sync_matching import (
@@ -68,15 +68,14 @@ class Change(StrEnum):
     DROPPED = "dropped"
 
 
-class Notice(NamedTuple):
+def plan_notice(text: str, about: str | None = None, task: str | None = None, command: str | None = None) -> Notice:
     """Where the board does not follow a plan, and why. ``command`` makes it follow, if that is about one ``task``."""
+    return Notice(NoticeKind.PLAN_FILE, text, about, task, command=command)
 
-    text: str
-    task: str | None = None
-    command: str | None = None
 
-    def __str__(self) -> str:
-        return f"{self.text} To apply the change now: {self.command}" if self.command else self.text
+def notice_line(notice: Notice) -> str:
+    """A ``plan_notice`` with its command."""
+    return f"{notice.text} To apply the change now: {notice.command}" if notice.command else notice.text
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,7 +244,10 @@ class _Follower:
                 from_file[name] -= 1
                 if not self.board.get(other, BoardTask("")).is_finished:
                     self.sync.notices.append(
-                        Notice(f"{name} cannot wait for {other} as the plan says: on the board, {other} waits for it.")
+                        plan_notice(
+                            f"{name} cannot wait for {other} as the plan says: on the board, {other} waits for it.",
+                            f"cycle:{name}:{other}",
+                        )
                     )
             else:
                 self.sync.remarks.append(f"{name} no longer waits for {other}, since the plan has the opposite order.")
@@ -287,7 +289,9 @@ class _Follower:
                     f"{name} has another title in {plan}, but is {task.state.lower()} already. "
                     "If nothing is left to do, tick the item."
                 )
-                self.sync.notices.append(Notice(text, name, f"swoosh task retry {name}"))
+                self.sync.notices.append(
+                    plan_notice(text, f"finished:{task.since_ms}", name, f"swoosh task retry {name}")
+                )
             return
         unmet = [each for each in item.after if each not in task.after and self._will_be_unfinished(each)]
         differences = [*pending, *[f"dependency on {listed(unmet, 5)}"] * bool(unmet)]
@@ -302,7 +306,9 @@ class _Follower:
         why = _BEGUN[TaskState(self.board[name].state)]
         self.sync.outdated.append(name)
         text = f"{name} {what}, but {why}. The board follows when the task is open again."
-        self.sync.notices.append(Notice(text, name, f"swoosh task {command} {name}"))
+        self.sync.notices.append(
+            plan_notice(text, f"outdated:{self.board[name].claims}", name, f"swoosh task {command} {name}")
+        )
 
     def _origin(self, item: PlanItem, dependencies: int, hashes: Sequence[str]) -> Inputs:
         item_id = self.item_ids[item.id]
@@ -358,9 +364,10 @@ class _Follower:
             if len(last) > 1:
                 found.update(last)
                 self.sync.notices.append(
-                    Notice(
+                    plan_notice(
                         f"{plan.name} may be cut off: its last {len(last)} items are missing ({listed(last, 5)}). "
-                        "Their tasks stay. To drop them, commit the file, or tick the items instead of removing them."
+                        "Their tasks stay. To drop them, commit the file, or tick the items instead of removing them.",
+                        f"cut_off:{plan.name}:{last[0]}",
                     )
                 )
         return found

@@ -42,7 +42,8 @@ export function mount(place, { project, query }) {
     const work = board.progress.total ? columnsSection(board, query, showMore) : beginning(board);
     const needs =
       (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
-    const main = element("div", { class: "board-main" }, board.pause && pauseNotice(board), needs, work);
+    const pause = board.pause && !board.needs.some((need) => need.actions.includes("resume")) && pauseNotice(board);
+    const main = element("div", { class: "board-main" }, pause, needs, work);
     const side = element("div", { class: "board-side" }, agentsSection(board, folding("agents")), queueSection(board));
     render(place, heading(), main, side);
   };
@@ -55,7 +56,7 @@ export function mount(place, { project, query }) {
     draw();
   });
   const review = () => {
-    const first = board?.needs.find((need) => ["plan", "review"].includes(need.kind));
+    const first = board?.needs.find((need) => need.actions.includes("approve"));
     if (first) location.assign(taskHref(project, first.task));
   };
   const removeShortcuts = shortcuts("Board", [

@@ -6,28 +6,10 @@ import { element } from "./dom.js";
 import { ago, count, withCode } from "./format.js";
 import { answerForm, requestForm } from "./forms.js";
 import { taskHref } from "./routes.js";
-import { badge, button, command, foldButton, icon, ignoreSecondClick } from "./ui.js";
+import { badge, button, command, foldButton, icon, ignoreSecondClick, toneOf } from "./ui.js";
 
 const SHOWN = 5; // until the list is unfolded
-const LOOKS = {
-  permission: ["shield", "warn"],
-  request: ["question", "warn"],
-  question: ["question", "warn"],
-  plan: ["graph", "warn"],
-  review: ["eye", "warn"],
-  stopped: ["stop", "neutral"],
-  declined: ["stop", "neutral"],
-  pull_requests: ["merge", "neutral"],
-  task_budget: ["coin", "bad"],
-  day_budget: ["coin", "bad"],
-  merge: ["merge", "warn"],
-  commits: ["commit", "warn"],
-  plan_file: ["alert", "warn"],
-  labels: ["alert", "warn"],
-  login: ["lock", "bad"],
-};
-const TROUBLE = ["alert", "bad"];
-const BUTTONS = { retry: "Retry", budgets: "Raise budget", add: "Add a task", edit: "Edit", drop: "Drop" };
+const BUTTONS = { retry: "Retry", budgets: "Raise budget", add: "Add a task", edit: "Edit", drop: "Drop", resume: "Resume" };
 
 /** While somebody searches, the section is only hidden, so that an answer that they began stays. */
 export function needsSection({ project, needs, needs_total: total, all_done: allDone }, folding, isHidden) {
@@ -64,7 +46,7 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
     ),
     element(
       "ol",
-      { class: "plain", onclick: ignoreSecondClick },
+      { class: "plain", onclick: ignoreSecondClick, toneOf },
       shown.map((need) => needItem(need, project)),
     ),
     (folding.isUnfolded || shown.length < total) &&
@@ -81,16 +63,15 @@ function mostUrgent(needs) {
 }
 
 function needItem(need, project) {
-  const [iconName, tone] = LOOKS[need.kind] ?? TROUBLE;
+  const tone = toneOf(need.tone);
   const title = need.task ? element("a", { href: taskHref(project, need.task) }, need.title) : need.title;
-  const isQuestion = need.kind === "question";
-  const isForTerminal = ["labels", "plan_file"].includes(need.kind); // no button does what their commands do
+  const isQuestion = need.actions.includes("answer");
   const asked = isQuestion ? need.detail : need.request?.text; // word for word, since the user answers it
   const output = need.request?.detail || (!isQuestion && need.detail);
   return element(
     "li",
     { key: need.key, class: `need tone-${tone}` },
-    element("span", { class: "need-icon" }, icon(iconName)),
+    element("span", { class: "need-icon" }, icon(need.icon)),
     element(
       "div",
       { class: "need-text" },
@@ -108,7 +89,7 @@ function needItem(need, project) {
     element(
       "div",
       { class: "row need-actions" },
-      canAct(project) && !isForTerminal ? buttons(need, project) : need.command && command(need.command),
+      canAct(project) && need.actions.length ? buttons(need, project) : need.command && command(need.command),
     ),
     output &&
       element(
@@ -120,9 +101,9 @@ function needItem(need, project) {
   );
 }
 
-function buttons({ kind, task, actions, request }, project) {
-  if (kind === "question" || request) return null; // the form below is the action
-  if (["plan", "review"].includes(kind)) return button("Review", { href: taskHref(project, task), kind: "small" });
+function buttons({ task, actions, request }, project) {
+  if (actions.includes("answer") || request) return null; // the form below is the action
+  if (actions.includes("approve")) return button("Review", { href: taskHref(project, task), kind: "small" });
   const offer = (name) =>
     button(BUTTONS[name], {
       key: name,
@@ -135,6 +116,6 @@ function buttons({ kind, task, actions, request }, project) {
 function form(need, project) {
   const made = need.request
     ? requestForm({ project, task: need.task, request: need.request })
-    : need.kind === "question" && answerForm({ project, task: need.task });
+    : need.actions.includes("answer") && answerForm({ project, task: need.task });
   return made && element("div", { key: "form", keep: true, class: "need-form" }, made);
 }

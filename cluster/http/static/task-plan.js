@@ -11,7 +11,7 @@ import { Draft, formDialog } from "./forms.js";
 import { picture } from "./graph.js";
 import { markdown } from "./markdown.js";
 import { taskHref } from "./routes.js";
-import { card, cardBody, taskLink } from "./task-parts.js";
+import { card, taskLink } from "./task-parts.js";
 import { badge, button, dialog, empty, field, icon, notice, statusBadge, toast } from "./ui.js";
 
 const RETRY_MS = 2_000;

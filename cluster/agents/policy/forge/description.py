@@ -13,8 +13,13 @@ from typing import NamedTuple
 
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
 from cluster.agents.policy.rules import LOWERED
+from cluster.agents.policy.task_status import (
+    Asked,
+    Stuck,
+    awaited_input,
+)
 from cluster.agents.policy.text import SHORT, one_line, short_line
-from swoosh.state import AttemptOutcome, BoardTask, PullRequest, WaitCause
+from swoosh.state import BoardTask, PullRequest, WaitCause
 
 _TITLE_CHARS, _TASK_CHARS, _REASON_CHARS = 160, 8_000, 1_000
 _BEGIN = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
@@ -85,14 +90,16 @@ def update_notice(task: BoardTask) -> Notice:
 
 def stuck_notice(task: BoardTask) -> Notice:
     """For an open request whose task waits for a person."""
-    marker = f"stuck {task.since_ms}"
-    if task.wait and task.wait.outcome == AttemptOutcome.QUESTION:
+    marker, status = f"stuck {task.since_ms}", awaited_input(task)
+    if isinstance(status, Asked):
         how = "To answer, begin a comment with `/swoosh`."
-        return Notice(marker, f"The agent has a question:\n\n{block_quote(task.wait.reason)}\n\n{how}")
-    why = task.wait.reason if task.wait else f"It has used up its tries. The last reason: {''.join(task.reasons[-1:])}"
+        return Notice(marker, f"The agent has a question:\n\n{block_quote(status.question)}\n\n{how}")
+    why = f"It has used up its tries. The last reason: {''.join(task.reasons[-1:])}"
     how = "For another attempt, comment `/swoosh retry`. The agent gets any text after that."
-    if task.wait and task.wait.outcome == WaitCause.BUDGET:
-        how = "An operator can give it a new budget with `swoosh task retry`."
+    if isinstance(status, Stuck):
+        why = status.reason
+        if status.code == WaitCause.BUDGET:
+            how = "An operator can give it a new budget with `swoosh task retry`."
     return Notice(marker, f"No agent works on this for now.\n\n{block_quote(_cut(why, _REASON_CHARS))}\n\n{how}")
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from cluster.agents.policy import status
 from cluster.agents.policy.forge.comments import command_of
 from cluster.agents.policy.forge.issue_tasks import (
     CLOSED,
@@ -29,6 +28,11 @@ from cluster.agents.policy.forge.issue_tasks import (
 )
 from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.items import Comment, Event
+from cluster.agents.policy.task_status import (
+    Asked,
+    Asking,
+    awaited_input,
+)
 from cluster.agents.policy.text import clean
 from swoosh import limits
 from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskRules, TaskState
@@ -191,10 +195,13 @@ def _text(view: IssueView, task: BoardTask) -> Iterator[Step]:
 
 def question_marker(task: BoardTask) -> str | None:
     """The marker of the comment for the question that the task waits to have answered. None if it has none."""
-    if status.question(task) is not None:
-        return f"question {task.claims}"
-    request = task.open_request
-    return f"question {task.claims}.{request.number}" if request and request.kind == RequestKind.QUESTION else None
+    match awaited_input(task):
+        case Asked():
+            return f"question {task.claims}"
+        case Asking(request) if request.kind == RequestKind.QUESTION:
+            return f"question {task.claims}.{request.number}"
+        case _:
+            return None
 
 
 def _comments(view: IssueView, task: BoardTask) -> Iterator[Step]:

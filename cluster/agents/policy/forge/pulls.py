@@ -13,7 +13,8 @@ from cluster.agents.policy.forge import description
 from cluster.agents.policy.forge.comments import marker_of
 from cluster.agents.policy.forge.feedback import Bundle, Discussion, Remark, Weight, bundle, failures, name_of, remarks
 from cluster.agents.policy.forge.items import Comment, Event, EventKind, Pull
-from swoosh.state import AttemptOutcome, BoardTask, Delivery, PullRequest, PullState, SteeringAction, TaskState
+from cluster.agents.policy.task_status import Asked, awaited_input
+from swoosh.state import BoardTask, Delivery, PullRequest, PullState, SteeringAction, TaskState
 
 _OWN_CLOSING_MS = 60_000
 """If a request was closed so soon after SWOOSH's comment that it would close it, SWOOSH has done that."""
@@ -249,7 +250,7 @@ def _command(task: BoardTask, request: Request, said: Sequence[Remark]) -> Steer
 
 def _follows_question(task: BoardTask, request: Request, remark: Remark) -> bool:
     """What was written before the request showed the agent's question cannot be its answer."""
-    if not task.wait or task.wait.outcome != AttemptOutcome.QUESTION:
+    if not isinstance(awaited_input(task), Asked):
         return False
     marker = description.stuck_notice(task).marker
     return any(marker_of(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)

@@ -17,8 +17,29 @@ from cluster.agents.policy.forge.issue_tasks import is_merged_at_forge, takes_ne
 from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.items import Comment
 from cluster.agents.policy.forge.text import block_quote, inert_markdown
+from cluster.agents.policy.task_status import (
+    Asked,
+    Asking,
+    Checking,
+    Completed,
+    Delayed,
+    Delivered,
+    Dropped,
+    InReview,
+    Merged,
+    OutOfTries,
+    Planned,
+    PlanProposed,
+    Queued,
+    Stuck,
+    TaskStatus,
+    Working,
+    awaited_input,
+    status_of,
+    waits_for_person,
+)
 from cluster.agents.policy.text import SHORT, one_line, short_line
-from swoosh.state import BoardTask, TaskState, WaitCause
+from swoosh.state import BoardTask, WaitCause
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -88,91 +109,93 @@ def _status(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal]
         yield "**SWOOSH: this issue is not a task.**"
         yield from map(_refused, refusals) if refusals else [_why_no_task(view)]
         return
-    yield f"**SWOOSH: {_headline(task)}.**"
+    found = status_of(name, board)
+    yield f"**SWOOSH: {_headline(task, found)}.**"
     if issues.question_marker(task):
         yield from _question(task)
-    elif detail := _detail(name, board):
+    elif detail := _detail(found):
         yield block_quote(detail)
     if task.pull_request:
         yield f"Pull request ({_line(task.pull_request.state)}): {_line(task.pull_request.url)}"
     yield from map(_refused, refusals)
     if not task.is_finished and not any(isinstance(each.step, issues.EditTask) for each in refusals):
         yield from _why_other_text(view, task)
-    if advice := _advice(view, name, board):
+    if advice := _advice(view, name, task, found):
         yield advice
     facts = (f"Task `{name}`", status.unread_messages(task), "this comment is kept up to date")
     yield f"<sub>{' · '.join(filter(None, facts))}</sub>"
 
 
-def _headline(task: BoardTask) -> str:
+def _headline(task: BoardTask, found: TaskStatus) -> str:
     agent = _line(task.agent)
-    match task.state:
-        case TaskState.CLAIMED if task.open_request:
+    match found:
+        case Asking():
             return f"{agent} waits for {'an answer' if issues.question_marker(task) else 'a permission'}"
-        case TaskState.CLAIMED:
+        case Working():
             return f"{agent} works on this" + (f" (attempt {task.claims})" if task.claims > 1 else "")
-        case TaskState.STUCK:
-            return f"this waits for {'an answer' if issues.question_marker(task) else 'a person'}"
-        case TaskState.DONE:
+        case Asked():
+            return "this waits for an answer"
+        case InReview() | PlanProposed():
             return f"{agent} has done this, and the work is in review"
-        case TaskState.ACCEPTED if task.is_delivered:
+        case Delivered():
             return f"the pull request with the work of {agent} waits to be merged"
-        case TaskState.ACCEPTED:
+        case Queued() | Checking() | Delayed() | Planned() | Completed():
             return f"the work of {agent} is accepted"
-        case TaskState.MERGED:
-            return f"this is merged as {task.merged[:SHORT]}"
-        case TaskState.DROPPED:
+        case Merged(commit):
+            return f"this is merged as {commit[:SHORT]}"
+        case Dropped():
             return "the task is dropped"
         case _:
-            return "this waits for an agent"
+            return f"this waits for {'a person' if waits_for_person(found) else 'an agent'}"
 
 
-def _detail(name: str, board: Seen) -> str | None:
+def _detail(found: TaskStatus) -> str | None:
     """Why the task waits or was dropped. The command for which an agent wants permission stays off a public page."""
-    task = board.tasks[name]
-    if task.open_request or (task.is_delivered and not task.delay):
-        return None
-    if task.state == TaskState.DROPPED:
-        return status.capitalized(short_line(task.note))
-    if task.state == TaskState.STUCK and not task.wait:
-        return f"It {status.why_stuck(task)}"
-    why = status.cause(name, board)
-    return why and status.capitalized(why)
+    match found:
+        case Asking() | Delivered():
+            return None
+        case Dropped(reason):
+            return status.capitalized(short_line(reason))
+        case OutOfTries():
+            return f"It {status.why_stuck(found)}"
+        case _:
+            return (why := status.cause_text(found)) and status.capitalized(why)
 
 
 def _question(task: BoardTask) -> Iterator[str]:
-    request = task.open_request
-    yield block_quote(request.text if request else status.question(task) or "")
-    if request and request.choices:
-        yield "\n".join(f"- {_line(each.id)}: {_line(each.label)}" for each in request.choices)
+    asked = awaited_input(task)
+    assert isinstance(asked, Asked | Asking)
+    yield block_quote(asked.question if isinstance(asked, Asked) else asked.request.text)
+    if isinstance(asked, Asking) and asked.request.choices:
+        yield "\n".join(f"- {_line(each.id)}: {_line(each.label)}" for each in asked.request.choices)
         yield f"Answer with a comment that has only one of these choices. {_WHO}"
     else:
         yield f"The next comment is taken as the answer. {_WHO}"
 
 
-def _advice(view: IssueView, name: str, board: Seen) -> str | None:
+def _advice(view: IssueView, name: str, task: BoardTask, found: TaskStatus) -> str | None:
     """What a person can do."""
-    task = board.tasks[name]
-    needs_terminal = task.open_request or (task.wait and task.wait.outcome == WaitCause.BUDGET)
-    if issues.question_marker(task):
-        return None
-    if needs_terminal or (task.state == TaskState.DONE and status.waits_for_person(task, board.rules)):
-        return f"This cannot be decided here. In a clone of the repository, run `swoosh task show {name}`."
-    if task.state == TaskState.MERGED and view.issue.is_open and not is_merged_at_forge(task):
-        return "The forge closes this issue when that commit reaches the default branch."
-    if task.is_finished:
-        how = "Comment `/swoosh retry`" if view.issue.is_open else "Open the issue again"
-        return f"{how} to have an agent work on it again."
-    if task.state == TaskState.STUCK:
-        return f"Comment `/swoosh retry`, with advice if you have any, or close the issue to drop the task. {_WHO}"
-    if task.is_delivered:
-        return (
-            "To have the work changed, review the pull request. Comments here reach an agent only together "
-            "with such a review."
-        )
-    if task.state in (TaskState.DONE, TaskState.ACCEPTED):
-        return "Comments here reach an agent only if the work is sent back."
-    return f"Comment to tell the agent something, or close the issue to drop the task. {_WHO}"
+    match found:
+        case _ if issues.question_marker(task):
+            return None
+        case Asking() | Stuck(WaitCause.BUDGET) | PlanProposed() | InReview(needs_person=True):
+            return f"This cannot be decided here. In a clone of the repository, run `swoosh task show {name}`."
+        case Merged() if view.issue.is_open and not is_merged_at_forge(task):
+            return "The forge closes this issue when that commit reaches the default branch."
+        case _ if task.is_finished:
+            how = "Comment `/swoosh retry`" if view.issue.is_open else "Open the issue again"
+            return f"{how} to have an agent work on it again."
+        case OutOfTries() | Stuck():
+            return f"Comment `/swoosh retry`, with advice if you have any, or close the issue to drop the task. {_WHO}"
+        case Delivered():
+            return (
+                "To have the work changed, review the pull request. Comments here reach an agent only together "
+                "with such a review."
+            )
+        case InReview() | Queued() | Delayed():
+            return "Comments here reach an agent only if the work is sent back."
+        case _:
+            return f"Comment to tell the agent something, or close the issue to drop the task. {_WHO}"
 
 
 def _why_no_task(view: IssueView) -> str:

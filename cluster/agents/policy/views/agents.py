@@ -15,6 +15,9 @@ import msgspec
 from cluster.agents.policy import status
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.routing import labels_text
+from cluster.agents.policy.task_status import (
+    Asking,
+)
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import Used, used
 from cluster.agents.policy.views.cards import Badge, TaskLink, Tone, link
@@ -65,8 +68,8 @@ def agents_of(source: Source) -> list[Agent]:
 
 def _claimant(name: str, task: BoardTask, local: LocalAgent | None, source: Source) -> Agent:
     activity, detail = Activity.WORKING, task.note
-    if request := task.open_request:
-        activity, detail = Activity.WAITING, request.text
+    if isinstance(found := source.status(name), Asking):
+        activity, detail = Activity.WAITING, found.request.text
     elif local and (local.activity, local.task) == (Activity.WORKING, name):
         detail = local.detail or detail
     return Agent(

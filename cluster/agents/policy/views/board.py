@@ -80,7 +80,7 @@ class Progress(msgspec.Struct, frozen=True):
     counts: dict[str, int]
 
 
-class Pause(msgspec.Struct, frozen=True):
+class PauseBanner(msgspec.Struct, frozen=True):
     """A person has paused the agents. With ``now``, running attempts were stopped too."""
 
     since_ms: int
@@ -112,7 +112,7 @@ class BoardView(msgspec.Struct, frozen=True, kw_only=True):
     today: Used
     day_budget: BudgetUse | None
     day_summary: DaySummary
-    pause: Pause | None
+    pause: PauseBanner | None
     actions: list[Action]
 
 
@@ -149,8 +149,8 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
     )
 
 
-def _pause(pause: AgentPause) -> Pause:
-    return Pause(pause.since_ms, pause.now, f"{status.capitalized(status.pause_text(pause))}.")
+def _pause(pause: AgentPause) -> PauseBanner:
+    return PauseBanner(pause.since_ms, pause.now, f"{status.capitalized(status.pause_text(pause))}.")
 
 
 def _matching(names: list[str], tasks: Mapping[str, BoardTask], selection: Selection) -> Sliced[list[str]]:

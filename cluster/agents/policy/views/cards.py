@@ -8,15 +8,30 @@ from enum import StrEnum
 import msgspec
 
 from cluster.agents.policy import status
-from cluster.agents.policy.goals import PRIORITIES, awaited_proposal, is_planned
+from cluster.agents.policy.goals import PRIORITIES
 from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.revert import is_reverted
-from cluster.agents.policy.scheduling import merges
+from cluster.agents.policy.task_status import (
+    After,
+    Asked,
+    Asking,
+    Blocked,
+    Delivered,
+    InReview,
+    Merged,
+    Planned,
+    PlanProposed,
+    Ready,
+    RedoneAfter,
+    Returned,
+    Stuck,
+    Working,
+    awaited_input,
+)
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.usage import Used, used_by
 from cluster.agents.policy.views.source import Activity, Source
 from cluster.agents.policy.views.wording import why_waiting
-from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.client.check_status import CheckStatus
 from swoosh.state import PRIORITY_NORMAL, AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
 
 TITLE_CHARS = 200
@@ -94,12 +109,6 @@ _STATUSES = {
     TaskState.STUCK: Badge("Stuck", Tone.DANGER),
     TaskState.DROPPED: Badge("Dropped"),
 }
-_STUCK_STATUSES: dict[str, Badge] = {
-    AttemptOutcome.QUESTION: Badge("Question", Tone.WARNING),
-    WaitCause.BUDGET: Badge("Over budget", Tone.DANGER),
-    WaitCause.STOPPED: Badge("Stopped", Tone.WARNING),
-    WaitCause.DECLINED: Badge("Declined", Tone.WARNING),
-}
 
 
 def link(name: str, source: Source) -> TaskLink:
@@ -122,30 +131,34 @@ def card(name: str, source: Source) -> Card:
 
 
 def _status(name: str, source: Source) -> Badge:
-    task = source.board.tasks[name]
-    if request := task.open_request:
-        return Badge("Needs permission" if request.kind == RequestKind.PERMISSION else "Question", Tone.WARNING)
-    if awaited_proposal(task):
-        return Badge("Plan to review", Tone.WARNING)
-    if is_planned(task):
-        return Badge("Planned", Tone.SUCCESS)
-    if task.is_delivered:
-        return Badge("Pull request", Tone.SUCCESS)
-    if task.goal and task.state == TaskState.CLAIMED:
-        return Badge("Planning", Tone.ACTIVE)
-    if task.state == TaskState.STUCK and task.wait and task.wait.outcome in _STUCK_STATUSES:
-        return _STUCK_STATUSES[task.wait.outcome]
-    if task.state == TaskState.OPEN and task.waits_for(source.board.tasks):
-        return Badge("Waiting")
-    if task.state == TaskState.MERGED and is_reverted(name, source.board.tasks):
-        return Badge("Reverted")
-    return _STATUSES[TaskState(task.state)]
+    match source.status(name):
+        case Asking(request) if request.kind == RequestKind.PERMISSION:
+            return Badge("Needs permission", Tone.WARNING)
+        case Asking() | Asked():
+            return Badge("Question", Tone.WARNING)
+        case Stuck(code):
+            by_person = code in (WaitCause.STOPPED, WaitCause.DECLINED)
+            return Badge(status.stuck_text(code).capitalize(), Tone.WARNING if by_person else Tone.DANGER)
+        case PlanProposed():
+            return Badge("Plan to review", Tone.WARNING)
+        case Planned():
+            return Badge("Planned", Tone.SUCCESS)
+        case Delivered():
+            return Badge("Pull request", Tone.SUCCESS)
+        case Working(is_planning=True):
+            return Badge("Planning", Tone.ACTIVE)
+        case After(after) | Blocked(after=after) if after:
+            return Badge("Waiting")
+        case Merged(is_reverted=True):
+            return Badge("Reverted")
+        case _:
+            return _STATUSES[TaskState(source.board.tasks[name].state)]
 
 
 def _line(name: str, source: Source) -> str | None:
     task = source.board.tasks[name]
-    if task.goal and is_planned(task):
-        added = [source.board.tasks[each] for each in task.goal.added]
+    if isinstance(found := source.status(name), Planned):
+        added = [source.board.tasks[each] for each in found.added]
         return f"{sum(each.is_finished for each in added)} of {counted(len(added), 'task')} finished"
     if why := why_waiting(name, source):
         return why
@@ -158,28 +171,29 @@ def _line(name: str, source: Source) -> str | None:
 
 
 def _badges(name: str, source: Source) -> Iterator[Badge]:
-    board = source.board
-    task, rules = board.tasks[name], board.rules
-    if task.state == TaskState.MERGED and (checked := check_status(task)) is not CheckStatus.CHECKED:
-        is_doubtful = rules.check and checked is not CheckStatus.AT_FORGE
-        yield Badge(checked.capitalize(), Tone.WARNING if is_doubtful else Tone.NEUTRAL)
+    task, rules, found = source.board.tasks[name], source.board.rules, source.status(name)
+    if isinstance(found, Merged) and found.check is not CheckStatus.CHECKED:
+        is_doubtful = rules.check and found.check is not CheckStatus.AT_FORGE
+        yield Badge(found.check.capitalize(), Tone.WARNING if is_doubtful else Tone.NEUTRAL)
     if task.goal:
         yield Badge("Goal", Tone.ACTIVE)
     if task.added_by:
         yield Badge(short_line(f"Added by {source.name_of(task.added_by)}", _BADGE_CHARS))
-    if task.is_finished or awaited_proposal(task):
+    if task.is_finished or isinstance(found, PlanProposed):
         return
     if priority := priority_badge(task.effective_priority):
         yield priority
-    if task.state == TaskState.DONE and task.holds:
-        yield Badge("Held", Tone.WARNING)
-    if task.state == TaskState.DONE and rules.approvals > 1:
+    match found:
+        case InReview(holds) if holds:
+            yield Badge("Held", Tone.WARNING)
+        case Ready(Returned(outcome=AttemptOutcome.CONFLICT)) | RedoneAfter():
+            yield Badge("Conflict", Tone.WARNING)
+        case Blocked():
+            yield Badge("Blocked", Tone.WARNING)
+        case _:
+            pass
+    if isinstance(found, InReview) and rules.approvals > 1:
         yield Badge(f"{len(task.verdicts)} of {rules.approvals} approvals")
-    if task.wait and task.wait.outcome == AttemptOutcome.CONFLICT:
-        yield Badge("Conflict", Tone.WARNING)
-    blocked = task.wait if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED else None
-    if blocked and (blocked.until_merges > merges(board) or task.waits_for(board.tasks)):
-        yield Badge("Blocked", Tone.WARNING)
     if task.failures:
         yield Badge(f"Failed {task.failures} of {max(rules.tries, task.failures)} tries", Tone.WARNING)
     if unread := status.unread_messages(task):
@@ -203,9 +217,10 @@ def actions_for(task: BoardTask) -> list[Action]:
         case TaskState.OPEN:
             return [Action.EDIT, Action.MESSAGE, Action.STOP, Action.DROP]
         case TaskState.CLAIMED:
-            return [*([Action.ANSWER_REQUEST] if task.open_request else []), Action.MESSAGE, Action.STOP, Action.DROP]
+            answer = [Action.ANSWER_REQUEST] if isinstance(awaited_input(task), Asking) else []
+            return [*answer, Action.MESSAGE, Action.STOP, Action.DROP]
         case TaskState.STUCK:
-            answer = [] if status.question(task) is None else [Action.ANSWER]
+            answer = [Action.ANSWER] if isinstance(awaited_input(task), Asked) else []
             return [*answer, Action.RETRY, Action.EDIT, Action.MESSAGE, Action.DROP]
         case TaskState.DONE:
             return [Action.APPROVE, Action.REJECT, Action.RETRY, Action.DROP]

@@ -1,4 +1,8 @@
-"""What needs a person, most urgent first: for the top of the page, and for notifications.
+"""The one list of what needs a person, most urgent first.
+
+The page, the report, the live summary, `swoosh review` and the notifications show this list, and know no particular
+kind. To add one, write a case in ``_kind`` if it is about one task, or else a function in ``_PROJECT_NEEDS``. What
+only a driver knows is a notice; see notices.py.
 
 Each need has a ``key`` that identifies this one event. It is made from the board, so it is the same at each read and
 after a restart. The next question or submission of the same task has another key.
@@ -6,21 +10,34 @@ after a restart. The next question or submission of the same task has another ke
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from enum import StrEnum
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, islice
+from typing import Any, NamedTuple
 
 import msgspec
 
 from cluster.agents.policy import status
-from cluster.agents.policy.goals import awaited_proposal, plan_command, planned_goals
+from cluster.agents.policy.goals import plan_command, planned_goals
+from cluster.agents.policy.notices import AS_NEED, GRACE_MS
+from cluster.agents.policy.outages import lasting_outage
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.routing import start_command
-from cluster.agents.policy.scheduling import needs_a_person
 from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.task_status import (
+    Asked,
+    Asking,
+    Delayed,
+    Delivered,
+    InReview,
+    OutOfTries,
+    PlanProposed,
+    Queued,
+    Stuck,
+    status_of,
+)
 from cluster.agents.policy.text import listed, one_line, short_line
 from cluster.agents.policy.views import wording
-from cluster.agents.policy.views.cards import TITLE_CHARS, Action
+from cluster.agents.policy.views.cards import TITLE_CHARS, Action, Tone
 from cluster.agents.policy.views.highlight import visible
 from cluster.agents.policy.views.slices import TASKS_PER_SLICE, Sliced, at_once
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
@@ -29,10 +46,9 @@ from swoosh.client.task_index import Group, index_of
 from swoosh.hashing import digest_hex
 from swoosh.state import (
     AgentPool,
+    AgentRequest,
     AttemptCause,
-    AttemptOutcome,
     AttemptRole,
-    BoardTask,
     CheckPurpose,
     RequestKind,
     TaskState,
@@ -40,67 +56,18 @@ from swoosh.state import (
 )
 
 SENTENCE_CHARS = 400
-DELAY_MS = 60_000
-"""Mergers try again by themselves. A delay within this time after the approval may be a remote that is briefly away."""
 _NAMED_MAX = 5
+_ALL_TASKS = "all tasks"
 
 
-class Kind(StrEnum):
-    """The kinds of needs, in their order of urgency."""
+class Kind(NamedTuple):
+    """A kind of need. ``code`` is for programs, ``label`` for people, and the most likely action comes first."""
 
-    PERMISSION = "permission"
-    """A running agent waits for a permission."""
-    REQUEST = "request"
-    """A running agent waits for an answer."""
-    QUESTION = "question"
-    """An attempt has ended with a question."""
-    PLAN = "plan"
-    """An agent has proposed a plan for a goal."""
-    REVIEW = "review"
-    STUCK = "stuck"
-    STOPPED = "stopped"
-    DECLINED = "declined"
-    """A person has closed its pull request."""
-    TASK_BUDGET = "task_budget"
-    DAY_BUDGET = "day_budget"
-    TARGET = "target"
-    COMMITS = "commits"
-    """The merger leaves the user's newest commits out of the target."""
-    PLAN_FILE = "plan_file"
-    """The board does not follow a plan file."""
-    MERGE = "merge"
-    PULL_REQUESTS = "pull_requests"
-    """Pull requests wait for people at the forge."""
-    LABELS = "labels"
-    """No worker that is present has the labels of some tasks."""
-    LOGIN = "login"
-    AGENT = "agent"
-    """An agent of this process has stopped by itself."""
-    ALL_DONE = "all_done"
-    """No need, but news; only ``all_done`` gives it."""
-
-
-_LABELS = {
-    Kind.PERMISSION: "Needs permission",
-    Kind.REQUEST: "Question",
-    Kind.QUESTION: "Question",
-    Kind.PLAN: "A plan to review",
-    Kind.REVIEW: "To review",
-    Kind.STUCK: "Stuck",
-    Kind.STOPPED: "Stopped",
-    Kind.DECLINED: "Declined",
-    Kind.TASK_BUDGET: "Over budget",
-    Kind.DAY_BUDGET: "Budget",
-    Kind.TARGET: "Broken target",
-    Kind.COMMITS: "Your commits",
-    Kind.PLAN_FILE: "Plan file",
-    Kind.MERGE: "Merge waits",
-    Kind.PULL_REQUESTS: "Pull requests",
-    Kind.LABELS: "No agent",
-    Kind.LOGIN: "Not logged in",
-    Kind.AGENT: "Agent stopped",
-    Kind.ALL_DONE: "All done",
-}
+    code: str
+    label: str
+    icon: str = "alert"
+    tone: Tone = Tone.WARNING
+    actions: tuple[Action, ...] = ()
 
 
 class Offer(msgspec.Struct, frozen=True):
@@ -127,17 +94,21 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
     """One thing that waits for a person.
 
     Attributes:
-        label: the ``kind`` in words.
+        kind: the code of its ``Kind``, which also gives ``label``, ``icon``, ``tone`` and ``actions``.
         title: that of the task, or else what is wrong.
         sentence: what has happened, in one line.
         detail: the whole question, or the end of a check's output. It may have several lines.
-        actions: the most likely one first.
         command: one command for a terminal, ready to be copied.
+        tasks: those that it is about. ``task`` is the first of them.
+        subject: what it is about, such as some agents. None if the status of each of its tasks says all.
+        may_pass: it may still end by itself, so it needs nobody yet.
     """
 
     key: str
-    kind: Kind
+    kind: str
     label: str
+    icon: str
+    tone: Tone
     title: str
     sentence: str
     task: str | None = None
@@ -146,18 +117,23 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
     request: Request | None = None
     actions: tuple[Action, ...] = ()
     command: str | None = None
+    tasks: Sequence[str] = ()
+    subject: str | None = None
+    may_pass: bool = False
 
 
 class Needs:
     """The needs of a board. Counting them is cheap; each is put into words only when it is asked for.
 
-    ``tasks`` is for ``needs_of``, which has already looked for the tasks that wait.
+    ``tasks`` is for ``needs_of``, which has already looked for the tasks that wait. ``passing`` are the troubles that
+    are no needs yet. Only the report shows them, as warnings.
     """
 
     def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
-        finders = (_day_budget, _target, _commits, _plan_files, _merges, _pull_requests, _labels, _logins, _halted)
-        self._others = [need for find in finders for need in find(source)]
+        found = [need for find in _PROJECT_NEEDS for need in find(source)]
+        self._others = [need for need in found if source.has_ended or not need.may_pass]
+        self.passing = [] if source.has_ended else [need for need in found if need.may_pass]
 
     def __len__(self) -> int:
         return sum(map(len, self._tasks.values())) + len(self._others)
@@ -166,9 +142,10 @@ class Needs:
         return chain(self._of_tasks(), self._others)
 
     def first(self, count: int) -> list[Need]:
-        """The most urgent needs. Those of the whole project get up to half of the places, however many tasks wait."""
+        """The most urgent needs, each with its first few tasks. Those of the project get up to half of the places."""
         of_tasks = list(islice(self._of_tasks(), count - min(len(self._others), count // 2)))
-        return [*of_tasks, *self._others[: count - len(of_tasks)]]
+        others = self._others[: count - len(of_tasks)]
+        return [*of_tasks, *(msgspec.structs.replace(need, tasks=need.tasks[:_NAMED_MAX]) for need in others)]
 
     def tasks(self, kind: Kind) -> list[str]:
         """The tasks with a need of this kind, in order."""
@@ -197,24 +174,25 @@ def all_done(source: Source) -> Need | None:
     counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
     counts[TaskState.ACCEPTED] -= len(planned_goals(board))
     told = ", ".join(f"{count:,} {state.lower()}" for state, count in counts.items() if count)
-    return _need(Kind.ALL_DONE, last_ms, "All tasks are finished", f"{told}.", since_ms=last_ms)
+    kind = Kind("all_done", "All done", "check-circle", Tone.SUCCESS)
+    return _need(kind, last_ms, "All tasks are finished", f"{told}.", since_ms=last_ms)
 
 
-def request_of(task: BoardTask) -> Request | None:
-    """What the running agent of a task waits for."""
-    asked = task.open_request
-    if asked is None:
-        return None
-    choices = [Offer(each.id, one_line(each.label), each.allows) for each in asked.choices]
-    text, detail = visible(asked.text), visible(asked.detail)
-    return Request(task.claims, asked.number, asked.kind, text, detail, choices, asked.asked_ms)
-
-
-def _need(kind: Kind, event: object, title: str, sentence: str, **more: object) -> Need:
+def _need(kind: Kind, event: object, title: str, sentence: str, tasks: Sequence[str] = (), **more: Any) -> Need:
     """``event`` tells this need from others of its kind. ``more`` are its other members."""
-    title, sentence = short_line(title, TITLE_CHARS), short_line(sentence, SENTENCE_CHARS)
-    need = Need(key=f"{kind}:{event}", kind=kind, label=_LABELS[kind], title=title, sentence=sentence)
-    return msgspec.structs.replace(need, **more)
+    return Need(
+        key=f"{kind.code}:{event}",
+        kind=kind.code,
+        label=kind.label,
+        icon=kind.icon,
+        tone=kind.tone,
+        actions=kind.actions,
+        title=short_line(title, TITLE_CHARS),
+        sentence=short_line(sentence, SENTENCE_CHARS),
+        task=tasks[0] if tasks else None,
+        tasks=tasks,
+        **more,
+    )
 
 
 def _short_hash(text: str) -> str:
@@ -223,30 +201,30 @@ def _short_hash(text: str) -> str:
 
 # --- tasks ------------------------------------------------------------------------------------------------------------
 
+_REPLY, _JUDGE = (Action.ANSWER_REQUEST, Action.STOP), (Action.APPROVE, Action.REJECT)
+_RETRY = (Action.RETRY, Action.EDIT, Action.DROP)
+
+PERMISSION = Kind("permission", "Needs permission", "shield", actions=_REPLY)
+REQUEST = Kind("request", "Question", "question", actions=_REPLY)
+QUESTION = Kind("question", "Question", "question", actions=(Action.ANSWER, Action.DROP))
+PLAN = Kind("plan", "A plan to review", "graph", actions=_JUDGE)
+REVIEW = Kind("review", "To review", "eye", actions=_JUDGE)
+STUCK = Kind("stuck", "Stuck", "alert", Tone.DANGER, _RETRY)
 _STUCK_KINDS: dict[str, Kind] = {
-    AttemptOutcome.QUESTION: Kind.QUESTION,
-    WaitCause.STOPPED: Kind.STOPPED,
-    WaitCause.DECLINED: Kind.DECLINED,
-    WaitCause.BUDGET: Kind.TASK_BUDGET,
+    WaitCause.STOPPED: Kind("stopped", "Stopped", "stop", Tone.NEUTRAL, _RETRY),
+    WaitCause.DECLINED: Kind("declined", "Declined", "stop", Tone.NEUTRAL, _RETRY),
+    WaitCause.BUDGET: Kind(
+        "task_budget", "Over budget", "coin", Tone.DANGER, (Action.RETRY, Action.BUDGETS, Action.DROP)
+    ),
 }
-_ACTIONS = {
-    Kind.PERMISSION: (Action.ANSWER_REQUEST, Action.STOP),
-    Kind.REQUEST: (Action.ANSWER_REQUEST, Action.STOP),
-    Kind.QUESTION: (Action.ANSWER, Action.DROP),
-    Kind.PLAN: (Action.APPROVE, Action.REJECT),
-    Kind.REVIEW: (Action.APPROVE, Action.REJECT),
-    Kind.STUCK: (Action.RETRY, Action.EDIT, Action.DROP),
-    Kind.STOPPED: (Action.RETRY, Action.EDIT, Action.DROP),
-    Kind.DECLINED: (Action.RETRY, Action.EDIT, Action.DROP),
-    Kind.TASK_BUDGET: (Action.RETRY, Action.BUDGETS, Action.DROP),
-}
+_BY_URGENCY = (PERMISSION, REQUEST, QUESTION, PLAN, REVIEW, STUCK, *_STUCK_KINDS.values())
 
 
 def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
     """The tasks with a need of each kind, the longest wait first."""
-    tasks, reviewers = source.board.tasks, [agent for agent in source.agents if _can_review(agent)]
-    pools = source.other_pools(AttemptRole.REVIEW)
-    found: dict[Kind, list[str]] = {kind: [] for kind in Kind}
+    tasks, pools = source.board.tasks, source.other_pools(AttemptRole.REVIEW)
+    reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_review(agent)]
+    found: dict[Kind, list[str]] = {kind: [] for kind in _BY_URGENCY}
     for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
         if kind := _kind(name, source, reviewers, pools):
             found[kind].append(name)
@@ -256,16 +234,19 @@ def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
 
 
 def _kind(name: str, source: Source, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]) -> Kind | None:
-    task = source.board.tasks[name]
-    match task.state:
-        case TaskState.STUCK:
-            return _STUCK_KINDS.get(task.wait.outcome, Kind.STUCK) if task.wait else Kind.STUCK
-        case TaskState.CLAIMED if request := task.open_request:
-            return Kind.PERMISSION if request.kind == RequestKind.PERMISSION else Kind.REQUEST
-        case TaskState.DONE if awaited_proposal(task):
-            return Kind.PLAN
-        case TaskState.DONE if not _is_left_to_agents(name, source, reviewers, pools):
-            return Kind.REVIEW
+    match found := status_of(name, source.board):
+        case InReview():
+            return REVIEW if found.needs_person or not _is_left_to_agents(name, source, reviewers, pools) else None
+        case Asking():
+            return PERMISSION if found.request.kind == RequestKind.PERMISSION else REQUEST
+        case Asked():
+            return QUESTION
+        case OutOfTries():
+            return STUCK
+        case Stuck():
+            return _STUCK_KINDS.get(found.code, STUCK)
+        case PlanProposed():
+            return PLAN
         case _:
             return None
 
@@ -280,8 +261,8 @@ def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent], p
 
     ``pools`` are the reviewers of other processes. Of each, only the first agent and their number are known.
     """
-    task, rules = source.board.tasks[name], source.board.rules
-    if not (reviewers or pools) or needs_a_person(task, rules):
+    task = source.board.tasks[name]
+    if not (reviewers or pools):
         return False
     for first, pool in pools.items():
         if not (task.is_written_by(first) or first in task.verdicts) or pool.size > max(1, len(task.verdicts)):
@@ -292,70 +273,78 @@ def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent], p
 
 
 def _of_task(kind: Kind, name: str, source: Source) -> Need:
-    task = source.board.tasks[name]
-    request, asked = request_of(task), status.question(task)
-    return _need(
-        kind,
-        f"{name}:{task.claims}:{request.number if request else task.since_ms}",
-        task.title,
-        _sentence(kind, name, source),
-        task=name,
-        since_ms=request.asked_ms if request else task.since_ms,
-        detail=asked and visible(asked),
-        request=request,
-        actions=_ACTIONS[kind],
-        command=_command(kind, name, task),
-    )
+    task, why = source.board.tasks[name], wording.why_waiting(name, source) or ""
+    answer, retry = f"swoosh task answer {name} 'your answer'", f"swoosh task retry {name}"
 
+    def need(sentence: str, command: str, request: Request | None = None, detail: str | None = None) -> Need:
+        event = f"{name}:{task.claims}:{request.number if request else task.since_ms}"
+        since_ms = request.asked_ms if request else task.since_ms
+        return _need(
+            kind,
+            event,
+            task.title,
+            sentence,
+            [name],
+            since_ms=since_ms,
+            detail=detail,
+            request=request,
+            command=command,
+        )
 
-def _command(kind: Kind, name: str, task: BoardTask) -> str:
-    if kind is Kind.PLAN:
-        return plan_command(name)
-    if kind is Kind.REVIEW:
-        return "swoosh review"
-    if task.open_request and task.open_request.choices:
-        return f"swoosh task show {name}"  # it lists the choices
-    if task.open_request or kind is Kind.QUESTION:
-        return f"swoosh task answer {name} 'your answer'"
-    return f"swoosh task retry {name}"
-
-
-def _sentence(kind: Kind, name: str, source: Source) -> str:
-    task = source.board.tasks[name]
-    if request := task.open_request:
-        return f"{task.agent} {'asks for permission' if kind is Kind.PERMISSION else 'asks'}: {request.text}"
-    why = wording.why_waiting(name, source) or ""
-    match kind:
-        case Kind.QUESTION:
-            return f"The agent asks: {status.question(task)}"
-        case Kind.PLAN:
-            proposed = counted(len(awaited_proposal(task)), "task")
-            return f"{task.agent} proposes {proposed}. Nothing begins before you accept the plan."
-        case Kind.REVIEW:
-            return f"The work of {task.agent} waits for {'your approval' if task.holds else 'a review'}. {why}"
-        case Kind.TASK_BUDGET:
-            return f"{why} A retry gives it a new budget."
-        case Kind.DECLINED:
-            return why
-        case Kind.STOPPED:
-            return f"It was stopped. {why}"
+    match source.status(name):
+        case Asking(asked):
+            command = f"swoosh task show {name}" if asked.choices else answer  # it lists the choices
+            return need(f"{task.agent} {status.asks_text(asked)}: {asked.text}", command, _request(task.claims, asked))
+        case Asked(question):
+            return need(f"The agent asks: {question}", answer, detail=visible(question))
+        case PlanProposed(tasks):
+            proposes = f"{task.agent} proposes {counted(len(tasks), 'task')}"
+            return need(f"{proposes}. Nothing begins before you accept the plan.", plan_command(name))
+        case InReview(holds):
+            awaited = "your approval" if holds else "a review"
+            return need(f"The work of {task.agent} waits for {awaited}. {why}", "swoosh review")
+        case OutOfTries(failures):
+            return need(f"It failed {status.times(failures)}. {why}", retry)
+        case Stuck(WaitCause.BUDGET):
+            return need(f"{why} A retry gives it a new budget.", retry)
+        case Stuck(WaitCause.NO_PROGRESS):
+            return need(f"Too many attempts have made no progress. The last one: {why}", retry)
+        case Stuck(WaitCause.STOPPED):
+            return need(f"It was stopped. {why}", retry)
         case _:
-            return f"It failed {status.times(task.failures)}. {why}"
+            return need(why, retry)
+
+
+def _request(attempt: int, asked: AgentRequest) -> Request:
+    choices = [Offer(each.id, one_line(each.label), each.allows) for each in asked.choices]
+    text, detail = visible(asked.text), visible(asked.detail)
+    return Request(attempt, asked.number, asked.kind, text, detail, choices, asked.asked_ms)
 
 
 # --- the project ------------------------------------------------------------------------------------------------------
 
 
-def _day_budget(source: Source) -> Iterator[Need]:
-    board = source.board
-    spent = budgets.day_spent(board.rules, source.snapshot.usage, source.now_ms)
-    if spent and (budget := board.rules.day_budget) and board.totals.finished < len(board.tasks):
+def _standstill(source: Source) -> Iterator[Need]:
+    rules = source.board.rules
+    if source.board.totals.finished == len(source.board.tasks):
+        return
+    if rules.paused:
         yield _need(
-            Kind.DAY_BUDGET,
+            Kind("paused", "Paused", "pause", actions=(Action.RESUME,)),
+            rules.paused.since_ms,
+            "No task begins until you resume",
+            wording.sentence(status.pause_text(rules.paused)),
+            subject=_ALL_TASKS,
+            since_ms=rules.paused.since_ms,
+            command="swoosh resume",
+        )
+    if (budget := rules.day_budget) and (spent := budgets.day_spent(rules, source.snapshot.usage, source.now_ms)):
+        yield _need(
+            Kind("day_budget", "Budget", "coin", Tone.DANGER, (Action.BUDGETS,)),
             f"{budgets.day_of(source.now_ms)}:{budget.tokens or 0}:{budget.cost_micros or 0}",
             "Today's budget is spent",
             f"{status.capitalized(spent)}. They go on at 00:00 UTC, or when you raise it.",
-            actions=(Action.BUDGETS,),
+            subject=_ALL_TASKS,
             command="swoosh budget --day AMOUNT",
         )
 
@@ -365,83 +354,92 @@ def _target(source: Source) -> Iterator[Need]:
     if not queue.target_failure:
         return
     failed = [each for each in queue.checks if each.purpose == CheckPurpose.TARGET and not each.passed]
+    title = one_line(f"{source.board.rules.target or TARGET} fails the check by itself")
     yield _need(
-        Kind.TARGET,
+        Kind("target", "Broken target", "alert", Tone.DANGER, (Action.ADD,)),
         f"{queue.commit}:{source.board.rules.check_hash}",
-        f"{source.board.rules.target or TARGET} fails the check by itself",
+        title,
         "Only work that fixes it is merged. Add a task for that, or commit a fix.",
+        subject=title,
         since_ms=failed[-1].ended_ms if failed else None,
         detail=visible(queue.target_failure),
-        actions=(Action.ADD,),
         command="swoosh queue",
     )
 
 
-def _commits(source: Source) -> Iterator[Need]:
-    if source.left_out:
-        why, _, rest = source.left_out.partition("\n")
-        title, detail = "Your newest commits are left out", visible(rest) or None
-        yield _need(Kind.COMMITS, _short_hash(why), title, wording.sentence(why), detail=detail)
+def _notices(source: Source) -> Iterator[Need]:
+    """A notice that is about nothing in particular counts as a new event if it comes back on another day."""
+    for notice in source.notices:
+        if heading := AS_NEED.get(notice.kind):
+            task = source.board.tasks.get(notice.task or "")
+            since_ms = source.now_ms if notice.since_ms is None else notice.since_ms
+            yield _need(
+                Kind(notice.kind, heading.label, heading.icon),
+                _short_hash(f"{notice.task}:{notice.about or budgets.day_of(since_ms)}"),
+                task.title if task else heading.title,
+                wording.sentence(notice.text),
+                [notice.task] if notice.task else [],
+                subject=notice.task or heading.label.lower(),
+                since_ms=notice.since_ms,
+                detail=notice.detail and visible(notice.detail),
+                command=notice.command and one_line(notice.command),
+                may_pass=max(0, source.now_ms - since_ms) < heading.after_ms,
+            )
 
 
-def _plan_files(source: Source) -> Iterator[Need]:
-    for text, name, command in source.plan_notices:
-        task = source.board.tasks.get(name or "")
-        title = task.title if task else "The board does not follow the plan"
-        yield _need(Kind.PLAN_FILE, _short_hash(text), title, text, task=name, command=command)
-
-
-def _merges(source: Source) -> Iterator[Need]:
-    """One need for all accepted tasks that wait for the same reason, and have waited too long for a passing fault."""
-    if source.snapshot.queue.target_failure:  # that is their reason, and a need already
-        return
-    delayed: dict[str, list[str]] = {}
-    for name, task in source.in_state(TaskState.ACCEPTED).items():
-        if task.delay and not task.is_delivered and source.now_ms - task.since_ms >= DELAY_MS:
-            delayed.setdefault(task.delay, []).append(name)
+def _accepted(source: Source) -> Iterator[Need]:
+    """One need for all tasks with the same delay, one for all pull requests, and one for what a run has left."""
+    tasks, delayed, delivered, queued = source.board.tasks, dict[str, list[str]](), [], []
+    for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
+        match found := status_of(name, source.board):
+            case Queued():
+                queued.append(name)
+            case Delivered():
+                delivered.append(name)
+            case Delayed() if not source.snapshot.queue.target_failure:  # else that is its reason, and a need already
+                delayed.setdefault(found.reason, []).append(name)
+            case _:
+                pass
+    merge = Kind("merge", "Merge waits", "merge")
     for why, names in delayed.items():
-        name = min(names, key=lambda each: source.board.tasks[each].since_ms)
-        task = source.board.tasks[name]
-        yield _need(
-            Kind.MERGE,
-            f"{name}:{task.since_ms}",
-            task.title if len(names) == 1 else f"{counted(len(names), 'task')} cannot be merged",
-            wording.sentence(why),
-            task=name,
-            since_ms=task.since_ms,
-            command="swoosh queue",
-        )
-
-
-def _pull_requests(source: Source) -> Iterator[Need]:
-    """One need for all open pull requests. The forge notifies of each, so the key changes only daily."""
-    delivered = {name: task for name, task in source.in_state(TaskState.ACCEPTED).items() if task.is_delivered}
+        title, is_new = f"{len(names):,} tasks cannot be merged", source.now_ms - tasks[names[0]].since_ms < GRACE_MS
+        yield _of_group(merge, names, source, title, wording.sentence(why), command="swoosh queue", may_pass=is_new)
+    if queued and source.has_ended:
+        title = f"{len(queued):,} tasks are not merged yet"
+        yield _of_group(merge, queued, source, title, "Accepted work waits until `swoosh up` runs again.")
     if delivered:
-        name = min(delivered, key=lambda each: delivered[each].since_ms)
-        yield _need(
-            Kind.PULL_REQUESTS,
-            budgets.day_of(source.now_ms),
-            delivered[name].title if len(delivered) == 1 else f"{len(delivered):,} pull requests are open",
-            f"Review and merge at the forge: {listed(list(delivered), _NAMED_MAX)}.",
-            task=name,
-            since_ms=delivered[name].since_ms,
+        yield _of_group(
+            Kind("pull_requests", "Pull requests", "merge", Tone.NEUTRAL),
+            delivered,
+            source,
+            f"{len(delivered):,} pull requests are open",
+            f"Review and merge at the forge: {listed(delivered, _NAMED_MAX)}.",
+            event=budgets.day_of(source.now_ms),  # the forge notifies of each one
         )
 
 
 def _labels(source: Source) -> Iterator[Need]:
-    """One need for all tasks with the same labels. While no worker at all is present, such as at the start, none."""
-    workers = source.workers
-    for labels, names in workers.cannot_take(source.board).items() if workers.pools else ():
-        task = source.board.tasks[names[0]]
-        yield _need(
-            Kind.LABELS,
-            f"{names[0]}:{task.since_ms}",
-            task.title if len(names) == 1 else f"{counted(len(names), 'task')} cannot begin",
+    """One need for all tasks with the same labels. If no worker at all is present, they may just be starting."""
+    for labels, names in source.workers.cannot_take(source.board).items():
+        yield _of_group(
+            Kind("labels", "No agent"),
+            names,
+            source,
+            f"{len(names):,} tasks cannot begin",
             f"{status.capitalized(status.no_worker_text(labels))}. Start one with this command.",
-            task=names[0],
-            since_ms=task.since_ms,
+            subject=listed(names, _NAMED_MAX),
             command=start_command(labels),
+            may_pass=not source.workers.pools,
         )
+
+
+def _of_group(
+    kind: Kind, names: Sequence[str], source: Source, title: str, sentence: str, event: str | None = None, **more: Any
+) -> Need:
+    """One need for tasks that wait for the same thing. The ``title`` is used if there are several."""
+    first = source.board.tasks[names[0]]
+    event, title = event or f"{names[0]}:{first.since_ms}", first.title if len(names) == 1 else title
+    return _need(kind, event, title, sentence, names, since_ms=first.since_ms, **more)
 
 
 def _logins(source: Source) -> Iterator[Need]:
@@ -454,19 +452,52 @@ def _logins(source: Source) -> Iterator[Need]:
         if task.attempts and (last := task.attempts[-1]).cause == AttemptCause.LOGIN and last.agent not in local:
             reasons[last.agent] = last.reason
     if reasons:
-        who = f"{listed(sorted(reasons), _NAMED_MAX)} {'is' if len(reasons) == 1 else 'are'} not logged in"
-        sentence = f"Log in with the agent's own program, and the work goes on. It said: “{reasons[min(reasons)]}”"
-        yield _need(Kind.LOGIN, budgets.day_of(source.now_ms), who, sentence)
+        who = one_line(listed(sorted(reasons), _NAMED_MAX))
+        yield _need(
+            Kind("login", "Not logged in", "lock", Tone.DANGER),
+            budgets.day_of(source.now_ms),
+            f"{who} {'is' if len(reasons) == 1 else 'are'} not logged in",
+            f"Log in with the agent's own program, and the work goes on. It said: “{reasons[min(reasons)]}”",
+            subject=who,
+        )
+
+
+def _outage(source: Source) -> Iterator[Need]:
+    if outage := lasting_outage(source.board):
+        who = one_line(outage.latest.agent)
+        yield _need(
+            Kind("outage", "Agents unavailable", tone=Tone.DANGER),
+            budgets.day_of(outage.since_ms),
+            f"{who} cannot work",
+            f"The agents were unavailable {status.times(outage.attempts)}. The last reason: “{outage.latest.reason}”",
+            subject=who,
+            since_ms=outage.since_ms,
+            command=f"swoosh task show {outage.task}",
+        )
 
 
 def _halted(source: Source) -> Iterator[Need]:
-    """One need for all agents that have stopped for the same reason."""
-    stopped: dict[str, list[LocalAgent]] = {}
+    """One need for all agents that have paused or stopped for the same cause, unless that is a need of its own."""
+    halted: dict[tuple[Activity, AttemptCause | None], list[LocalAgent]] = {}
     for agent in source.agents:
-        if agent.activity is Activity.STOPPED and agent.detail and agent.cause is not AttemptCause.LOGIN:
-            stopped.setdefault(agent.detail, []).append(agent)
-    for why, agents in stopped.items():
-        who = f"{listed([each.name for each in agents], _NAMED_MAX)} {'has' if len(agents) == 1 else 'have'} stopped"
-        since_ms = min(each.since_ms for each in agents)
-        event = f"{budgets.day_of(since_ms)}:{_short_hash(why)}"
-        yield _need(Kind.AGENT, event, who, wording.sentence(why), since_ms=since_ms)
+        if agent.is_halted and agent.cause not in (AttemptCause.LOGIN, AttemptCause.BUDGET, AttemptCause.PAUSE):
+            halted.setdefault((agent.activity, agent.cause), []).append(agent)
+    for (activity, cause), agents in halted.items():
+        who, since_ms = (
+            one_line(listed([each.name for each in agents], _NAMED_MAX)),
+            min(each.since_ms for each in agents),
+        )
+        why, *others = dict.fromkeys(each.detail for each in agents)
+        yield _need(
+            Kind("agent", f"Agent {activity}", tone=Tone.DANGER),
+            f"{budgets.day_of(since_ms)}:{activity}:{cause}",
+            f"{who} {'has' if len(agents) == 1 else 'have'} {activity}",
+            wording.sentence(f"{activity}: {why}"),
+            subject=who,
+            since_ms=since_ms,
+            detail=visible("\n".join(others)) or None,
+            may_pass=activity is Activity.PAUSED and cause is not AttemptCause.MACHINE,
+        )
+
+
+_PROJECT_NEEDS = (_standstill, _target, _notices, _accepted, _labels, _logins, _outage, _halted)

@@ -1,14 +1,19 @@
-"""What a view is made from: the log's snapshot of a board, and what only the server knows."""
+"""What a view is made from: the log's snapshot of a board, and what only `swoosh up` knows."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import cached_property
 
+from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.queue_status import running_check
 from cluster.agents.policy.routing import Workers, present
-from cluster.agents.policy.sync import Notice
+from cluster.agents.policy.task_status import (
+    TaskStatus,
+    status_of,
+)
 from cluster.agents.policy.text import one_line
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import AgentPool, AttemptCause, AttemptRole, BoardTask, RunningCheck
@@ -48,17 +53,22 @@ class LocalAgent:
     reviews: bool = False
     cause: AttemptCause | None = None
 
+    @property
+    def is_halted(self) -> bool:
+        """Whether something keeps it from working. An agent that stops with its run gives no reason."""
+        return self.activity in (Activity.PAUSED, Activity.STOPPED) and bool(self.detail)
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(frozen=True)
 class Source:
     """A project's board at the time ``now_ms``.
 
     Attributes:
         agents: the agents of this process. A node has none.
         names: the registered name of each principal, as ``Board.names`` gives them.
-        left_out: why the merger of this process leaves out the user's newest commits. Its first line says why, and its
-            last what to do.
-        plan_notices: where the board does not follow the plans of this process.
+        notices: those of the drivers of this process.
+        has_ended: `swoosh up` has ended, so nothing gets better by waiting.
+        expected_workers: pools that count although they have left, since the next start brings them back.
     """
 
     project: str
@@ -66,23 +76,28 @@ class Source:
     now_ms: int
     agents: Sequence[LocalAgent] = ()
     names: Mapping[str, str] = field(default_factory=dict)
-    left_out: str | None = None
-    plan_notices: Sequence[Notice] = ()
+    notices: Sequence[Notice] = ()
+    has_ended: bool = False
+    expected_workers: Sequence[AgentPool] = ()
 
     @property
     def board(self) -> Seen:
         """The rules and tasks."""
         return self.snapshot.board
 
-    @property
+    @cached_property
     def running_check(self) -> RunningCheck | None:
         """The check that runs now."""
         return running_check(self.snapshot.queue, self.now_ms)
 
-    @property
+    @cached_property
     def workers(self) -> Workers:
         """The workers that are present, on any machine."""
-        return Workers.of(self.snapshot.pools, self.now_ms)
+        return Workers.of(self.snapshot.pools, self.now_ms, *self.expected_workers)
+
+    def status(self, name: str) -> TaskStatus:
+        """The status of a task."""
+        return status_of(name, self.board, self.running_check, self.workers)
 
     def other_pools(self, role: AttemptRole) -> dict[str, AgentPool]:
         """The pools in this role that other processes run, by the principal of their first agent."""

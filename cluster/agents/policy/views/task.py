@@ -9,19 +9,23 @@ import msgspec
 from cluster.agents.policy import status
 from cluster.agents.policy.replies import UNCHANGED
 from cluster.agents.policy.revert import revert_note
+from cluster.agents.policy.task_status import (
+    Asked,
+    Merged,
+)
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.usage import BudgetUse, Used, task_budget_use, used, used_by
 from cluster.agents.policy.views.cards import Action, Badge, Card, TaskLink, Tone, actions_for, card, link
 from cluster.agents.policy.views.goal import GoalView, goal_view
 from cluster.agents.policy.views.highlight import visible
 from cluster.agents.policy.views.markdown import Node, link_address, markdown_tree
-from cluster.agents.policy.views.needs import Kind, Need, Request, needs_of, request_of
+from cluster.agents.policy.views.needs import PLAN, REVIEW, Need, Request, needs_of
 from cluster.agents.policy.views.queue import CheckRow, check_row
 from cluster.agents.policy.views.slices import Sliced
 from cluster.agents.policy.views.source import Activity, Source
-from cluster.agents.policy.views.wording import in_sentence_case, sentence, whole_reason, why_waiting
+from cluster.agents.policy.views.wording import in_sentence_case, sentence, why_waiting
 from swoosh import budgets
-from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.client.check_status import CheckStatus
 from swoosh.state import (
     Attempt,
     AttemptOutcome,
@@ -222,8 +226,9 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
     body = yield from markdown_tree(task.text)
     dependents = [other for other, each in tasks.items() if name in each.after]
     needs = yield from needs_of(source)
-    asked, read = status.question(task), task.messages_read or 0
-    request, submission, pull = request_of(task), _submission(name, source), task.pull_request
+    found, need, read = source.status(name), needs.of(name), task.messages_read or 0
+    asked = found.question if isinstance(found, Asked) else None
+    request, submission, pull = need.request if need else None, _submission(name, source), task.pull_request
     asked_now = request.text if request and request.kind == RequestKind.QUESTION else None
     question_body = yield from markdown_tree(asked or asked_now or "")
     note_body = yield from markdown_tree((submission.note if submission else None) or "")
@@ -248,7 +253,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         labels=[one_line(each) for each in task.labels or ()],
         files=[one_line(each) for each in task.files or ()],
         cause=_cause(name, source),
-        need=needs.of(name),
+        need=need,
         question=asked and visible(asked),
         request=request,
         question_body=question_body,
@@ -270,13 +275,13 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         verdicts=[_verdict(each, task, source) for each in task.past_verdicts or _verdicts_of_earlier_release(task)],
         checks=[check_row(each) for each in task.checks or ()],
         check_failure=visible(task.check_failure or "") or None,
-        check_status=check_status(task) if task.state == TaskState.MERGED else None,
+        check_status=found.check if isinstance(found, Merged) else None,
         conflicts=[one_line(path) for path in task.conflicts or ()],
         fails_with=[link(each, source) for each in task.fails_with or ()],
         used=used_by(task),
         budget=task_budget_use(rules.task_budget, task),
         actions=actions_for(task),
-        to_review=[*needs.tasks(Kind.PLAN), *needs.tasks(Kind.REVIEW)][:LINKS_SHOWN],
+        to_review=[*needs.tasks(PLAN), *needs.tasks(REVIEW)][:LINKS_SHOWN],
     )
 
 
@@ -324,7 +329,7 @@ def _ended(attempt: Attempt) -> AttemptRow:
         running=False,
         outcome=attempt.outcome,
         status=Badge(status.capitalized(status.attempt_outcome(attempt)), _TONES.get(attempt.outcome, Tone.WARNING)),
-        reason=whole_reason(visible(attempt.reason)) or None,
+        reason=in_sentence_case(visible(attempt.reason)) or None,
         started_ms=attempt.started_ms,
         ended_ms=attempt.ended_ms,
         used=used(budgets.total_of(attempt)),
