@@ -2744,5 +2744,13 @@ components:
         chart_hash: {type: string, description: "The hash of the active statechart"}
         charts: {type: array, items: {$ref: "#/components/schemas/Hash"}, description: "The hashes of all statecharts that this node knows"}
         insecure: {type: boolean}
+        readers:
+          type: object
+          description: Who can read projects and tasks on this node
+          required: [state, whoosh]
+          properties:
+            state: {enum: [anybody, token], description: "Through /state and SWOOSH's other reads"}
+            whoosh: {enum: [anybody, token, nobody], description: "Through WHOOSH's routes"}
+          additionalProperties: false
         certificate_until: {type: [integer, "null"], description: "When this node's certificate expires, in seconds since 1970"}
       additionalProperties: false
