@@ -328,7 +328,7 @@ MUTANTS = {
         ("land-one-less", 6625, "a batch that has passed lands without its last task", _land_one_less),
         ("land-on-an-older-check", 6625, "a batch lands on a check of other files or rules", _land_on_an_older_check),
         ("land-dropped-tasks", 25, "the board is not read before a move", _answers(QueueLog, "still_holds", True)),
-        ("take-in-unchecked", 8317, "the user's commits need no check", _answers(TargetKeeper, "_has_passed", True)),
+        ("take-in-unchecked", 8317, "a user's commit is unchecked", _answers(TargetKeeper, "_ensure_checked", True)),
         ("report-from-ancestry", 6817, "whatever the target contains is reported as merged", _report_from_ancestry),
     ),
     **_of(
@@ -340,7 +340,7 @@ MUTANTS = {
         ("move-by-force", 6313, "the target moves without compare-and-swap", _move_by_force),
         ("never-restore", 2296, "the log follows a rewind", _always(target, "remedy", Remedy.RECORD)),
         ("restore-by-force", 6847, "a restore drops foreign commits", _restore_by_force),
-        ("merge-discarded-work", 1012, "a submission brings it back", _answers(Batches, "_has_discarded_work", False)),
+        ("merge-discarded-work", 1012, "a submission brings it back", _answers(Batches, "_discarded_tip_in", None)),
     ),
     **_of(
         Guarantee.FAIR_TRIES,

@@ -96,7 +96,7 @@ class Batches:
             return self._delay(name, self._unusable[task.commit])
         if not await self._is_here(snapshot, name):
             return self._delay(name, f"{self._repository.place} lacks its commit {task.commit}")
-        if tip := await self._has_discarded_work(snapshot, target, task.commit):
+        if tip := await self._discarded_tip_in(snapshot, target, task.commit):
             reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
             source = ConflictSource(ConflictCause.DISCARDED_WORK, tip)
             await self._log.conflicts(name, task, ConflictReport(source, reason))
@@ -155,7 +155,7 @@ class Batches:
 
     async def _is_usable(self, snapshot: Snapshot, target: Target, name: str) -> bool:
         commit = snapshot.waiting[name].commit
-        return await self._is_here(snapshot, name) and not await self._has_discarded_work(snapshot, target, commit)
+        return await self._is_here(snapshot, name) and not await self._discarded_tip_in(snapshot, target, commit)
 
     async def _is_here(self, snapshot: Snapshot, name: str) -> bool:
         task = snapshot.waiting[name]
@@ -163,7 +163,7 @@ class Batches:
             task.commit, task.branch
         )
 
-    async def _has_discarded_work(self, snapshot: Snapshot, target: Target, commit: str) -> str | None:
+    async def _discarded_tip_in(self, snapshot: Snapshot, target: Target, commit: str) -> str | None:
         """The discarded tip of the target whose work a submission would bring back, if there is one."""
         if (commit, snapshot.queue.discarded) in self._usable:
             return None

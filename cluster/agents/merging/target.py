@@ -239,7 +239,7 @@ class TargetKeeper:
         try:
             if is_outdated or await self._repository.contains(target.base_tip, target.tip):
                 newest = Merged(target.base_tip, await self._repository.tree(target.base_tip))
-                commit = newest.commit if await self._has_passed(snapshot, target, newest) else None
+                commit = newest.commit if await self._ensure_checked(snapshot, target, newest) else None
             else:
                 commit = await self._checked_merge(
                     snapshot, target, target.base_tip, f"Merge {base} into {target.branch}"
@@ -296,11 +296,11 @@ class TargetKeeper:
             raise _DoesNotFit(
                 f"they conflict in {named_files(merged.files)}" if merged.files else "they have no common history"
             )
-        if not await self._has_passed(snapshot, target, merged):
+        if not await self._ensure_checked(snapshot, target, merged):
             return None
         return await self._repository.commit(merged.tree, [target.tip, commit], f"{message}\n")
 
-    async def _has_passed(self, snapshot: Snapshot, target: Target, merged: Merged) -> bool:
+    async def _ensure_checked(self, snapshot: Snapshot, target: Target, merged: Merged) -> bool:
         """Run the check on these files, unless the log says that they have passed it.
 
         Returns True only in that case. After a run, the board must be read again.
