@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.agents.merging.warnings import Warnings
+from cluster.agents.policy.approvals import reviews_of
 from cluster.agents.policy.forge.description import ISSUE, Evidence, own_issue
 from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.rules import LOWERED
 from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts.format import BatchCheck, with_receipt
@@ -82,7 +82,7 @@ class Messages:
         title, agent = (one_line(each) if is_users else inert(one_line(each)) for each in (task.title, task.agent))
         did = self._registry.name(task.owner)
         trailers = [("Task", name), ("Done-by", agent if task.agent == did else f"{agent} ({one_line(did)})")]
-        approvers = [self._registry.name(who) for who, each in task.verdicts.items() if each.reason != LOWERED]
+        approvers = [self._registry.name(who) for who in reviews_of(task)]
         trailers += [("Approved-by", one_line(each)) for each in approvers]
         if issue := own_issue(task) if rules.delivery else ISSUE.fullmatch(task.source):
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))  # forges do so when they see it

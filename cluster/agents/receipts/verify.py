@@ -10,7 +10,7 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.rules import LOWERED
+from cluster.agents.policy.approvals import LOWERED_HASH
 from cluster.agents.receipts import format as receipts
 from cluster.agents.receipts.format import Commit, Receipt
 from cluster.agents.receipts.trust import AGENT, MERGING_ROLES, OPERATOR, Trust, invitations_in, proven_roles, reaches
@@ -20,7 +20,6 @@ from swoosh.hashing import PREFIX
 from swoosh.state import CheckOutcome
 
 APPROVE = "approve"
-_LOWERED_HASH = statements.text_hash(LOWERED)
 
 
 class FaultCode(StrEnum):
@@ -142,7 +141,7 @@ def approval_kind(reason_hash: str, roles: Sequence[str], *, is_author: bool) ->
     """What an approval is worth if its signer has these roles in the project."""
     if is_author and OPERATOR not in roles:
         return ApprovalKind.OWN_WORK
-    if reason_hash == _LOWERED_HASH:
+    if reason_hash == LOWERED_HASH:
         return ApprovalKind.LOWERED
     if OPERATOR in roles:
         return ApprovalKind.OPERATOR_OWN_WORK if is_author else ApprovalKind.OPERATOR

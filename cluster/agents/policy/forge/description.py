@@ -11,8 +11,8 @@ from collections.abc import Iterator, Mapping
 from textwrap import indent
 from typing import NamedTuple
 
+from cluster.agents.policy.approvals import reviews_of
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
-from cluster.agents.policy.rules import LOWERED
 from cluster.agents.policy.task_status import (
     Asked,
     Stuck,
@@ -133,7 +133,7 @@ def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]
         yield f"Closes {task.source}"
     yield "### Review and check"
     yield f"{_agent(task)} has submitted {task.commit[:SHORT]}."
-    verdicts = {who: each for who, each in task.verdicts.items() if each.reason != LOWERED}
+    verdicts = reviews_of(task)
     for who, verdict in verdicts.items():
         yield f"{_name(evidence.names[who])} has approved it{':' if verdict.reason.strip() else '.'}"
         if verdict.reason.strip():
