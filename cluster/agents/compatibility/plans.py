@@ -6,6 +6,7 @@ from cluster.agents.policy.plan import PlanError
 from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.agents.policy.sync import Change, Sync
 from swoosh.client import Accepted, Board, Refused, Unknown
+from swoosh.outcome import Code
 
 _MEMBERS = ("id", "title", "text", "after")
 _DEPENDENCIES_MAX = 64
@@ -20,8 +21,10 @@ async def add_tasks(board: Board, sync: Sync) -> Refused | Unknown | None:
     """
     is_older = False
     for _, tasks in sync.steps:
-        if is_chart_too_old(outcome := await board.add(tasks)):
+        outcome = await board.add(tasks)
+        if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID:  # they are valid for the newest one
             _check_dependencies(sync)
+        if is_chart_too_old(outcome):
             is_older = True
             outcome = await board.add({name: task[name] for name in _MEMBERS if name in task} for task in tasks)
         if not isinstance(outcome, Accepted):
