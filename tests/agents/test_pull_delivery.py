@@ -2,33 +2,16 @@
 
 import pytest
 
-from chaos.workload.solo import Solo
 from cluster.agents.policy.target import TARGET
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Delivery
-from tests.helpers import worker_world
-from tests.helpers.charts import released_chart
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.forge_servers.server import reply_of
 from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time
+from tests.helpers.virtual_team import on_virtual_time, story
 
 HOUR = 3_600
-
-
-def story(function):
-    """Makes a test of a story about a team."""
-
-    def test():
-        on_virtual_time(function)
-
-    return test
-
-
-@pytest.fixture
-def older_chart(monkeypatch):
-    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(released_chart(4), **how))
 
 
 @pytest.mark.parametrize("server", [GitHubServer, GitLabServer])
@@ -383,7 +366,7 @@ async def test_200_open_requests_at_rest_cost_little(team):
     assert len(team.world.sent) == steps
 
 
-def test_with_statechart_4_the_released_option_works_as_before_and_goes_on_after_the_upgrade(older_chart):
+def test_with_statechart_4_the_released_option_works_as_before_and_goes_on_after_the_upgrade():
     async def run(team):
         await team.begin("merged", "closed", "open", "reworked")
         helper = team.helper(reopens=True)
@@ -407,10 +390,10 @@ def test_with_statechart_4_the_released_option_works_as_before_and_goes_on_after
         assert [len(team.requests(name)) for name in ("merged", "closed", "open", "reworked")] == [1, 2, 1, 1]
         assert not any("cannot" in each for each in helper.said)
 
-    on_virtual_time(run)
+    on_virtual_time(run, chart=4)
 
 
-def test_with_statechart_4_the_new_option_says_what_to_upgrade(older_chart):
+def test_with_statechart_4_the_new_option_says_what_to_upgrade():
     async def run(team):
         await team.begin("parser")
         await team.work("parser")
@@ -420,4 +403,4 @@ def test_with_statechart_4_the_new_option_says_what_to_upgrade(older_chart):
         assert "swoosh upgrade activate" in said
         assert (team.task("parser").state, team.requests("parser")) == ("ACCEPTED", [])
 
-    on_virtual_time(run)
+    on_virtual_time(run, chart=4)

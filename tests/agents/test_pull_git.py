@@ -57,9 +57,12 @@ class Team(Story):
         self.atlas.git("switch", "--quiet", "--detach", branch)
         return self.forge.push(branch, self.atlas.commit(files))
 
-    async def help(self):
+    def helper(self):
         repository = GitMergeRepository(self.home, self.clock)
-        await Merger(self.board("pam"), repository, self.clock, self.say, forge=self.forge.client()).catch_up()
+        return Merger(self.board("pam"), repository, self.clock, self.say, forge=self.forge.client())
+
+    async def help(self):
+        await self.helper().catch_up()
 
     async def attempt(self, name="parser"):
         connection = Connection(self.board("alice").client, PROJECT, self.clock, 600)
@@ -260,3 +263,16 @@ async def test_the_request_closes_no_other_issue_and_its_receipt_is_signed_for_t
     merge = team.atlas.git("commit-tree", tree, "-p", base, "-p", commit, data=message.encode())
     signed = parse_receipt(parse_commit(merge, f"{team.atlas.git('cat-file', 'commit', merge)}\n".encode()))
     assert statements.verify(team.world.solo.principals["pam"], signed.covered, signed.signature.hex())
+
+
+@pytest.mark.parametrize(("ours", "theirs"), [("docs", "docs/index"), ("docs/index", "docs")])
+async def test_a_request_conflicts_when_the_base_gets_a_folder_for_its_file_or_the_reverse(team, ours, theirs):
+    attempt = await team.attempt()
+    (attempt.workspace.folder / ours).parent.mkdir(exist_ok=True)
+    await team.hand_in(attempt, {ours: "ours\n"})
+    helper = team.helper()
+    await helper.catch_up()
+    assert (await team.task("parser")).is_delivered
+    team.push("main", {theirs: "theirs\n"})
+    await helper.catch_up()
+    assert (await team.task("parser")).state == "OPEN"

@@ -1,4 +1,4 @@
-"""Helpers that deliver pull requests, on virtual time.
+"""Helpers that merge or deliver pull requests, on virtual time.
 
 The board is a real one on one machine, and the real client talks to a forge in memory. Git is the simulation's fake.
 """
@@ -14,19 +14,22 @@ from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.repository import Clone
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from chaos.workload import steer
+from chaos.workload.solo import Solo
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.git.branches import rework_branch, task_branch
 from cluster.agents.interfaces import Shell
-from cluster.agents.merging.interfaces import CheckResult
+from cluster.agents.merging.interfaces import CheckResult, CheckStatus
 from cluster.agents.merging.merger import Merger
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.runner import prompts
 from cluster.config import packaged_chart
 from cluster.runtime.together import end_all
 from swoosh.client import Accepted, Board, Client, Key
 from swoosh.client.tasks import Report
 from swoosh.client.transport import SystemEntropy
-from swoosh.state import Delivery, TaskRules
+from swoosh.state import Delivery, MergeQueue, TaskRules
+from tests.helpers.charts import released_chart
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.merging import sure
 from tests.helpers.worker_world import PROJECT, World, _Wire
@@ -48,11 +51,22 @@ def on_virtual_time(story, **options):
         runner.run(run())
 
 
+def story(function):
+    """Makes a test of a story about a team."""
+
+    def test():
+        on_virtual_time(function)
+
+    return test
+
+
 class _World(World):
     """Tells of each accepted step."""
 
-    def __init__(self, clock):
+    def __init__(self, clock, chart):
         super().__init__()
+        if chart:
+            self.solo = Solo(released_chart(chart), settings={"window_source": "always_open"})
         steer.drive(self.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         self.busy, self.clock, self.steps, self.listeners = False, clock, [], []
         clock.wall_offset_us = self.solo.now_ms * 1000 - clock.wall_us()
@@ -112,12 +126,14 @@ class Helper:
 
         async def check(commit, rules):
             await team.clock.sleep(team.check_seconds)
-            return CheckResult()
+            fails = team.fails(team.objects.files(commit), rules)
+            return CheckResult(CheckStatus.FAILED, "a test fails") if fails else CheckResult()
 
         forge = forge_of(address_of(server.kind, server.remote, server.api), token, team.clock, send)
         board, repository = _Board(team.world, "pam", self._call), FakeMergeRepository(clone, self._call, check)
         how = {"forge": forge, "delivery": delivery} if has_token else {}
-        self.task = asyncio.ensure_future(Merger(board, repository, team.clock, self.said.append, **how).run())
+        self.merger = Merger(board, repository, team.clock, self.said.append, **how)
+        self.task = asyncio.ensure_future(self.merger.run())
 
     @asynccontextmanager
     async def _call(self, name):
@@ -135,16 +151,16 @@ async def _nothing(_):
 
 
 class VirtualTeam:
-    """A project at a forge. Its checks take ``check_seconds``."""
+    """A project at a forge. Its checks take ``check_seconds``, and fail if ``fails(files, rules)``."""
 
-    def __init__(self, server=GitHubServer):
+    def __init__(self, server=GitHubServer, chart=None):
         self.clock = NodeClock(asyncio.get_running_loop(), lambda callback: callback())
-        self.world, self.objects, self.helpers, self.check_seconds = _World(self.clock), Objects(), [], 1.0
+        self.world, self.objects, self.helpers, self.check_seconds = _World(self.clock, chart), Objects(), [], 1.0
         self.branches = {"main": self.objects.commit({"readme": "one\n"}, [], PERSON, "Begin\n")}
         self.forge = server(self.clock)
         self.forge._tips, self.forge.step_ms = self.branches, 0
         self.operator, self.worker, self._reviewer = (_Board(self.world, w, _at_once) for w in ("op", "alice", "bob"))
-        self.prompts = []
+        self.prompts, self.fails = [], lambda files, rules: False
 
     async def begin(self, *names, tries=3, delivery=None):
         sure(await self.operator.configure(TaskRules("main", check="make test", tries=tries)))
@@ -169,6 +185,14 @@ class VirtualTeam:
 
     def task(self, name):
         return self.world.regions.tasks.entries[name]
+
+    @property
+    def queue(self):
+        return self.world.regions.tasks.queue or MergeQueue()
+
+    def warnings(self):
+        """The recorded codes, except that nobody has certified the keys of this cluster."""
+        return [each.code for each in self.queue.warnings or () if each.code != Problem.KEYS_UNCERTIFIED]
 
     def requests(self, name):
         return [each for each in self.forge.pulls() if each.branch == task_branch(name) and not each.is_from_fork]
@@ -225,9 +249,9 @@ class VirtualTeam:
 
     # --- people -------------------------------------------------------------------------------------------------------
 
-    def push(self, branch, files):
+    def push(self, branch, files, author=PERSON):
         tip = self.branches[branch]
-        return self.forge.push(branch, self.objects.commit({**self.objects.files(tip), **files}, [tip], PERSON, "Mend"))
+        return self.forge.push(branch, self.objects.commit({**self.objects.files(tip), **files}, [tip], author, "Mend"))
 
     def squash(self, request):
         """Merge a request, unless it conflicts."""

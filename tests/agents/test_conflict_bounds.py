@@ -1,0 +1,61 @@
+"""A task that never resolves its conflict reaches a person, and honest conflicts cost nothing. On virtual time."""
+
+import pytest
+
+from cluster.agents.git.branches import task_branch
+from cluster.agents.policy.target import TARGET
+from swoosh.regions.retries import FREE_RETRIES_MAX
+from swoosh.state import WaitCause
+from tests.helpers.merging import sure
+from tests.helpers.virtual_team import on_virtual_time, story
+
+
+async def hand_in(team, name, base):
+    """Change the readme on top of ``base``, and wait for what a merger makes of it."""
+    assert await team.claim(name)
+    files = {**team.objects.files(base), "readme": f"{name} {team.task(name).claims}\n"}
+    sure(await team.worker.done(name, commit=team.objects.commit(files, [base], "claude", name, dated=True)))
+    await team.approve(name)
+    await team.until(lambda: team.task(name).state != "ACCEPTED")
+
+
+@pytest.mark.parametrize("chart", [5, None])
+def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_moves(chart):
+    async def run(team):
+        await team.begin("stubborn", "a", "b", "c", tries=2)
+        team.helper(has_token=False)
+        for failures, other in enumerate("abc"):
+            await hand_in(team, other, team.branches.get(TARGET, team.branches["main"]))
+            await hand_in(team, "stubborn", team.branches["main"])
+            assert team.task("stubborn").failures == failures
+        assert team.task("stubborn").state == "STUCK"
+
+    on_virtual_time(run, chart=chart)
+
+
+@pytest.mark.parametrize("chart", [5, None])
+def test_honest_conflicts_are_free_up_to_a_bound_that_twenty_agents_do_not_reach(chart):
+    async def run(team):
+        await team.begin("unlucky", tries=1)
+        team.helper(has_token=False)
+        while team.task("unlucky").state == "OPEN" and team.task("unlucky").claims <= FREE_RETRIES_MAX:
+            base = team.branches["main"]
+            team.push("main", {"readme": f"{base}\n"})
+            await hand_in(team, "unlucky", base)
+        task = team.task("unlucky")
+        assert task.state == "STUCK" and task.claims == FREE_RETRIES_MAX > 20
+        assert task.failures == 1 if chart else task.wait.outcome == WaitCause.NO_PROGRESS
+
+    on_virtual_time(run, chart=chart)
+
+
+@story
+async def test_rework_that_lacks_the_same_commit_of_a_person_again_costs_a_try(team):
+    await team.begin("parser")
+    team.helper()
+    await team.deliver("parser")
+    sure(await team.operator.reopen("parser", "Once more"))
+    for failures in range(2):
+        team.push(task_branch("parser"), {f"theirs-{failures}": "text\n"})
+        await hand_in(team, "parser", team.branches["main"])
+        assert team.task("parser").failures == failures
