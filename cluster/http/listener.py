@@ -19,7 +19,7 @@ from aiohttp.abc import AbstractAccessLogger
 from cluster.http import responses
 from cluster.http.connections import Handler, handlers
 from cluster.http.fast_path import FastPath, Head, parse_head
-from cluster.http.request import Limits
+from cluster.http.request import NODE, Limits
 from cluster.http.request_admission import RequestAdmission
 from cluster.network.closing import close_port
 from cluster.network.opening import open_port, with_more_acceptors
@@ -47,7 +47,7 @@ class Listener:
         self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         self._servers: list[asyncio.Server] = []
         self._connections: set[GuardedConnection] = set()
-        self._fast_path, self._admission = FastPath(app), RequestAdmission(clock)
+        self._fast_path, self._admission = FastPath(app), RequestAdmission(clock, app[NODE].submitter.expect)
 
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""

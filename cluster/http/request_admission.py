@@ -31,11 +31,11 @@ def claimed_caller(request: bytes, address: str) -> str:
 
 
 class RequestAdmission:
-    """The admission queue of one listener."""
+    """The admission queue of one listener. ``on_writes`` is told how many of the waiting requests are POSTs."""
 
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
-        self._waiting: list[tuple[int, int, str, Callable[[], None]]] = []
+    def __init__(self, clock: Clock, on_writes: Callable[[int], None]) -> None:
+        self._clock, self._on_writes, self._writes = clock, on_writes, 0
+        self._waiting: list[tuple[int, int, str, bool, Callable[[], None]]] = []
         """A heap, by rank and then by arrival."""
         self._ranks, self._numbers = Ranks(), count()
         self._slice_ends: float | None = None
@@ -46,10 +46,16 @@ class RequestAdmission:
         if self._slice_ends is None:
             self._begin_slice()
         elif self._waiting or self._clock.monotonic() >= self._slice_ends:
-            caller = claimed_caller(request, address)
-            heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, start))
+            caller, is_write = claimed_caller(request, address), request.startswith(b"POST ")
+            heapq.heappush(self._waiting, (self._ranks.join(caller), next(self._numbers), caller, is_write, start))
+            if is_write:
+                self._count_writes(1)
             return
         start()
+
+    def _count_writes(self, change: int) -> None:
+        self._writes += change
+        self._on_writes(self._writes)
 
     def _begin_slice(self) -> float:
         self._clock.call_later(0, self._next)  # in the next iteration of the loop
@@ -62,9 +68,11 @@ class RequestAdmission:
             return
         ends = self._begin_slice()
         while self._waiting:
-            rank, _, caller, start = heapq.heappop(self._waiting)
+            rank, _, caller, is_write, start = heapq.heappop(self._waiting)
             self._ranks.serve(rank)
             self._ranks.leave(caller)
+            if is_write:
+                self._count_writes(-1)
             start()
             if self._clock.monotonic() >= ends:
                 break

@@ -73,6 +73,10 @@ class Submitter:
             return self._proposals.overload(caller)
         return None if leader in (None, self._raft.me) else self._forwarder.overload(leader, caller)
 
+    def expect(self, requests: int) -> None:
+        """Note how many requests to write have arrived and are still unread, so that they can share a log entry."""
+        self._proposals.unread_requests = requests
+
     async def submit(
         self,
         items: Sequence[Item],

@@ -1,6 +1,6 @@
 """The leader's queue of items that wait to enter the log, and of callers that wait for their answers.
 
-While one entry is in flight, new items collect and form the next entry (group commit; no timer). Each item is reduced
+While one entry is in flight, new items collect and form the next entry (group commit). Each item is reduced
 on pending state *before* it is appended:
 
 * accepted: it joins the entry, and its outcome is what ``apply`` returns for it;
@@ -12,6 +12,10 @@ on pending state *before* it is appended:
 
 If a deadline passes while the item is still queued, the item is removed first and then answered, so "not admitted" is
 certain. If its entry is in flight, the answer is "unknown"; the same goes for an item that repeats one in flight.
+
+A busy node reads requests in short time slices, so only a few reach this queue during one round trip, however many
+callers wait. Each entry costs a sync and messages on every node. So an entry is put off while more requests are unread
+than queued: it then holds about half of them, and the other half is read while it is in flight.
 
 Each tick judges a limited number of items, refused ones included, so that a flood of requests cannot delay heartbeats.
 
@@ -63,6 +67,8 @@ CLOCKS_SECONDS = 0.05
 """How long a check of the clocks is trusted when items are queued. Consensus checks again before each entry."""
 JUDGED_MAX = 128
 """Proposals and facts judged in one tick, about 30 ms. A batch is one item and is judged as a whole."""
+FILL_SECONDS_MAX = 0.05
+"""An entry is put off for unread requests only until its first item has waited this long. They may bring no items."""
 
 SHORT_ENTRY_MAX = 16
 """While there are light callers, an entry with this many proposals takes no more from busy callers."""
@@ -149,6 +155,8 @@ class Proposals:
         """When an item was last taken from the queue, or found it empty."""
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
+        self.unread_requests = 0
+        """Requests that have reached this node and will probably bring items."""
         self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[Fate, object], None]] = (0, 0, lambda fate, applied: None)
@@ -281,7 +289,10 @@ class Proposals:
         return bool(self._queue or self._notes)
 
     def next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[Fate, object], None]] | None:
-        """Gather the next entry. None if nothing that waits may enter the log."""
+        """Gather the next entry. None if nothing that waits may enter the log, or more is about to come."""
+        if self._is_filling():
+            self._raft.kick()
+            return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
         layer = self._machine.pending.open()
         notes, self._notes = self._notes, deque()
@@ -308,6 +319,18 @@ class Proposals:
 
         return data, done
 
+    def _is_filling(self) -> bool:
+        """Whether the next entry should wait for unread requests. A single item and a light caller never wait."""
+        if len(self._queue) <= 1 or self._queued_proposals >= min(self.unread_requests, self._busy_entry_max()):
+            return False
+        rank, _, first = self._queue[0]
+        return rank >= self._ranks.turn and self._clock.monotonic() - first.since < FILL_SECONDS_MAX
+
+    def _busy_entry_max(self) -> int:
+        """The size from which an entry takes no more from busy callers."""
+        has_light_callers = self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
+        return SHORT_ENTRY_MAX if has_light_callers else JUDGED_MAX
+
     def answer(self, applied: Applied) -> None:
         """Answer those whose entry was just applied. Consensus reports the entry's fate only after this node has also
         stored the new state, for which callers need not wait: the entry is on the disks of a majority."""
@@ -323,10 +346,10 @@ class Proposals:
         verdicts: list[Verdict] = []
         in_flight = Counter(self._quota.of(step.record for step in self._machine.pending.steps()))
         size = 0
-        turn, keep_short = self._ranks.turn, self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
+        turn, busy_max = self._ranks.turn, self._busy_entry_max()
         while self._queue:
             rank, _, ticket = self._queue[0]
-            most = SHORT_ENTRY_MAX if keep_short and rank >= turn else JUDGED_MAX
+            most = busy_max if rank >= turn else JUDGED_MAX
             if (size and size + ticket.size > most) or (weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX):
                 break
             self._take()

@@ -163,6 +163,9 @@ class Desk:
     def overload(self, caller: str) -> Unavailable | None:
         return self.crowded
 
+    def expect(self, requests: int) -> None:
+        """Each item is an entry of its own here."""
+
     async def submit(
         self,
         items: Sequence[Item],

@@ -25,7 +25,7 @@ class Busy(ManualClock):
 
 def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None:
     clock, read = Busy(), list[str]()
-    admission = RequestAdmission(clock)
+    admission = RequestAdmission(clock, lambda writes: None)
 
     def come(name: str, signer: str) -> None:
         def reading() -> None:
@@ -44,6 +44,20 @@ def test_requests_that_come_at_once_are_read_by_turns_of_their_callers() -> None
         assert read == expected
     come("alone", "pam")
     assert read == ["alone"]
+
+
+def test_the_number_of_waiting_writes_is_reported():
+    clock, reported = Busy(), []
+    admission = RequestAdmission(clock, reported.append)
+
+    def use_up_the_slice():
+        clock.now += SLICE_SECONDS
+
+    for request in (b"POST /transition", b"POST /transition", b"GET /state", b"POST /api/v1/tasks/ingest"):
+        admission.enter("192.0.2.1", request, use_up_the_slice)
+    while clock.due:
+        clock.due.pop()()
+    assert reported == [1, 2, 1, 0]
 
 
 def test_only_a_name_that_a_signer_can_have_is_kept() -> None:

@@ -16,6 +16,7 @@ from chaos.workload import steer
 from chaos.workload.solo import TERM, Solo, next_build, next_chart, the_chart
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queue import (
+    FILL_SECONDS_MAX,
     JUDGED_MAX,
     LIGHT_CALLER_SECONDS,
     QUEUE_ITEMS_MAX,
@@ -385,6 +386,37 @@ async def test_a_flood_makes_short_entries_only_while_there_are_light_callers(le
     assert len(await projects(leader)) == SHORT_ENTRY_MAX
     leader.clock.advance(LIGHT_CALLER_SECONDS)
     assert len(await projects(leader)) == JUDGED_MAX
+
+
+async def filling(leader):
+    """Let a busy caller queue two proposals while four requests are unread."""
+    _ = await leader.ask(leader.created("earlier-0"), leader.created("earlier-1"))
+    await projects(leader)
+    leader.proposals.unread_requests = 4
+    _ = await leader.ask(leader.created("pam-0"), leader.created("pam-1"))
+    kicks = leader.raft.kicks
+    assert await leader.gather() is None and leader.raft.kicks > kicks
+
+
+async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
+    await filling(leader)
+    leader.proposals.unread_requests = 3
+    _ = await leader.ask(leader.created("pam-2"))
+    assert await projects(leader) == ["pam-0", "pam-1", "pam-2"]
+
+
+async def test_requests_that_bring_nothing_delay_an_entry_only_briefly(leader):
+    await filling(leader)
+    leader.clock.advance(FILL_SECONDS_MAX + 0.001)
+    assert await projects(leader) == ["pam-0", "pam-1"]
+    _ = await leader.ask(leader.created("alone"))
+    assert await projects(leader) == ["alone"]
+
+
+async def test_a_light_caller_does_not_wait_for_unread_requests(leader):
+    await filling(leader)
+    _ = await leader.ask(by(leader, "ivy", "ivy"))
+    assert await projects(leader) == ["ivy", "pam-0", "pam-1"]
 
 
 async def test_a_light_caller_overtakes_the_first_batch_of_another(leader: Leader) -> None:
