@@ -37,6 +37,7 @@ class Figures(msgspec.Struct, frozen=True):
         cpu_us: processor time of the servers per operation.
         background: the part of it that processes started by the servers took, from 0 to 1.
         others: processor cores that programs outside the measurement used meanwhile.
+        retried: requests that were refused and sent again, because the servers were busy or another caller was faster.
     """
 
     rate: float
@@ -45,6 +46,7 @@ class Figures(msgspec.Struct, frozen=True):
     cpu_us: float
     background: float
     others: float
+    retried: int = 0
 
 
 class Answered(NamedTuple):
@@ -63,6 +65,15 @@ class Cpu(NamedTuple):
     others: float
 
 
+async def attempt(request: Request) -> int:
+    """Send a request once. Returns the completed operations: 0 after any refusal, which the caller must count."""
+    try:
+        return await request()
+    except Unavailable:
+        await asyncio.sleep(PAUSE_SECONDS)
+        return 0
+
+
 async def measure(requests: Sequence[Request], servers: Collection[int], seconds: float) -> Figures:
     """Let one caller for each of ``requests`` repeat it, and measure for ``seconds`` after a warm-up.
 
@@ -77,11 +88,7 @@ async def measure(requests: Sequence[Request], servers: Collection[int], seconds
 
     async def call(request: Request) -> None:
         while (sent := time.perf_counter()) < end:
-            try:
-                operations = await request()
-            except Unavailable:
-                await asyncio.sleep(PAUSE_SECONDS)
-                continue
+            operations = await attempt(request)
             now = time.perf_counter()
             answered.append(Answered(now, now - sent, operations))
 
@@ -93,13 +100,13 @@ async def measure(requests: Sequence[Request], servers: Collection[int], seconds
         await asyncio.sleep(end - time.perf_counter())
         after = cpu(servers)
     used = Cpu(*(late - early for early, late in zip(before, after, strict=True)))
-    return figures([each for each in answered if start <= each.at < end and each.operations], used, seconds)
+    return figures([each for each in answered if start <= each.at < end], used, seconds)
 
 
 def figures(answered: Sequence[Answered], used: Cpu, seconds: float) -> Figures:
-    """The figures of the requests that completed something within ``seconds``; NaN if there were none."""
+    """The figures of the requests that were answered within ``seconds``; NaN if none completed anything."""
     operations = sum(each.operations for each in answered)
-    latencies = sorted(each.seconds * 1_000 for each in answered)
+    latencies = sorted(each.seconds * 1_000 for each in answered if each.operations)
     return Figures(
         rate=operations / seconds,
         p50_ms=percentile(latencies, 50),
@@ -107,6 +114,7 @@ def figures(answered: Sequence[Answered], used: Cpu, seconds: float) -> Figures:
         cpu_us=used.servers / operations * 1_000_000 if operations else math.nan,
         background=used.background / used.servers if used.servers else 0.0,
         others=max(0.0, used.others / seconds),
+        retried=len(answered) - len(latencies),
     )
 
 

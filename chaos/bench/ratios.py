@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from chaos.bench.load import ANSWER_SECONDS, PAUSE_SECONDS, Request, Unavailable
+from chaos.bench.load import ANSWER_SECONDS, Request, attempt
 
 TURN_SECONDS = 0.25
 """Long enough for several requests of each caller, so that the simultaneous start matters little."""
@@ -34,6 +34,14 @@ class Comparison(NamedTuple):
     title: str
     load: Load
     baseline: Load
+    turn_seconds: float = TURN_SECONDS
+
+
+class Turn(NamedTuple):
+    """Operations a second in one turn, and the requests that were refused and sent again."""
+
+    rate: float
+    retried: int = 0
 
 
 class Ratio(msgspec.Struct, frozen=True):
@@ -43,6 +51,7 @@ class Ratio(msgspec.Struct, frozen=True):
         rate: the load's median rate, in operations a second.
         median: the median of the pairs' ratios.
         low, high: its confidence interval.
+        retried, baseline_retried: the requests of all turns that were refused and sent again.
     """
 
     rate: float
@@ -50,14 +59,17 @@ class Ratio(msgspec.Struct, frozen=True):
     low: float
     high: float
     pairs: int
+    retried: int = 0
+    baseline_retried: int = 0
 
     @classmethod
-    def of(cls, pairs: Sequence[tuple[float, float]]) -> Ratio:
-        """From the rates of load and baseline in each pair of turns."""
-        ratios = sorted(rate / baseline if baseline else math.inf for rate, baseline in pairs)
+    def of(cls, pairs: Sequence[tuple[Turn, Turn]]) -> Ratio:
+        """From the turns of load and baseline in each pair."""
+        ratios = sorted(load.rate / baseline.rate if baseline.rate else math.inf for load, baseline in pairs)
         outside = _outside_interval(len(ratios))
         low, high = (ratios[outside - 1], ratios[-outside]) if outside else (0.0, math.inf)
-        return cls(median(rate for rate, _ in pairs), median(ratios), low, high, len(ratios))
+        retried = (sum(turn.retried for turn in side) for side in zip(*pairs, strict=True))
+        return cls(median(load.rate for load, _ in pairs), median(ratios), low, high, len(ratios), *retried)
 
     @property
     def interval(self) -> str:
@@ -76,42 +88,40 @@ def _outside_interval(count: int) -> int:
 
 async def compare(comparisons: Sequence[Comparison], pairs: int) -> dict[str, Ratio]:
     """Measure this many pairs of turns for each comparison. Returns the ratios by title."""
-    rates: dict[str, list[tuple[float, float]]] = {each.title: [] for each in comparisons}
+    rates: dict[str, list[tuple[Turn, Turn]]] = {each.title: [] for each in comparisons}
     for done in range(0, pairs, PAIRS_PER_CONNECTION):
         for each in comparisons:
             async with each.load() as load, each.baseline() as baseline:
-                rates[each.title] += await _alternate(load, baseline, min(PAIRS_PER_CONNECTION, pairs - done))
+                count = min(PAIRS_PER_CONNECTION, pairs - done)
+                rates[each.title] += await _alternate(load, baseline, count, each.turn_seconds)
             so_far = Ratio.of(rates[each.title])
             print(f"{each.title}: {so_far.median:.2f} after {so_far.pairs} pairs", flush=True)
     return {title: Ratio.of(found) for title, found in rates.items()}
 
 
-async def _alternate(load: Sequence[Request], baseline: Sequence[Request], pairs: int) -> list[tuple[float, float]]:
+async def _alternate(
+    load: Sequence[Request], baseline: Sequence[Request], pairs: int, seconds: float
+) -> list[tuple[Turn, Turn]]:
     """The rates of load and baseline in each pair. They take turns to go first, so that a trend favours neither."""
     for requests in (load, baseline):  # to warm up
-        await _turn(requests)
+        await _turn(requests, seconds)
     rates = []
     for number in range(pairs):
         first, second = (baseline, load) if number % 2 else (load, baseline)
-        early, late = await _turn(first), await _turn(second)
+        early, late = await _turn(first, seconds), await _turn(second, seconds)
         rates.append((late, early) if number % 2 else (early, late))
     return rates
 
 
-async def _turn(requests: Sequence[Request]) -> float:
-    """Operations a second in one turn. It lasts until the last answer, so no request overlaps with the next turn."""
-    start, operations = time.perf_counter(), 0
+async def _turn(requests: Sequence[Request], seconds: float) -> Turn:
+    """One turn. It lasts until the last answer, so no request overlaps with the next turn."""
+    start, operations = time.perf_counter(), list[int]()
 
     async def repeat(request: Request) -> None:
-        nonlocal operations
-        while time.perf_counter() < start + TURN_SECONDS:
-            try:
-                completed = await request()
-                operations += completed
-            except Unavailable:
-                await asyncio.sleep(PAUSE_SECONDS)
+        while time.perf_counter() < start + seconds:
+            operations.append(await attempt(request))
 
     async with asyncio.timeout(ANSWER_SECONDS), asyncio.TaskGroup() as group:
         for request in requests:
             group.create_task(repeat(request))
-    return operations / (time.perf_counter() - start)
+    return Turn(sum(operations) / (time.perf_counter() - start), operations.count(0))

@@ -17,7 +17,9 @@ from chaos.bench.requests import BARE
 from chaos.bench.whoosh_requests import WhooshRequests
 from chaos.bench.workloads import AGENTS, ONE_CALLER, OWN_PROJECTS, READS, Kind, Workload, callers
 from chaos.live.programs import lacks
+from chaos.whoosh_traffic.issues import repository_of
 
+WHOOSH = "WHOOSH's task routes"
 MAIN_WORKLOADS = (ONE_CALLER, OWN_PROJECTS, AGENTS, READS)
 PROJECTS = max(each.callers for each in MAIN_WORKLOADS)
 
@@ -57,7 +59,7 @@ async def paths_against_leader(pairs: int, directory: Path) -> dict[str, Ratio]:
 
         loads = [(name, each, through(*path, each)) for name, path in paths.items() for each in (OWN_PROJECTS, READS)]
         loads.append(("a read token", READS, through(with_token, leaders[with_token], READS)))
-        loads += [("WHOOSH's task routes", each, partial(_whoosh, proxied, token, each)) for each in (AGENTS, READS)]
+        loads += [(WHOOSH, each, partial(_whoosh, proxied, token, each)) for each in (AGENTS, READS)]
         comparisons = [
             Comparison(f"{name}: {workload.title}", load, through(default, leaders[default], workload))
             for name, workload, load in loads
@@ -69,10 +71,10 @@ async def paths_against_leader(pairs: int, directory: Path) -> dict[str, Ratio]:
 async def _whoosh(nodes: Nodes, token: str, workload: Workload) -> AsyncIterator[list[Request]]:
     """Callers of WHOOSH's routes on a new board. They work on tasks, or all read one task."""
     async with connected([await nodes.leader()], workload.callers) as connections:
-        [board] = await nodes.create(connections[0], 1)
+        [board] = await nodes.create(connections[0], 1, repository_of)
         requests = WhooshRequests(token, board)
-        await requests.work(connections[0], 0)
+        task_id = await requests.ingest(connections[0])
         if workload.kind is Kind.READ:
-            yield [partial(requests.read, connection) for connection in connections]
+            yield [partial(requests.read, connection, task_id) for connection in connections]
         else:
             yield [partial(requests.work, connection, agent) for agent, connection in enumerate(connections)]

@@ -6,7 +6,7 @@ The SDK itself would take a large share of the processor from the nodes, since a
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
@@ -24,7 +24,7 @@ from swoosh.client import Key, Policy, retry
 from swoosh.hashing import GENESIS
 from swoosh.proposal import inputs_hash
 
-CREATION = {"brief": "bench", "repository": "", "planned_roles": []}
+CREATION = {"brief": "bench", "planned_roles": []}
 POLL_SECONDS = 0.1
 _ADDED_BY_AIOHTTP = (
     f"Accept-Encoding: {ClientRequest.DEFAULT_HEADERS[hdrs.ACCEPT_ENCODING]}\r\nUser-Agent: {SERVER_SOFTWARE}\r\n"
@@ -80,17 +80,29 @@ class Requests(Steps):
         """A sender for the same cluster whose requests have another form."""
         return Requests(self.operator, self.policy, self.cluster_id, form)
 
-    async def create(self, connection: Connection, count: int) -> list[Project]:
+    async def create(
+        self, connection: Connection, count: int, repository_of: Callable[[str], str] = lambda name: ""
+    ) -> list[Project]:
         """Create projects, and wait until each has its license and takes steps."""
         projects = [Project(f"bench-{next(self.numbers)}", GENESIS) for _ in range(count)]
-        hashed = inputs_hash(CREATION)
-        proposals = [self.proposal(self.operator, each, "PROJECT_CREATED", CREATION, hashed) for each in projects]
+        proposals = []
+        for project in projects:
+            inputs = {**CREATION, "repository": repository_of(project.name)}
+            proposals.append(self.proposal(self.operator, project, "PROJECT_CREATED", inputs, inputs_hash(inputs)))
         await self._batch(connection, self.operator, proposals, projects)
         for project in projects:
             while b'"LICENSED"' not in (state := await self._state(connection, project.name)):
                 await asyncio.sleep(POLL_SECONDS)
             project.head = msgspec.json.decode(state, type=Outcome).state_hash
         return projects
+
+    async def add_tasks(self, connection: Connection, projects: Sequence[Project], count: int) -> None:
+        """Put so many open tasks on the empty board of each project."""
+        inputs = {"tasks": [{"id": f"t-{number}", "title": "Measure"} for number in range(count)]}
+        proposals = [
+            self.proposal(self.operator, each, "TASKS_ADDED", inputs, inputs_hash(inputs)) for each in projects
+        ]
+        await self._batch(connection, self.operator, proposals, projects)
 
     async def send(self, connection: Connection, signed: dict[str, Any], *, in_turn: bool) -> bytes:
         headers = self.form.write_in_turn if in_turn else self.form.write

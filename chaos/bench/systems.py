@@ -82,8 +82,9 @@ async def run(systems: Mapping[str, System], rounds: int, seconds: float, direct
 
 
 def medians(rounds: Sequence[Figures]) -> Figures:
-    """The median of each figure."""
-    return Figures(*(median(getattr(each, name) for each in rounds) for name in Figures.__struct_fields__))
+    """The median of each figure. Refusals are added up instead, since a median would hide those of a single round."""
+    middle = {name: median(getattr(each, name) for each in rounds) for name in Figures.__struct_fields__}
+    return Figures(**middle | {"retried": sum(each.retried for each in rounds)})
 
 
 async def _create_projects(peer: Peer) -> list[Project]:

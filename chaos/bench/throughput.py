@@ -11,16 +11,23 @@ from enum import StrEnum
 from pathlib import Path
 from statistics import median
 
-from chaos.bench import request_paths, systems
+from chaos.bench import request_paths, scaling, systems
 from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
+from chaos.bench.workloads import AGENTS
 from chaos.output import Ending, append, markdown_table
 
 BUSY_CORES = 0.2
-SDK_RATIO_MIN = 0.95
-"""The share of the bare requests' rate that the SDK's requests must reach."""
-PATH_PAIRS_SHARE = 0.2
-"""The other paths get fewer pairs: they have more rows, and need less precision."""
+RATIOS_MIN = {
+    **{workload.title: 0.95 for workload in request_paths.MAIN_WORKLOADS},
+    f"{request_paths.WHOOSH}: {AGENTS.title}": 0.7,
+    scaling.CALLERS_TITLE: 1.0,
+    scaling.POLLS_TITLE: 0.5,
+}
+"""The share of its baseline's rate that a row must reach, by its title."""
+FEWER_PAIRS_SHARE = 0.2
+"""Only the headers get all pairs. The other parts need less precision."""
+RETRIED = "refusals retried"
 INTERVAL = f"{CONFIDENCE * 100:.0f} % interval"
 
 
@@ -30,47 +37,58 @@ class Part(StrEnum):
     SYSTEMS = "systems"
     HEADERS = "headers"
     PATHS = "paths"
+    CALLERS = "callers"
+    POLLS = "polls"
 
 
 async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: int, directory: Path) -> Ending:
-    """Measure these parts, and print their tables. The run fails if the SDK's headers certainly cost too much."""
+    """Measure these parts, and print their tables. The run fails if a ratio is certainly too low."""
     results: Results | None = None
     headers: dict[str, Ratio] = {}
     paths: dict[str, Ratio] = {}
+    sizes: dict[str, Ratio] = {}
+    fewer_pairs = math.ceil(pairs * FEWER_PAIRS_SHARE)
     if Part.SYSTEMS in parts:
         results = await systems.run(systems.installed(), rounds, seconds, directory)
     if Part.HEADERS in parts:
         headers = await request_paths.sdk_against_bare(pairs, directory / Part.HEADERS)
     if Part.PATHS in parts:
-        paths = await request_paths.paths_against_leader(math.ceil(pairs * PATH_PAIRS_SHARE), directory / Part.PATHS)
-    append("bench", {"seconds": seconds, "systems": results and results._asdict(), "headers": headers, "paths": paths})
+        paths = await request_paths.paths_against_leader(fewer_pairs, directory / Part.PATHS)
+    if Part.CALLERS in parts:
+        sizes |= await scaling.more_callers(fewer_pairs, directory / Part.CALLERS)
+    if Part.POLLS in parts:
+        sizes |= await scaling.more_projects(fewer_pairs, directory / Part.POLLS)
+    ratios = {"headers": headers, "paths": paths, "sizes": sizes}
+    append("bench", {"seconds": seconds, "systems": results and results._asdict(), **ratios})
     lines = summary_table(headers, results) if headers else []
     if results:
         lines += [*systems_table(results), *systems_notes(results), ""]
     if paths:
-        lines += paths_table(paths)
-    misses = list(missed(headers))
+        lines += ratios_table("path and workload", "SDK to the leader", paths)
+    if sizes:
+        lines += ratios_table("larger against smaller", "the smaller", sizes)
+    misses = list(missed(headers | paths | sizes))
     ending = Ending.VIOLATED if misses else Ending.HELD
     print("", *lines, *misses, f"bench: {ending.name}", sep="\n")
     return ending
 
 
-def missed(headers: Mapping[str, Ratio]) -> Iterator[str]:
-    """The workloads whose whole confidence interval is below the limit."""
-    for title, ratio in headers.items():
-        if ratio.high < SDK_RATIO_MIN:
-            yield f"{title}: the SDK's requests get {ratio.median:.2f} of the bare rate; the aim is {SDK_RATIO_MIN}"
+def missed(ratios: Mapping[str, Ratio]) -> Iterator[str]:
+    """The rows whose whole confidence interval is below their limit."""
+    for title, ratio in ratios.items():
+        if ratio.high < (least := RATIOS_MIN.get(title, 0.0)):
+            yield f"{title}: {ratio.median:.2f} of the baseline's rate; the aim is at least {least:g}"
 
 
 def summary_table(headers: Mapping[str, Ratio], results: Results | None) -> list[str]:
     """The rate of the SDK's requests against bare ones, and against the other systems if they were measured."""
     rows = [
-        [title, f"{ratio.median:.2f}", ratio.interval]
+        [title, *_cells(ratio)]
         + [_with_range(results.ratios(title, other) if results else []) for other in (ETCD, RESTATE)]
         for title, ratio in headers.items()
     ]
     return markdown_table(
-        ["rate of the SDK's requests", "÷ bare requests", INTERVAL, "÷ etcd", "÷ Restate"], "<>>>>", rows
+        ["rate of the SDK's requests", "÷ bare requests", INTERVAL, RETRIED, "÷ etcd", "÷ Restate"], "<>>>>>", rows
     )
 
 
@@ -79,11 +97,12 @@ def systems_table(results: Results) -> list[str]:
     rows = []
     for title, rounds in results.rounds.items():
         for name, figures in ((name, medians(each)) for name, each in rounds.items()):
-            values = map(_number, (figures.rate, figures.p50_ms, figures.p99_ms, figures.cpu_us))
+            values = [*map(_number, (figures.rate, figures.p50_ms, figures.p99_ms, figures.cpu_us))]
+            values.append(f"{figures.retried:,}")
             is_ours = name == SWOOSH
             rows.append([title * is_ours, name, *values, "" if is_ours else _with_range(results.ratios(title, name))])
-    head = ["", "", "a second", "median ms", "99 % ms", "CPU µs each", "SWOOSH ÷ this"]
-    return markdown_table(head, "<<>>>>>", rows)
+    head = ["", "", "a second", "median ms", "99 % ms", "CPU µs each", RETRIED, "SWOOSH ÷ this"]
+    return markdown_table(head, "<<>>>>>>", rows)
 
 
 def systems_notes(results: Results) -> Iterator[str]:
@@ -95,10 +114,15 @@ def systems_notes(results: Results) -> Iterator[str]:
         yield f"Other programs used up to {others:.1f} cores: measure again on an idle machine."
 
 
-def paths_table(paths: Mapping[str, Ratio]) -> list[str]:
-    """The rate on each path, and its ratio to that of the SDK's requests to the leader."""
-    rows = [[title, _number(ratio.rate), f"{ratio.median:.2f}", ratio.interval] for title, ratio in paths.items()]
-    return markdown_table(["path and workload", "a second", "÷ SDK to the leader", INTERVAL], "<>>>", rows)
+def ratios_table(subject: str, baseline: str, ratios: Mapping[str, Ratio]) -> list[str]:
+    """The rate of each load, and its ratio to that of the baseline."""
+    rows = [[title, _number(ratio.rate), *_cells(ratio)] for title, ratio in ratios.items()]
+    return markdown_table([subject, "a second", f"÷ {baseline}", INTERVAL, RETRIED], "<>>>>", rows)
+
+
+def _cells(ratio: Ratio) -> list[str]:
+    of_baseline = f" (baseline: {ratio.baseline_retried:,})" if ratio.baseline_retried else ""
+    return [f"{ratio.median:.2f}", ratio.interval, f"{ratio.retried:,}{of_baseline}"]
 
 
 def _with_range(ratios: Sequence[float]) -> str:

@@ -2,51 +2,69 @@
 
 from __future__ import annotations
 
+import random
 from itertools import count
 from typing import Any
+
+import msgspec
 
 from chaos.bench.connection import Connection
 from chaos.bench.peer import Project
 from chaos.bench.requests import bearer, body_of
-from swoosh import canonical
-from swoosh.hashing import digest_bytes
+from chaos.whoosh_traffic.issues import Issue
 
 TASKS = "/api/v1/tasks"
-REPOSITORY = "https://forge.invalid/team/bench"
+GO_HEADERS = "User-Agent: Go-http-client/1.1\r\nAccept-Encoding: gzip\r\n"
+RESULT = "The importer now skips a record without a trailer, and logs its number. Added a test with an empty row."
+
+
+class Ingested(msgspec.Struct):
+    """What is needed from the answer to an issue."""
+
+    task_id: str
+    duplicate: bool
 
 
 class WhooshRequests:
-    """Agents on the board of one project. ``token`` needs the roles `service` and `agent`."""
+    """Agents on the board of one project, which has the repository that its issues name. ``token`` needs the roles
+    `service` and `agent`."""
 
     def __init__(self, token: str, project: Project) -> None:
-        self._headers, self._project = bearer(token), project.name
-        self._issues = count(1)
+        self._headers, chance = GO_HEADERS + bearer(token), random.Random(0)
+        self._issues = (Issue.draw(project.name, number, chance) for number in count(1))
         self._remaining: dict[int, list[tuple[str, dict[str, Any]]]] = {}
         """Path and body of the requests that each agent has still to send for its task."""
 
     async def work(self, connection: Connection, agent: int) -> int:
         """Send the agent's next request: ingest an issue, claim it, complete it, or have it reviewed."""
-        if not self._remaining.get(agent):
-            self._remaining[agent] = self._task_requests(next(self._issues), agent)
-        path, body = self._remaining[agent][0]
-        body_of(await connection.ask("POST", path, canonical.encode(body), headers=self._headers))
-        del self._remaining[agent][0]
+        if remaining := self._remaining.get(agent):
+            await self._post(connection, *remaining[0])
+            del remaining[0]
+        else:
+            self._remaining[agent] = _task_requests(await self.ingest(connection), agent)
         return 1
 
-    async def read(self, connection: Connection) -> int:
-        """Read the first task, which `work` must have added."""
-        body_of(await connection.ask("GET", f"{TASKS}/{self._project}.issue-1", headers=self._headers))
+    async def ingest(self, connection: Connection) -> str:
+        """Send the next issue, and return the id of its task."""
+        issue = next(self._issues)
+        answer = msgspec.json.decode(await self._post(connection, f"{TASKS}/ingest", issue.for_ingest()), type=Ingested)
+        if answer.duplicate:
+            raise RuntimeError(f"{issue.url} was taken for a repeat of {answer.task_id}")
+        return answer.task_id
+
+    async def read(self, connection: Connection, task_id: str) -> int:
+        """Read one task."""
+        body_of(await connection.ask("GET", f"{TASKS}/{task_id}", headers=self._headers))
         return 1
 
-    def _task_requests(self, issue: int, agent: int) -> list[tuple[str, dict[str, Any]]]:
-        task = f"{TASKS}/{self._project}.issue-{issue}"
-        commit = digest_bytes(task.encode()).hex()
-        return [
-            (
-                f"{TASKS}/ingest",
-                {"project_id": self._project, "repository": REPOSITORY, "number": issue, "title": "Measure"},
-            ),
-            (f"{task}/claim", {"agent_id": f"agent-{agent}"}),
-            (f"{task}/complete", {"agent_id": f"agent-{agent}", "evidence": commit}),
-            (f"{task}/review", {"agent_id": f"reviewer-{agent}", "commit": commit, "verdict": "approve"}),
-        ]
+    async def _post(self, connection: Connection, path: str, body: dict[str, Any]) -> bytes:
+        return body_of(await connection.ask("POST", path, msgspec.json.encode(body), headers=self._headers))
+
+
+def _task_requests(task_id: str, agent: int) -> list[tuple[str, dict[str, Any]]]:
+    task, artifact = f"{TASKS}/{task_id}", f"https://ci.example/results/{task_id}"
+    return [
+        (f"{task}/claim", {"agent_id": f"agent-{agent}"}),
+        (f"{task}/complete", {"agent_id": f"agent-{agent}", "result": RESULT, "artifacts": [artifact]}),
+        (f"{task}/review", {"agent_id": f"reviewer-{agent}", "evidence": artifact, "verdict": "approve"}),
+    ]

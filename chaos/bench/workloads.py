@@ -36,12 +36,13 @@ class Workload(NamedTuple):
 
 ONE_CALLER = Workload("own project, 1 caller", Kind.OWN, 1)
 OWN_PROJECTS = Workload("own projects, 32 callers", Kind.OWN, 32)
+MANY_CALLERS = Workload("own projects, 128 callers", Kind.OWN, 128)
 AGENTS = Workload("20 agents on one project", Kind.BOARD, 20)
 READS = Workload("linearizable reads, 32 callers", Kind.READ, 32)
 WORKLOADS = (
     ONE_CALLER,
     OWN_PROJECTS,
-    Workload("own projects, 128 callers", Kind.OWN, 128),
+    MANY_CALLERS,
     Workload("one project, 32 callers", Kind.SHARED, 32),
     AGENTS,
     Workload(f"{BATCH} proposals a request, 2 callers", Kind.BATCH, 2),

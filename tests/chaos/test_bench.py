@@ -12,7 +12,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from msgspec.structs import replace
@@ -260,26 +260,26 @@ def cells(lines):
 
 
 def test_the_tables_have_swoosh_s_rate_divided_by_that_of_each_other_system():
-    ours = [replace(FIGURES, rate=rate) for rate in (400.0, 500.0, 900.0)]
+    ours = [replace(FIGURES, rate=rate, retried=retried) for rate, retried in ((400.0, 7), (500.0, 0), (900.0, 0))]
     none = Figures(rate=0.0, p50_ms=math.nan, p99_ms=math.nan, cpu_us=math.nan, background=0.0, others=0.0)
     results = Results({"reads": {"SWOOSH": ours, "Restate": [none] * 3, "etcd": [FIGURES] * 3}}, {"etcd": 30.0}, {})
     lines = throughput.systems_table(results)
     assert cells(lines) == [
-        ["reads", "SWOOSH", "500", "2.0", "8.0", "500", ""],
-        ["", "Restate", "0.0", "-", "-", "-", "-"],
-        ["", "etcd", "1,000", "2.0", "8.0", "500", "0.50 (0.40 to 0.90)"],
+        ["reads", "SWOOSH", "500", "2.0", "8.0", "500", "7", ""],
+        ["", "Restate", "0.0", "-", "-", "-", "0", "-"],
+        ["", "etcd", "1,000", "2.0", "8.0", "500", "0", "0.50 (0.40 to 0.90)"],
     ]
     assert len({len(line) for line in lines[:-1]}) == 1
     assert "30.0 (etcd) ms" in next(throughput.systems_notes(results))
-    headers = {"reads": ratios.Ratio(500.0, 0.97, 0.94, 0.99, 150)}
+    headers = {"reads": ratios.Ratio(500.0, 0.97, 0.94, 0.99, 150, retried=3, baseline_retried=1)}
     assert cells(throughput.summary_table(headers, results)) == [
-        ["reads", "0.97", "0.94 to 0.99", "0.50 (0.40 to 0.90)", "-"]
+        ["reads", "0.97", "0.94 to 0.99", "3 (baseline: 1)", "0.50 (0.40 to 0.90)", "-"]
     ]
 
 
 @pytest.mark.parametrize(("count", "low", "high"), [(5, 0, math.inf), (6, 1, 6), (10, 2, 9), (100, 40, 61)])
 def test_the_interval_of_a_median_has_the_ranks_of_the_sign_test(count, low, high):
-    ratio = ratios.Ratio.of([(2.0 * rank, 2.0) for rank in range(count, 0, -1)])
+    ratio = ratios.Ratio.of([(ratios.Turn(2.0 * rank), ratios.Turn(2.0)) for rank in range(count, 0, -1)])
     assert (ratio.median, ratio.low, ratio.high) == ((count + 1) / 2, low, high)
 
 
@@ -298,7 +298,22 @@ async def test_alternating_turns_find_a_small_difference_on_a_machine_that_slows
     comparisons = [ratios.Comparison(name, costing(cost), costing(0.009)) for name, cost in [("a", 0.01), ("b", 0.009)]]
     found = await ratios.compare(comparisons, 40)
     assert [(each.pairs, round(each.median, 2)) for each in found.values()] == [(40, 0.9), (40, 1.0)]
-    assert list(throughput.missed(found)) == ["a: the SDK's requests get 0.90 of the bare rate; the aim is 0.95"]
+    monkeypatch.setattr(throughput, "RATIOS_MIN", {"a": 0.95, "b": 0.95})
+    assert list(throughput.missed(found)) == ["a: 0.90 of the baseline's rate; the aim is at least 0.95"]
+
+
+async def test_a_turn_counts_both_kinds_of_refusals(monkeypatch):
+    request = AsyncMock(side_effect=[1, Unavailable, 0, 1])  # one a second
+    monkeypatch.setattr(load, "PAUSE_SECONDS", 0.0)
+    monkeypatch.setattr(ratios, "time", SimpleNamespace(perf_counter=lambda: request.call_count))
+    turn = await ratios._turn([request], 4.0)
+    ratio = ratios.Ratio.of([(turn, ratios.Turn(1.0))] * 3)
+    assert (ratio.rate, ratio.retried, ratio.baseline_retried) == (0.5, 6, 0)
+
+
+def test_a_refused_request_is_counted_and_not_timed():
+    found = figures([Answered(0.0, 0.002, 1), Answered(0.0, 0.1, 0)], Cpu(1.0, 0.0, 0.0), seconds=1.0)
+    assert (found.rate, found.p99_ms, found.retried) == (1.0, 2.0, 1)
 
 
 def test_the_median_is_taken_of_each_figure() -> None:

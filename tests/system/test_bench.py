@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.bench import etcd, ratios, request_paths, restate
+from chaos.bench import etcd, ratios, request_paths, restate, scaling
 from chaos.bench.connection import Connection
 from chaos.bench.load import Unavailable
 from chaos.bench.nodes import Nodes
@@ -53,9 +53,15 @@ async def test_each_system_accepts_the_requests_of_the_load_program(
 
 @needs("haproxy")
 async def test_requests_succeed_on_every_path(tmp_path, monkeypatch):
-    async def four_requests_of_one_caller(requests):  # an agent's whole task
-        return sum([await done(requests[0]) for _ in range(4)])
+    async def four_requests_of_one_caller(requests, seconds):  # an agent's whole task
+        return ratios.Turn(sum([await done(requests[0]) for _ in range(4)]))
 
     monkeypatch.setattr(ratios, "_turn", four_requests_of_one_caller)
     found = await request_paths.paths_against_leader(1, tmp_path)
     assert [ratio.rate for ratio in found.values()] == [4] * 9
+
+
+async def test_both_sizes_of_a_poll_answer_with_a_full_page(tmp_path, monkeypatch):
+    monkeypatch.setattr(scaling, "PROJECTS", scaling.PAGE + 1)
+    found = await scaling.more_projects(1, tmp_path)
+    assert found[scaling.POLLS_TITLE].rate > 0
