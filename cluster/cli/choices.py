@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from enum import Enum
 
 import click
@@ -22,6 +23,11 @@ class Choice(Enum):
     BACK = "[b]ack"
     DIFF = "[d]iff"
     NEW = "[n]ew since the last review"
+    RETRY = "[r]etry"
+    DROP = "[d]rop"
+    STOP_THEM = "[s]top them until you retry them"
+    DROP_THEM = "[d]rop them too"
+    GO_ON = "[c]ontinue without it"
     SKIP = "[s]kip"
     LATER = "[l]ater"
     QUIT = "[q]uit"
@@ -29,6 +35,11 @@ class Choice(Enum):
     @property
     def letter(self) -> str:
         return self.value[1]
+
+
+def is_interactive() -> bool:
+    """Whether a person is there to answer questions."""
+    return sys.stdin.isatty() and sys.stdout.isatty()
 
 
 def choose(subject: str, *choices: Choice) -> Choice:

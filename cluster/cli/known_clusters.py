@@ -88,13 +88,16 @@ def _is_same(found: Membership, own: Membership) -> bool:
     return _overlap(found.endpoints, own.endpoints) and found.project in ("", own.project)
 
 
-def _of_workspace() -> Membership | None:
-    """The cluster of the workspace that SWOOSH_FOLDER names, if there is one."""
-    if not (named := os.environ.get("SWOOSH_FOLDER")):
-        return None
+def own_workspace() -> Home | None:
+    """The workspace that SWOOSH_FOLDER names, if there is one."""
+    named = os.environ.get("SWOOSH_FOLDER", "")
     home = Home(Path(named), Path(named) / ".git" / "swoosh")
+    return home if named and home.is_workspace else None
+
+
+def _of_workspace() -> Membership | None:
     try:
-        return home.membership() if home.is_workspace else None
+        return home.membership() if (home := own_workspace()) else None
     except (OSError, ValueError):
         return None
 

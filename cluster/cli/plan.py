@@ -17,6 +17,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from cluster.agents.actions.goals import AcceptPlan
 from cluster.agents.adapters.registry import installed
 from cluster.agents.home import Home
 from cluster.agents.local import background, records
@@ -28,8 +29,9 @@ from cluster.agents.policy.proposal_text import proposal_text
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.task_status import Asked, Asking, awaited_input
 from cluster.agents.policy.text import short_line
-from cluster.cli.board import accepted, ask, is_stopped, now_ms, users_home
-from cluster.cli.choices import Choice
+from cluster.cli.acting import act, new_goal
+from cluster.cli.board import ask, is_stopped, now_ms, users_home
+from cluster.cli.choices import Choice, is_interactive
 from cluster.cli.plan_review import presented
 from cluster.cli.review import Session
 from cluster.cli.shared import (
@@ -45,9 +47,9 @@ from cluster.cli.shared import (
     say,
 )
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Board, Client, Key, Outcome
+from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import Excerpt
-from swoosh.regions.tasks import APPROVE, check_ids
+from swoosh.regions.tasks import check_ids
 from swoosh.state import AttemptCause, BoardTask, ProposedTask, TaskState
 
 LOOK_SECONDS = 0.3
@@ -116,7 +118,7 @@ def _wanted(goal: str | None, path: Path | None, *, auto_accept: bool) -> NewGoa
         return goal or ""
     try:
         written = read_text(path) if path else sys.stdin.read() if goal == "-" else goal or ""
-        return NewGoal.of(written, auto_accept=auto_accept)
+        return new_goal(written, auto_accept=auto_accept)
     except ValueError as error:
         fail(str(error))
 
@@ -166,7 +168,7 @@ class _Planning:
 
     @property
     def _can_ask(self) -> bool:
-        return sys.stdin.isatty() and sys.stdout.isatty() and not self.session.connection.as_json
+        return is_interactive() and not self.session.connection.as_json
 
     def see_through(self, wanted: NewGoal | str) -> None:
         session, again = self.session, goals.plan_command(self.name)
@@ -193,7 +195,7 @@ class _Planning:
         if goals.is_planned(task):
             self._show_result(task)
         elif awaited_proposal(task) and self.yes:
-            accepted(ask(session.connection, lambda client: self._accept(client, task), session.key))
+            act(session.connection, session.project, session.key, AcceptPlan(name, task.evidence))
             return True
         elif awaited_proposal(task) and self._can_ask:
             if session.review_plan(name, task, Choice.LATER):
@@ -213,9 +215,6 @@ class _Planning:
             why = goals.standing(name, task) if task.is_finished else f"{sentence(name, session.read())}."
             fail(why + " `swoosh task` works only while `swoosh up` runs." * self.is_alone)
         return False
-
-    async def _accept(self, client: Client, task: BoardTask) -> Outcome:
-        return await Board(client, self.session.project).judge(self.name, task.evidence, APPROVE)
 
     def _show_result(self, task: BoardTask) -> None:
         """Show the tasks that the plan has added, as they are now."""

@@ -6,31 +6,29 @@ them, nor a refusal, nor the end of the command loses them.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import click
+from msgspec.structs import asdict
 
+from cluster.agents.actions.base import Action
+from cluster.agents.actions.goals import AcceptPlan
+from cluster.agents.actions.verdicts import Reject
 from cluster.agents.home import Home
 from cluster.agents.plans.proposal_notation import FILE, from_checklist, to_checklist
 from cluster.agents.policy.goals import awaited_proposal, for_the_board
 from cluster.agents.policy.proposal_text import proposal_text
 from cluster.agents.policy.proposals import Proposal, faults
-from cluster.agents.policy.queue_status import counted
-from cluster.agents.policy.text import one_line, scanner
+from cluster.agents.policy.text import one_line
+from cluster.agents.policy.views.goal import Draft
 from cluster.cli.choices import Choice, choose
 from cluster.cli.pager import edited, show_paged
 from cluster.cli.shared import say
-from swoosh.client import Board, Outcome
 from swoosh.client.tasks import Seen
-from swoosh.regions.tasks import APPROVE, REJECT
 from swoosh.state import BoardTask, ProposedTask
 from swoosh.text import legible
-
-Step = Callable[[Callable[[Board], Coroutine[Any, Any, Outcome]]], bool]
-"""Takes a step, and returns whether the cluster has accepted it. If not, it tells the user why."""
 
 
 def presented(task: BoardTask) -> str:
@@ -47,7 +45,8 @@ class PlanReview:
     name: str
     task: BoardTask
     read: Callable[[], Seen]
-    step: Step
+    perform: Callable[[Action], bool]
+    """Tells the user how it went, and returns whether the action was carried out."""
 
     def decide(self, *ways_out: Choice) -> bool:
         """Ask until the user has given a verdict, or has chosen a way out. Returns whether there is a verdict."""
@@ -108,20 +107,18 @@ class PlanReview:
             say(str(error))
 
     def _accept(self, tasks: Sequence[ProposedTask]) -> bool:
-        changed = () if tasks == awaited_proposal(self.task) else tasks
-        if not self.step(lambda board: board.judge(self.name, self.task.evidence, APPROVE, tasks=changed)):
+        changed = None if tasks == awaited_proposal(self.task) else tuple(Draft(**asdict(each)) for each in tasks)
+        if not self.perform(AcceptPlan(self.name, self.task.evidence, changed)):
             return False
         self._edits.unlink(missing_ok=True)
-        say(f"Accepted the plan for {self.name}, with {counted(len(tasks), 'task')}.")
         return True
 
     def _request_changes(self) -> bool:
         if self._edits.exists():
             say("The agent gets its own plan and your comments, but not your edits.")
-        reason = scanner().redact_text(for_the_board(click.prompt("What must change", default="", show_default=False)))
-        if not reason or not self.step(lambda board: board.judge(self.name, self.task.evidence, REJECT, reason)):
+        reason = for_the_board(click.prompt("What must change", default="", show_default=False))
+        if not reason or not self.perform(Reject(self.name, self.task.evidence, reason)):
             return False
-        say(f"Requested changes to the plan for {self.name}.")
         self._say_where_edits_are()
         return True
 

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
 import click
 
-from cluster.agents import steering
-from cluster.agents.changes.comments import COMMENTS_REASON, for_board
+from cluster.agents.actions.base import Action, ActionError, NotAccepted
+from cluster.agents.actions.messages import answer_to
+from cluster.agents.actions.verdicts import Approve, Reject
 from cluster.agents.changes.comparison import TaskWork, earlier_reviews
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.patch import for_terminal, summary
@@ -18,16 +17,16 @@ from cluster.agents.changes.reply import Reply
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.goals import awaited_proposal
-from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.task_status import Asked, awaited_input
-from cluster.agents.policy.text import SHORT, one_line, scanner
+from cluster.agents.policy.text import SHORT, one_line
+from cluster.cli.acting import perform
 from cluster.cli.board import ask, users_home, your_key
-from cluster.cli.choices import Choice, choose
+from cluster.cli.choices import Choice, choose, is_interactive
 from cluster.cli.pager import edited, show_paged, wants_colour
 from cluster.cli.plan_review import PlanReview
 from cluster.cli.shared import Connection, connected, fail, project_option, run, say
 from cluster.cli.task_diff import Change, read_change
-from swoosh.client import Accepted, Board, Key, Outcome
+from swoosh.client import Board, Key, Unknown
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, LineComment, TaskState
 from swoosh.text import legible
@@ -50,7 +49,7 @@ def review(connection: Connection, project: str, key: Key) -> None:
     lines of the diff. A verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh
     plan`.
     """
-    if not (sys.stdin.isatty() and sys.stdout.isatty()):
+    if not is_interactive():
         fail(_NO_TERMINAL)
     Session(connection, project, key, users_home("review")).go_through()
 
@@ -89,7 +88,7 @@ class Session:
 
     def review_plan(self, name: str, task: BoardTask, *ways_out: Choice) -> bool:
         """Let the user decide on the proposal for a goal. Returns whether they have."""
-        return PlanReview(self.home, name, task, self.read, self._step).decide(*ways_out)
+        return PlanReview(self.home, name, task, self.read, self._perform).decide(*ways_out)
 
     def _judge(self, work: TaskWork) -> None:
         task = work.task
@@ -106,8 +105,7 @@ class Session:
         draft = None
         while (choice := choose(work.name, *choices, Choice.SKIP, Choice.QUIT)) != Choice.SKIP:
             if choice == Choice.APPROVE:
-                if self._give_verdict(work, "approve", ""):
-                    say(f"Approved {_submission(work)}.")
+                self._perform(Approve(work.name, task.commit or task.evidence))
                 return
             if choice == Choice.REJECT:
                 draft = self._request_changes(work, change, draft)
@@ -126,48 +124,35 @@ class Session:
             except OSError as error:
                 say(str(error))
                 return draft
-            reason, written = reply.read(draft)
-            reason, comments = scanner().redact_text(reason), for_board(written)
+            reason, comments = reply.read(draft)
             if not reason and not comments:
                 say("You have written nothing, so no verdict was given.")
                 return draft
             click.echo(legible("\n".join(filter(None, [reason, *map(_comment_line, comments)]))))
             choice = choose("Request these changes?", Choice.SEND, Choice.EDIT, Choice.BACK)
-            if choice == Choice.SEND and self._give_verdict(work, "reject", reason or COMMENTS_REASON, comments):
-                say(f"Requested changes to {_submission(work)}.")
+            shown = work.task.commit or work.task.evidence
+            if choice == Choice.SEND and self._perform(Reject.of(work.name, shown, reason, comments)):
                 return None
             if choice != Choice.EDIT:
                 return draft
-
-    def _give_verdict(self, work: TaskWork, verdict: str, reason: str, comments: Sequence[LineComment] = ()) -> bool:
-        shown = work.task.commit or work.task.evidence
-        return self._step(lambda board: board.judge(work.name, shown, verdict, reason, comments=comments))
 
     def answer(self, name: str, task: BoardTask) -> None:
         """Let the user answer what the agent of a task asks."""
         click.echo(legible("\n".join(_question(task))))
         while choose(name, Choice.ANSWER, Choice.SKIP, Choice.QUIT) == Choice.ANSWER:
             typed = click.prompt("Your answer", default="", show_default=False).strip()
-            if typed and self._send_answer(name, task, scanner().redact_text(typed)):
-                say(f"Answered {name}.")
+            if typed and self._perform(answer_to(name, task, typed)):
                 return
 
-    def _send_answer(self, name: str, task: BoardTask, typed: str) -> bool:
-        if (request := task.open_request) is None:
-            return self._step(lambda board: board.answer(name, typed))
+    def _perform(self, action: Action) -> bool:
+        """Tell the user how an action went, and return whether it was carried out."""
         try:
-            answer = steering.answer_to(request, typed)
-        except ValueError as error:
-            say(str(error))
+            say(perform(self.connection, self.project, self.key, action).message)
+        except ActionError as error:
+            is_unknown = isinstance(error, NotAccepted) and isinstance(error.outcome, Unknown)
+            say(f"That {'may not have been' if is_unknown else 'was not'} recorded: {error}")
             return False
-        return self._step(lambda board: board.answer_request(name, task.claims, request.number, answer))
-
-    def _step(self, take: Callable[[Board], Coroutine[Any, Any, Outcome]]) -> bool:
-        """Whether the cluster has accepted a step. If not, the user is told why."""
-        outcome = ask(self.connection, lambda client: take(Board(client, self.project)), self.key)
-        if not isinstance(outcome, Accepted):
-            say(f"That was not recorded: {why_not(outcome)}")
-        return isinstance(outcome, Accepted)
+        return True
 
 
 def _waiting(board: Seen, user: str) -> list[str]:
@@ -225,10 +210,6 @@ def _question(task: BoardTask) -> Iterator[str]:
 def _comment_line(comment: LineComment) -> str:
     line = f":{'-' * comment.removed}{comment.line}" if comment.line else ""
     return f"  {one_line(comment.file)}{line}: {one_line(comment.text)}"
-
-
-def _submission(work: TaskWork) -> str:
-    return f"{work.name}, commit {work.task.commit[:SHORT]}" if work.task.commit else work.name
 
 
 async def _reply_to(work: TaskWork, change: Change) -> Reply:

@@ -7,13 +7,21 @@ from typing import Any
 
 import click
 
-from cluster.agents import steering
-from cluster.agents.policy.text import one_line
-from cluster.cli.board import accepted, ask, task_argument, your_key
+from cluster.agents.actions.messages import Message, answer_to
+from cluster.agents.actions.project import PauseAgents, ResumeAgents
+from cluster.agents.actions.tasks import Dependents, Drop, Edit, Release, Retry, Stop
+from cluster.agents.policy.dropping import all_waiting_for
+from cluster.agents.policy.text import listed, one_line
+from cluster.cli.acting import act, find_task
+from cluster.cli.board import ask, task_argument, your_key
+from cluster.cli.choices import Choice, choose, is_interactive
 from cluster.cli.shared import Command, Connection, connected, fail, project_option, say
 from swoosh import limits
-from swoosh.client import Board, Client, Key
-from swoosh.state import PRIORITY_LOWEST, AnsweredQuestion, BoardTask, RequestKind, TaskState
+from swoosh.client import Board, Key
+from swoosh.client.tasks import Seen
+from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
+
+WITHOUT_HINTS = "leave out --priority, --label and --file"
 
 
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
@@ -35,29 +43,8 @@ def answer(connection: Connection, project: str, key: Key, task: str, text: str,
     """
     if not text.strip():
         raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
-
-    async def send(client: Client) -> str:
-        board = Board(client, project)
-        found = await steering.find(board, task)
-        if found is None or (request := found.open_request) is None:
-            accepted(await board.answer(task, text, for_all=for_all))
-            return f"{task} is open again; the next attempt gets your answer."
-        if for_all and request.kind == RequestKind.PERMISSION:
-            fail("a permission holds for one attempt only; leave out --for-all")
-        try:
-            chosen = steering.answer_to(request, text)
-        except ValueError as error:
-            fail(str(error))
-        accepted(await board.answer_request(task, found.claims, request.number, chosen))
-        if for_all:
-            label = next((choice.label for choice in request.choices if choice.id == chosen), chosen)
-            shared = (*((await board.excerpt()).board.rules.answers or ()), AnsweredQuestion(request.text, label))
-            accepted(await board.share_answers(shared[-limits.ANSWERS_KEPT :]))
-        return f"{one_line(found.agent)} goes on with your answer."
-
-    say(ask(connection, send, key))
-    if for_all:
-        say(f"Later attempts at all tasks get it too. The project keeps the latest {limits.ANSWERS_KEPT} such answers.")
+    action = answer_to(task, find_task(connection, project, task), text, for_all=for_all)
+    say(act(connection, project, key, action).message)
 
 
 @click.command(epilog="Example: swoosh task message parser 'Keep the old file format'")
@@ -74,22 +61,14 @@ def message(connection: Connection, project: str, key: Key, task: str, text: str
     """
     if not text.strip():
         raise click.UsageError("the message is empty")
-
-    async def send(client: Client) -> BoardTask | None:
-        board = Board(client, project)
-        accepted(await board.message(task, text), until_upgraded="release the task, and edit its text")
-        return await steering.find(board, task)
-
-    found = ask(connection, send, key)
-    if found and found.state == TaskState.CLAIMED:
-        say(f"Sent to {one_line(found.agent)}, which works on {task}.")
-    else:
-        say(f"No agent works on {task} now; its next attempt gets your message.")
+    say(
+        act(connection, project, key, Message(task, text), until_upgraded="release the task, and edit its text").message
+    )
 
 
 @click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
 @task_argument
-@click.argument("reason", default=steering.STOP_REASON)
+@click.argument("reason", default="")
 @project_option
 @your_key
 @connected
@@ -99,14 +78,14 @@ def stop(connection: Connection, project: str, key: Key, task: str, reason: str)
     Its agent saves what it has written, and the task loses no try. No agent takes it until `swoosh task retry`. To let
     the next agent take it at once, use `swoosh task release` instead.
     """
-    outcome = ask(connection, lambda client: Board(client, project).stop(task, reason), key)
-    accepted(outcome, until_upgraded="`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back")
+    instead = "`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back"
+    act(connection, project, key, Stop(task, reason), until_upgraded=instead)
     say(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
 
 
 @click.command(epilog="Example: swoosh task release parser")
 @task_argument
-@click.argument("reason", default="a person took it back")
+@click.argument("reason", default="")
 @project_option
 @your_key
 @connected
@@ -115,12 +94,12 @@ def release(connection: Connection, project: str, key: Key, task: str, reason: s
 
     The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
     """
-    accepted(ask(connection, lambda client: Board(client, project).give_back(task, reason), key))
+    say(act(connection, project, key, Release(task, reason)).message)
 
 
 @click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
 @task_argument
-@click.argument("reason", default=steering.RETRY_REASON)
+@click.argument("reason", default="")
 @project_option
 @your_key
 @connected
@@ -129,21 +108,44 @@ def retry(connection: Connection, project: str, key: Key, task: str, reason: str
 
     Its next attempt gets the reason as a hint. A task that has spent its budget gets a new one.
     """
-    accepted(ask(connection, lambda client: steering.retry(Board(client, project), task, reason), key))
+    say(act(connection, project, key, Retry(task, reason)).message)
 
 
 @click.command(epilog="Example: swoosh task drop parser")
 @task_argument
-@click.argument("reason", default=steering.DROP_REASON)
+@click.argument("reason", default="")
+@click.option(
+    "--dependents",
+    type=click.Choice([each.value for each in Dependents]),
+    help="What happens to the tasks that wait for it: they continue without its work, stop until you retry them, or "
+    "are dropped too. Default: ask in a terminal, and otherwise continue.",
+)
 @project_option
 @your_key
 @connected
-def drop(connection: Connection, project: str, key: Key, task: str, reason: str) -> None:
+def drop(connection: Connection, project: str, key: Key, task: str, reason: str, dependents: str | None) -> None:
     """Drop a task that is no longer wanted.
 
-    Tasks that depend on it no longer wait for it. `swoosh task retry` brings it back.
+    If other tasks wait for it, this names them. `swoosh task retry` brings a dropped task back.
     """
-    accepted(ask(connection, lambda client: Board(client, project).drop(task, reason), key))
+    if dependents is None and is_interactive() and not connection.as_json:
+        board = ask(connection, lambda client: Board(client, project).read())
+        dependents = ask_about_dependents(task, board) or fail(f"{task} was not dropped")
+    action = Drop(task, reason, Dependents(dependents or Dependents.CONTINUE))
+    say(
+        act(
+            connection, project, key, action, until_upgraded="drop the tasks after it too, and retry them later"
+        ).message
+    )
+
+
+def ask_about_dependents(task: str, board: Seen) -> Dependents | None:
+    """What the user wants for the tasks that wait for one that they drop. None if they would rather keep it."""
+    if not (waiting := all_waiting_for(task, board.tasks)):
+        return Dependents.CONTINUE
+    say(f"These tasks come after {task}, and may need its work: {listed(waiting)}.")
+    offered = {Choice.STOP_THEM: Dependents.STOP, Choice.DROP_THEM: Dependents.DROP, Choice.GO_ON: Dependents.CONTINUE}
+    return offered.get(choose("What should happen to them?", *offered, Choice.BACK))
 
 
 def hint_options(command: Command) -> Command:
@@ -212,30 +214,17 @@ def edit(
         text = sys.stdin.read().strip()
     uses_editor = title is None and text is None and not revision
     if uses_editor:
-        title, text = _in_editor(task, ask(connection, lambda client: steering.find(Board(client, project), task)))
-    if title is not None and not title.strip():
-        fail("the title is empty, so the task was not changed")
-    if revision:
-        revision |= {
-            name: value for name, value in {"id": task, "title": title, "text": text}.items() if value is not None
-        }
-        outcome = ask(connection, lambda client: Board(client, project).revise([revision]), key)
-        accepted(outcome, until_upgraded="leave out --priority, --label and --file")
-        say(f"{task} is changed.")
-        return
+        title, text = _in_editor(task, find_task(connection, project, task))
     try:
-        accepted(ask(connection, lambda client: steering.edit(Board(client, project), task, title, text), key))
+        say(act(connection, project, key, Edit(task, title, text, **revision), until_upgraded=WITHOUT_HINTS).message)
     except click.exceptions.Exit:
         if uses_editor:
             say(f"This is what you wrote:\n\n{title}\n\n{text}")
         raise
-    say(f"{task} is changed.")
 
 
-def _in_editor(name: str, task: BoardTask | None) -> tuple[str, str]:
+def _in_editor(name: str, task: BoardTask) -> tuple[str, str]:
     """The title and the text after the user has edited them. The first line is the title, as in a commit message."""
-    if task is None:
-        fail(f"there is no task {name}; `swoosh tasks --all` lists them")
     if task.state not in (TaskState.OPEN, TaskState.STUCK):
         fail(f"task {name} is {task.state}; only an open or stuck task can be edited")
     written = click.edit(f"{one_line(task.title)}\n\n{task.text}\n", extension=".md")
@@ -257,10 +246,10 @@ def pause(connection: Connection, project: str, key: Key, now: bool) -> None:
     still merged. The step CONTROL_PAUSED of `swoosh propose` is different: it holds the whole project, so that it takes
     no step on any task.
     """
-    outcome = ask(connection, lambda client: Board(client, project).pause(now=now), key)
-    accepted(outcome, until_upgraded="`swoosh stop` ends the agents of this repository")
-    running = "are stopped, and their work is saved" if now else "finish first; `swoosh pause --now` stops them"
-    say(f"The agents are paused until `swoosh resume`. Running attempts {running}.")
+    done = act(
+        connection, project, key, PauseAgents(now), until_upgraded="`swoosh stop` ends the agents of this repository"
+    )
+    say(done.message + " `swoosh pause --now` stops them." * (not now) + " `swoosh resume` ends the pause.")
 
 
 @click.command(epilog="Example: swoosh resume")
@@ -269,6 +258,5 @@ def pause(connection: Connection, project: str, key: Key, now: bool) -> None:
 @connected
 def resume(connection: Connection, project: str, key: Key) -> None:
     """Let the agents go on after `swoosh pause`."""
-    outcome = ask(connection, lambda client: Board(client, project).resume(), key)
-    accepted(outcome, until_upgraded="its agents cannot be paused, so there is nothing to resume")
-    say("The agents go on.")
+    instead = "its agents cannot be paused, so there is nothing to resume"
+    say(act(connection, project, key, ResumeAgents(), until_upgraded=instead).message)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import msgspec
 
+from cluster.agents.actions.tasks import Add
 from cluster.agents.home import Home
 from cluster.agents.policy import goals, listing, status
 from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
@@ -16,7 +17,8 @@ from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.text import one_line
 from cluster.cli import answers, steering, task_diff, task_logs, verdicts
-from cluster.cli.board import accepted, ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
+from cluster.cli.acting import act
+from cluster.cli.board import ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
 from cluster.cli.completion import task_ids
 from cluster.cli.shared import (
     PLAN,
@@ -33,7 +35,6 @@ from swoosh.client import Board, Client, Key
 from swoosh.client.task_index import open_in_order
 from swoosh.client.tasks import Excerpt, Snapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
-from swoosh.task_ids import task_id
 
 if TYPE_CHECKING:
     from cluster.agents.merging.revert import Reverted
@@ -181,12 +182,10 @@ def add(
     hints = steering.hints(priority, labels, files)
     if path:
         added = _add_plan(connection, project, key, path, hints)
+        say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
     else:
-        added = [task_id(name or title or "")]
-        new = {"id": added[0], "title": title, "text": text, "after": [*map(task_id, after)], **hints}
-        outcome = ask(connection, lambda client: Board(client, project).add([new]), key)
-        accepted(outcome, until_upgraded="leave out --priority, --label and --file")
-    say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
+        new = Add(title or "", text, after, name or "", **hints)
+        say(act(connection, project, key, new, until_upgraded=steering.WITHOUT_HINTS).message)
 
 
 def _add_plan(connection: Connection, project: str, key: Key, path: Path, hints: dict[str, Any]) -> list[str]:

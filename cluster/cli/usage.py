@@ -6,16 +6,17 @@ from collections.abc import Iterator
 
 import click
 
+from cluster.agents.actions.project import SetBudgets
 from cluster.agents.policy import status
 from cluster.agents.policy.queue_status import counted, elapsed
-from cluster.agents.policy.usage import Used, budget_text, cost_warning, parse_budget
+from cluster.agents.policy.usage import Used, budget_setting, budget_text, cost_warning, parse_budget
 from cluster.agents.policy.views.slices import at_once
 from cluster.agents.policy.views.source import Source
 from cluster.agents.policy.views.usage import UsageView, task_budget, today, usage_view
-from cluster.cli.board import accepted, ask, now_ms
+from cluster.cli.acting import act
+from cluster.cli.board import ask, now_ms
 from cluster.cli.shared import Connection, connected, key_option, print_json, print_table, project_option, say
-from swoosh.client import Board, Client, Key
-from swoosh.client.tasks import Snapshot
+from swoosh.client import Board, Key
 from swoosh.state import Budget
 
 ROWS = 10
@@ -93,14 +94,14 @@ def budget(connection: Connection, project: str, key: Key | None, task: Budget |
     """
     if (task or day) and key is None:
         raise click.UsageError("setting a budget needs your key; give it with --key, or run this in your repository")
-
-    async def go(client: Client) -> Snapshot:
-        board = Board(client, project)
-        if task or day:
-            accepted(await board.set_budgets(task=task, day=day))
-        return await board.snapshot()
-
-    source = Source(project, ask(connection, go, key), now_ms())
+    if key and (task or day):
+        act(
+            connection,
+            project,
+            key,
+            SetBudgets(*(None if each is None else budget_setting(each) for each in (task, day))),
+        )
+    source = Source(project, ask(connection, lambda client: Board(client, project).snapshot(), key), now_ms())
     rules, (_, day_use) = source.board.rules, today(source)
     if connection.as_json:
         print_json({"task": task_budget(rules), "day": day_use})

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Sequence
 
 import click
 
+from cluster.agents.actions.verdicts import Approve, Reject
 from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.text import one_line
-from cluster.cli.board import accepted, ask, ask_with_git, home_here, task_argument, your_key
+from cluster.cli.acting import act, find_task
+from cluster.cli.board import ask, ask_with_git, home_here, task_argument, your_key
 from cluster.cli.shared import Connection, connected, fail, project_option, say
-from swoosh.client import Board, Client, Key
+from swoosh.client import Board, Key
 from swoosh.hashing import names_result
-from swoosh.state import AttemptRole, LineComment
+from swoosh.state import BoardTask, LineComment
 
 _commit = click.option(
     "--commit",
@@ -45,7 +46,11 @@ def approve(connection: Connection, project: str, key: Key, task: str, reason: s
 
     If TASK is a goal, this accepts its plan, and the plan's tasks are added to the board.
     """
-    _judge(connection, project, key, task, "approve", reason, commit)
+    found = find_task(connection, project, task)
+    work = _judged(task, found, commit)
+    act(connection, project, key, Approve(task, work, reason))
+    added = ", ".join(each.id for each in awaited_proposal(found))
+    say(one_line(f"approve: {task}, {work}" + f", with the tasks {added}" * bool(added)))
 
 
 @click.command(epilog="Example: swoosh task reject parser 'It lacks a test' --comment 'parser.py:12:This may be None'")
@@ -65,62 +70,26 @@ def approve(connection: Connection, project: str, key: Key, task: str, reason: s
 @your_key
 @connected
 def reject(
-    connection: Connection, project: str, key: Key, task: str, reason: str, commit: str, comments: list[LineComment]
+    connection: Connection, project: str, key: Key, task: str, reason: str, commit: str, comments: Sequence[LineComment]
 ) -> None:
     """Reject a task's work, and say what is wrong.
 
     The task is opened again, and its next attempt gets your reason and comments.
     """
-    _judge(connection, project, key, task, "reject", reason, commit, comments)
+    found = find_task(connection, project, task)
+    work = _judged(task, found, commit)
+    if comments and work in (found.commit, found.evidence):  # otherwise the statechart refuses, and says why
+        from cluster.agents.changes.comments import quoted
+
+        home = home_here() or fail("--comment quotes the code, so run the command in the project's git repository")
+        rules = ask(connection, lambda client: Board(client, project).excerpt()).board.rules
+        comments = ask_with_git(connection, lambda _: quoted(home, rules, task, found, comments), key)
+    action = Reject.of(task, work, reason, comments)
+    act(connection, project, key, action, until_upgraded="put your comments into the reason")
+    say(one_line(f"reject: {task}, {work}"))
 
 
-def _judge(
-    connection: Connection,
-    project: str,
-    key: Key,
-    task: str,
-    verdict: str,
-    reason: str,
-    commit: str,
-    comments: Sequence[LineComment] = (),
-) -> None:
-    """Sign a verdict on ``commit``, or on the present submission if that is empty."""
-    refuse_inside_attempt(task, key)
-    home = home_here() if comments else None
-    if comments and home is None:
-        fail("--comment quotes the code, so it needs the project's git repository; run the command there")
-
-    async def judge(client: Client) -> str:
-        board = Board(client, project)
-        seen = (await board.excerpt(task)).board
-        found = seen.tasks.get(task)
-        work = (found.commit or found.evidence) if found else ""
-        judged = work if not commit or names_result(commit, work) else commit
-        sent: Sequence[LineComment] = ()
-        if home and found and work and judged == work:  # otherwise the statechart refuses the verdict, and says why
-            from cluster.agents.changes.comments import quoted
-
-            sent = await quoted(home, seen.rules, task, found, comments)
-        outcome = await board.judge(task, judged, verdict, reason, comments=sent)
-        accepted(outcome, until_upgraded="put your comments into the reason")
-        if found and (proposal := awaited_proposal(found)) and verdict == "approve":
-            return f"{work}, with the tasks {', '.join(each.id for each in proposal)}"
-        return work
-
-    say(f"{verdict}: {task}, {one_line((ask_with_git if comments else ask)(connection, judge, key))}")
-
-
-def refuse_inside_attempt(task: str, key: Key) -> None:
-    """End the command if an agent judges from inside its workspace, unless it was started to review this task."""
-    own_task, role = os.environ.get("SWOOSH_TASK_ID"), os.environ.get("SWOOSH_ROLE")
-    if not own_task or not role or (role == AttemptRole.REVIEW and own_task == task):
-        return
-    home = home_here()
-    if home is None or home.identity is None or home.key().principal != key.principal:
-        return
-    if role == AttemptRole.REVIEW:
-        fail(f"you were started to review task {own_task}, and cannot judge {task}; give your verdict on {own_task}")
-    fail(
-        f"an agent that works on task {own_task} cannot approve or reject anything; "
-        "leave your work in this folder and finish, and somebody else will review it"
-    )
+def _judged(name: str, task: BoardTask, commit: str) -> str:
+    """The work that a verdict is about: the present submission, unless ``commit`` names another."""
+    work = task.commit or task.evidence or fail(f"task {name} is {task.state}, and has no work to judge")
+    return work if not commit or names_result(commit, work) else commit

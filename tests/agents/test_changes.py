@@ -6,7 +6,8 @@ import subprocess
 import pytest
 from msgspec.structs import replace
 
-from cluster.agents.changes.comments import for_board, placed, quoted
+from cluster.agents.actions.verdicts import Comment
+from cluster.agents.changes.comments import placed, quoted
 from cluster.agents.changes.comparison import NothingToShow, TaskWork, Work, earlier_reviews
 from cluster.agents.changes.edits import sources
 from cluster.agents.changes.files import Fold, changed_files
@@ -282,7 +283,7 @@ async def test_a_comment_quotes_its_line_or_is_refused(project):
         LineComment("moved.txt", 0, "file"),
         LineComment("b.txt", 1, "unchanged"),
         LineComment("dir/c", 1, "long"),
-    ) == ["five<ESC>", "line 5", "", "b", "x" * 1_000]
+    ) == ["five<ESC>", "line 5", "", "b", "x" * 2_000]
     for file, line, why in (("moved.txt", 31, "no line 31"), ("dir", 1, "no file dir"), ("../b.txt", 1, "no file")):
         with pytest.raises(ValueError, match=why):
             await quotes(LineComment(file, line, "no"))
@@ -290,7 +291,8 @@ async def test_a_comment_quotes_its_line_or_is_refused(project):
 
 def test_a_secret_in_a_quote_does_not_reach_the_board():
     key = "ghp_" + "aB3dE6gH9" * 4
-    (comment,) = for_board([LineComment("a.py", 1, f"Remove {key}", f"{' ' * 970}token = '{key}'")])
+    comment = Comment("a.py", 1, "Remove it", f"{' ' * 970}token = '{key}'").for_board()
+    assert Comment("a.py", 1, "Too long", "x" * 2_000).for_board().quote == "x" * 1_000
     assert key[:12] not in comment.text + comment.quote and "Remove" in comment.text
 
 
@@ -304,7 +306,7 @@ def test_a_secret_in_a_quote_does_not_reach_the_board():
     ],
 )
 def test_a_quote_is_scrubbed_as_a_transcript_is(line, quote):
-    assert for_board([LineComment(".env", 1, "Do not commit this", line)])[0].quote == quote
+    assert Comment(".env", 1, "Do not commit this", line).for_board().quote == quote
 
 
 async def test_a_reply_is_read_although_quoted_lines_were_deleted(project):

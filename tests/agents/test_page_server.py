@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from cluster.agents.changes.comments import COMMENTS_REASON
+from cluster.agents.actions.verdicts import COMMENTS_REASON
 from cluster.agents.home import Home, Membership
 from cluster.agents.merging.check_output import output_file
 from cluster.agents.page import checks, node_reads
@@ -86,7 +86,7 @@ async def site(tmp_path):
 
 async def test_an_edited_plan_is_validated_and_its_acceptance_names_the_proposal(site):
     goal = (await site.does("add-goal", text="Build a shop\nIt sells tea."))["task"]
-    assert (await site.act("add-goal", text=SECRET))[0] == 400
+    assert (await site.act("add-goal", text=" "))[0] == 400
     await site.agent.claim(goal, agent="ada", seconds=600)
     await site.agent.done(goal, evidence="plan:1", proposal=[ProposedTask("cart", "Cart")])
     circle = [{"id": "cart", "title": "Cart", "after": ["cart-2"]}, {"id": "", "title": "Cart", "after": ["cart"]}]
@@ -95,7 +95,6 @@ async def test_an_edited_plan_is_validated_and_its_acceptance_names_the_proposal
     basket = [{"id": "cart", "title": "Basket", "priority": 1}]
     for commit, tasks, why in (
         ("plan:1", [], "has no task"),
-        ("plan:1", [{"id": "cart", "title": "Cart", "text": SECRET}], "secret"),
         ("plan:0", basket, "the work is plan:1"),
     ):
         status, answer = await site.act("accept-plan", task=goal, commit=commit, tasks=tasks)
@@ -141,6 +140,9 @@ async def test_without_the_token_only_the_files_of_the_page_are_served(site):
         ({"Host": "example.org"}, 403),
         ({"Host": "localhost.example.org"}, 403),
         ({"Host": "localhost:9000", "Origin": "http://localhost:3000"}, 403),
+        ({"Host": "localhost:900", "Origin": "http://localhost:9000"}, 403),
+        ({"Host": "localhost:9000", "Origin": "http://localhost:900"}, 403),
+        ({"Host": "localhost", "Origin": "http://localhost.example.org"}, 403),
         ({"Origin": "null"}, 403),
     ],
 )
@@ -281,7 +283,6 @@ async def test_a_wrong_request_is_explained_and_takes_no_step(site):
     for name, body, status, said in (
         ("add", {"title": "Parser"}, 409, "There already is a task parser"),
         ("add", {"title": " "}, 400, "The title is empty."),
-        ("add", {"title": "Deploy", "text": f"Use {SECRET}"}, 400, "seems to contain a secret"),
         ("add", {"title": "Deploy", "after": ["none"]}, 409, "none"),
         ("add", {"title": "Deploy", "text": "x" * 500_000}, 409, "text"),
         ("add", {"title": "Deploy", "notes": "x"}, 400, "unknown field `notes`"),

@@ -119,6 +119,7 @@ def inside_attempt(operator, step, home, tmp_path, monkeypatch):
     workspace = new_repository(tmp_path / "workspace")
     home.extend_to(workspace, Identity("bo", "bo", key_file(tmp_path, "agent")))
     monkeypatch.chdir(workspace)
+    return workspace
 
 
 @pytest.mark.parametrize(
@@ -139,6 +140,20 @@ async def test_inside_an_attempt_only_its_reviewer_judges(operator, inside_attem
         assert (done.exit_code, state_of(operator, "parser")) == (1, "DONE") and refusal in done.stderr, done.output
     else:
         assert done.exit_code == 0 and state_of(operator, "parser") != "DONE", done.output
+
+
+@pytest.mark.parametrize("place", ["atlas", "."], ids=["checkout", "no repository"])
+async def test_an_agent_that_leaves_its_workspace_is_still_an_agent(operator, inside_attempt, monkeypatch, place):
+    monkeypatch.chdir(inside_attempt.parent / place)
+    worker = {"SWOOSH_FOLDER": str(inside_attempt), "SWOOSH_TASK_ID": "lexer", "SWOOSH_ROLE": "work"}
+    for words in ("task approve parser", "task reject parser no"):
+        assert "cannot approve or reject" in (await typed(*words.split(), env=worker)).stderr
+    for words in ("task release lexer", "task drop parser", "task answer lexer yes", "pause", "budget --day 2M"):
+        assert "only a person" in (await typed(*words.split(), env=worker)).stderr, words
+    assert (state_of(operator, "parser"), state_of(operator, "lexer")) == ("DONE", "CLAIMED")
+    assert (await typed("task", "add", "More", env=worker)).exit_code == 0
+    reviewer = {**worker, "SWOOSH_TASK_ID": "parser", "SWOOSH_ROLE": "review"}
+    assert (await typed("task", "approve", "parser", env=reviewer)).exit_code == 0
 
 
 async def test_a_program_with_a_key_of_its_own_judges_from_anywhere(operator, inside_attempt):

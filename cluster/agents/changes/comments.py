@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
-
-import msgspec
 
 from cluster.agents.changes.comparison import Comparison, TaskWork
 from cluster.agents.changes.edits import edits_between
@@ -17,13 +15,8 @@ from cluster.agents.changes.lines import lines_of, moved
 from cluster.agents.changes.visible import spelled_out
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
-from cluster.agents.policy.scrubbing import Scrubber
-from cluster.agents.policy.text import named_files, scanner
-from swoosh.regions.attempts import QUOTE_CHARS_MAX
+from cluster.agents.policy.text import named_files
 from swoosh.state import BoardTask, LineComment, PastVerdict, TaskRules
-
-COMMENTS_REASON = "see the comments on the lines"
-"""The reason of a rejection for which the reviewer has written only comments."""
 
 
 class Placed(NamedTuple):
@@ -42,23 +35,10 @@ class Placed(NamedTuple):
     removed: bool = False
 
 
-def for_board(comments: Iterable[LineComment]) -> tuple[LineComment, ...]:
-    """The comments without secrets, and with quotes of a length that the board accepts.
-
-    A reviewer who comments on a leaked key would otherwise quote it into the log, which keeps it for good and can
-    be read without the page's token.
-    """
-    redact, scrub = scanner().redact_text, Scrubber().scrub
-    return tuple(
-        msgspec.structs.replace(each, text=redact(each.text), quote=scrub(_composed(each.quote))[:QUOTE_CHARS_MAX])
-        for each in comments
-    )
-
-
 async def quoted(
     home: Home, rules: TaskRules, name: str, task: BoardTask, comments: Sequence[LineComment]
 ) -> tuple[LineComment, ...]:
-    """The comments on the task's submission, each with the code of its line, ready for the board.
+    """The comments on the task's submission, each with the code of its line.
 
     A comment may also be about a file that the submission has left unchanged.
 
@@ -69,7 +49,7 @@ async def quoted(
     comparison = await TaskWork(home, rules, name, task).compare()
     with isolated(home, comparison.commit) as git:
         changed = {_key(entry.path): entry for entry, _ in await with_counts(git, comparison.old, comparison.head)}
-        return for_board([await _with_quote(git, comparison, changed, each) for each in comments])
+        return tuple([await _with_quote(git, comparison, changed, each) for each in comments])
 
 
 async def _with_quote(
@@ -143,8 +123,4 @@ async def _blob(git: Git, tree: str, path: str) -> str | None:
 
 def _key(path: str) -> str:
     """A path as the board stores it in a comment."""
-    return _composed(spelled_out(path))
-
-
-def _composed(text: str) -> str:
-    return unicodedata.normalize("NFC", text)
+    return unicodedata.normalize("NFC", spelled_out(path))

@@ -14,9 +14,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import assert_never
 
+from cluster.agents.actions.base import AtForge
+from cluster.agents.actions.relaying import relay_steering
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable
 from cluster.agents.forges.issue_reader import IssueReader
+from cluster.agents.policy.dropping import all_waiting_for, drop_warning
 from cluster.agents.policy.forge import issues, status_comment
 from cluster.agents.policy.forge.comments import person
 from cluster.agents.policy.forge.issue_tasks import id_in_project, issue_task_id
@@ -268,6 +271,8 @@ class IssueSync:
             others = [each for each in issue.refusals if isinstance(step, Steer) or isinstance(each.step, Steer)]
             issue.refusals = [*others, Refusal(step, _why_refused(step, outcome))]
             self._say(f"the cluster refuses a step for issue {issue.number}: {issue.refusals[-1].why}")
+        elif after.tasks[issue.name].state == TaskState.DROPPED and (rest := all_waiting_for(issue.name, board.tasks)):
+            self._say(f"{issue.name} is dropped. {drop_warning(issue.name, rest)}")
         return after
 
     async def _propose(self, name: str, step: Step, task: BoardTask | None) -> Outcome:
@@ -280,8 +285,8 @@ class IssueSync:
                     return await self._board.edit(name, title, text, outside=outside)
                 case Steer(action, events, by, text):
                     who = person(self._forge.kind, by) if by else self._forge.kind.value
-                    state = task.state if task else None
-                    return await self._board.steer(name, action.value, text, by=who, events=events, state=state)
+                    assert task, "only an issue that is a task is steered"
+                    return await relay_steering(self._board, AtForge(who, events, task), name, action, text)
                 case _:
                     assert_never(step)
         except Invalid as error:

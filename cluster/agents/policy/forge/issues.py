@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from cluster.agents.policy.choices import choice_named
 from cluster.agents.policy.forge.comments import command_of
 from cluster.agents.policy.forge.issue_tasks import (
     CLOSED,
@@ -223,9 +224,9 @@ def _for_comment(view: IssueView, task: BoardTask, comment: Comment) -> Steer:
     text = _fitted(command.text if command else comment.text)
     if command and command.is_retry:
         if task.state == TaskState.STUCK or task.is_finished:
-            return Steer(SteeringAction.RETRY, events, comment.by, text or "a comment asks for another attempt")
-    elif text and _follows_question(view, task, comment) and (answer := _answer(task, text)):
-        return Steer(SteeringAction.ANSWER, events, comment.by, answer)
+            return Steer(SteeringAction.RETRY, events, comment.by, text)
+    elif text and _follows_question(view, task, comment) and _is_answer(task, text):
+        return Steer(SteeringAction.ANSWER, events, comment.by, text)
     return Steer(SteeringAction.MESSAGE if text else SteeringAction.NOTHING, events, comment.by, text)
 
 
@@ -235,13 +236,10 @@ def _follows_question(view: IssueView, task: BoardTask, comment: Comment) -> boo
     return question is not None and comments.index(question) < comments.index(comment)
 
 
-def _answer(task: BoardTask, text: str) -> str | None:
-    """The answer in a comment. If the agent offers choices, it is the id of the one that the comment names."""
+def _is_answer(task: BoardTask, text: str) -> bool:
+    """If the agent offers choices, only a comment that names one answers it."""
     choices = task.open_request.choices if task.open_request else ()
-    if not choices:
-        return text
-    said = text.strip("`*. ").casefold()
-    return next((each.id for each in choices if said in (each.id.casefold(), each.label.strip(". ").casefold())), None)
+    return not choices or choice_named(choices, text) is not None
 
 
 def _fitted(text: str) -> str:

@@ -1,0 +1,42 @@
+"""Adding a goal, and accepting its plan."""
+
+from __future__ import annotations
+
+from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty
+from cluster.agents.policy import proposals
+from cluster.agents.policy.goals import NewGoal, awaited_proposal
+from cluster.agents.policy.views.goal import Draft
+from swoosh.regions.tasks import APPROVE
+
+
+class AddGoal(Action, frozen=True):
+    """A new goal. With ``auto_accept``, its plan needs no approval."""
+
+    text: str
+    auto_accept: bool = False
+
+    async def _propose(self, sender: Sender) -> Result:
+        try:
+            goal = NewGoal.of(self.text, auto_accept=self.auto_accept)
+        except ValueError as error:
+            raise BadInput(str(error)) from None
+        outcome = await sender.board.add([goal.inputs()], idem_key=sender.idem_key)
+        return Result(outcome, "The goal is added. An agent plans it.", goal.id)
+
+
+class AcceptPlan(Action, frozen=True):
+    """Accepts the proposal that ``commit`` names. With ``tasks``, the user's edit of it is added instead."""
+
+    task: str
+    commit: str
+    tasks: tuple[Draft, ...] | None = None
+
+    async def _propose(self, sender: Sender) -> Result:
+        commit, tasks = not_empty(self.commit, "commit"), [each.proposed for each in self.tasks or ()]
+        if self.tasks is not None:
+            seen = await sender.board.read()
+            goal = seen.tasks.get(self.task)  # if it awaits no verdict, this may be a repeated request
+            if goal and awaited_proposal(goal) and (faults := proposals.faults(tasks, seen)):
+                raise ActionError("; ".join(faults))
+        outcome = await sender.board.judge(self.task, commit, APPROVE, tasks=tasks, idem_key=sender.idem_key)
+        return Result(outcome, "The plan is accepted, and its tasks are on the board.", self.task)

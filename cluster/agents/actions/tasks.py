@@ -1,0 +1,139 @@
+"""Adding and editing a task, and deciding whether agents work on it."""
+
+from __future__ import annotations
+
+from enum import StrEnum, auto
+
+from cluster.agents.actions.base import Action, BadInput, Result, Sender, not_empty, require
+from cluster.agents.policy.dropping import all_waiting_for, directly_after, drop_warning
+from cluster.agents.policy.revert import retry_reason
+from cluster.agents.policy.text import listed
+from swoosh import limits
+from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
+from swoosh.task_ids import task_id
+
+
+class Add(Action, frozen=True):
+    """A new task. Its id is made from ``id``, or else from the title."""
+
+    title: str
+    text: str = ""
+    after: tuple[str, ...] = ()
+    id: str = ""
+    priority: int = PRIORITY_NORMAL
+    labels: tuple[str, ...] = ()
+    files: tuple[str, ...] = ()
+
+    async def _propose(self, sender: Sender) -> Result:
+        title = not_empty(self.title, "title")
+        name, priority = task_id(self.id.strip() or title), None if self.priority == PRIORITY_NORMAL else self.priority
+        task = _given(id=name, title=title, text=self.text, after=[*map(task_id, self.after)])
+        task |= _given(priority=priority, labels=self.labels or None, files=self.files or None)
+        return Result(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
+
+
+class Edit(Action, frozen=True):
+    """Changes a task. What is not given stays, and text from a stranger stays marked as such."""
+
+    task: str
+    title: str | None = None
+    text: str | None = None
+    priority: int | None = None
+    labels: tuple[str, ...] | None = None
+    files: tuple[str, ...] | None = None
+
+    async def _propose(self, sender: Sender) -> Result:
+        board, title = sender.board, None if self.title is None else not_empty(self.title, "title")
+        if hints := _given(priority=self.priority, labels=self.labels, files=self.files):
+            revision = _given(id=self.task, title=title, text=self.text) | hints
+            outcome = await board.revise([revision], idem_key=sender.idem_key)
+        else:
+            old = await sender.find(self.task) or BoardTask(self.task)  # the statechart refuses an unknown task
+            title, text = title or old.title, old.text if self.text is None else self.text
+            outcome = await board.edit(self.task, title, text, outside=old.outside, idem_key=sender.idem_key)
+        return Result(outcome, f"{self.task} is changed.", self.task)
+
+
+class Stop(Action, frozen=True):
+    """Keeps agents off a task until it is retried."""
+
+    task: str
+    reason: str = ""
+
+    async def _propose(self, sender: Sender) -> Result:
+        reason = self.reason.strip() or "a person stopped it"
+        outcome = await sender.board.stop(self.task, reason, idem_key=sender.idem_key)
+        return Result(outcome, f"{self.task} is stopped until you retry it.", self.task)
+
+
+class Release(Action, frozen=True):
+    """Takes a task from its agent, and lets any agent take it."""
+
+    task: str
+    reason: str = ""
+
+    async def _propose(self, sender: Sender) -> Result:
+        reason = self.reason.strip() or "a person took it back"
+        outcome = await sender.board.give_back(self.task, reason, idem_key=sender.idem_key)
+        return Result(outcome, f"{self.task} is open again.", self.task)
+
+
+class Retry(Action, frozen=True):
+    """Opens a task again. Its next attempt gets ``reason`` as a hint, and learns why it was reverted if it was."""
+
+    task: str
+    reason: str = ""
+
+    async def _propose(self, sender: Sender) -> Result:
+        reason = retry_reason(self.task, (await sender.board.read()).tasks, self.reason.strip() or "try it again")
+        outcome = await sender.steer(self.task, reason, sender.board.reopen, SteeringAction.RETRY)
+        return Result(outcome, f"{self.task} is open again.", self.task)
+
+
+class Dependents(StrEnum):
+    """What happens to the tasks that wait for a dropped one."""
+
+    CONTINUE = auto()
+    STOP = auto()
+    DROP = auto()
+
+
+class Drop(Action, frozen=True):
+    """Takes a task off the board.
+
+    Nothing waits for a dropped task. So its dependents are dealt with first, from the last one backwards, and no agent
+    can take one in between. If that is interrupted, the same action does the rest.
+    """
+
+    task: str
+    reason: str = ""
+    dependents: Dependents = Dependents.CONTINUE
+
+    async def _propose(self, sender: Sender) -> Result:
+        reason = self.reason.strip() or "not needed any more"
+        if len(reason) > limits.TEXT_CHARS_MAX:  # the statechart would say so only after the dependents are gone
+            raise BadInput(f"the reason may have {limits.TEXT_CHARS_MAX:,} characters; shorten it")
+        board, tasks = sender.board, (await sender.board.read()).tasks
+        waiting = all_waiting_for(self.task, tasks)
+        message, progress = f"{self.task} is dropped.", ""
+        if waiting and self.dependents is Dependents.CONTINUE:
+            message += f" {drop_warning(self.task, waiting)}"
+        elif waiting:
+            if self.dependents is Dependents.DROP:
+                step, due, fate = board.drop, waiting[::-1], "dropped"
+            else:  # the others wait for these
+                waiting = directly_after(self.task, tasks)
+                due = [name for name in waiting if tasks[name].state == TaskState.OPEN]
+                step, fate = board.stop, "stopped until you retry them"
+            for count, name in enumerate(due, 1):
+                require(await step(name, f"it comes after {self.task}, which was dropped"), progress)
+                progress = f"Of the tasks after {self.task}, these are already {fate}: {listed(due[:count])}."
+            message += f" The tasks after it are {fate}: {listed(waiting)}."
+        outcome = await sender.steer(self.task, reason, board.drop, SteeringAction.DROP)
+        require(outcome, progress)
+        return Result(outcome, message, self.task)
+
+
+def _given(**members: object) -> dict[str, object]:
+    """The members that are not None. An older statechart refuses those that it does not know."""
+    return {name: value for name, value in members.items() if value is not None}

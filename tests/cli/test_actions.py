@@ -1,0 +1,302 @@
+"""An action has the same effect on the page, as a command, in `swoosh review` and at an issue, also with a secret.
+
+tests/agents/test_pull_actions.py sends the same actions through a pull request.
+"""
+
+import subprocess
+from typing import NamedTuple
+
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from cluster.agents.actions.base import SECRET_REMOVED, NotAccepted, Sender
+from cluster.agents.actions.tasks import Dependents, Drop
+from cluster.agents.forges.issue_sync import IssueSync
+from cluster.agents.home import Home, Membership
+from cluster.agents.page.actions import ACTIONS
+from cluster.agents.page.address import token_of
+from cluster.agents.page.app import application
+from cluster.agents.page.context import Page
+from cluster.agents.policy.goals import NewGoal
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Board, Key, Unknown
+from tests.helpers.forge_servers.gitlab import GitLabServer
+from tests.helpers.secrets import A20
+from tests.helpers.terminal import typed
+
+TASK, WORK, SECRET = "issue-1", "result:1", f"ghp_{A20}{A20[:16]}"
+TEXT, KEPT = f"Use {SECRET} there", "Use [REDACTED] there"
+
+
+class Project:
+    """A repository on a node. Each way to act returns what the person is told."""
+
+    def __init__(self, operator, home, board, monkeypatch):
+        self.desk, self.home, self.board, self.monkeypatch = operator.desk, home, board, monkeypatch
+        self.forge = GitLabServer(SystemClock())
+        self.desk.begins("default", self.forge.remote)
+
+    @property
+    def state(self):
+        return self.desk.machine.project("default").regions.tasks
+
+    @property
+    def task(self):
+        return self.state.entries[TASK]
+
+    def add(self, name, *after, **more):
+        self.desk.does("default", "TASKS_ADDED", {"tasks": [{"id": name, "title": name, "after": [*after], **more}]})
+
+    def takes(self, steps):
+        for by, transition, inputs in steps:
+            self.desk.does("default", transition, inputs, by)
+
+    def in_terminal(self):
+        for module in ("review", "steering"):
+            self.monkeypatch.setattr(f"cluster.cli.{module}.is_interactive", lambda: True)
+
+    async def page(self, name, body):
+        app = application(Page(self.home, self.board, SystemClock(), pytest.fail))
+        async with TestClient(TestServer(app), headers={"Authorization": f"Bearer {token_of(self.home)}"}) as http:
+            answer = await http.post(f"/local/actions/{name}", json={"idem_key": "click", **body})
+            assert answer.status == 200, await answer.text()
+            return (await answer.json())["message"]
+
+    async def command(self, *words, keys=()):
+        done = await typed(*words, input="".join(f"{each}\n" for each in keys))
+        assert done.exit_code == 0, done.output
+        return done.stderr
+
+    async def review(self, *keys):
+        self.in_terminal()
+        self.monkeypatch.setattr("cluster.cli.review.edited", lambda draft: f"{TEXT}\n{draft}")
+        return await self.command("review", keys=(*keys, "q"))
+
+    async def issue(self, deed, *words):
+        said = []
+        self.forge.open_issue("grace", TASK, labels=["swoosh"])
+        sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append)
+        await sync.catch_up()
+        self.forge.pass_time(120)
+        getattr(self.forge, deed)("grace", 1, *words)
+        await sync.catch_up()
+        return "\n".join(said)
+
+
+@pytest.fixture
+async def project(operator, tmp_path, monkeypatch):
+    top = tmp_path / "atlas"
+    subprocess.run(["git", "init", "--quiet", top], check=True)
+    monkeypatch.chdir(top)
+    home = Home(top, top / ".git" / "swoosh")
+    home.join(Membership((operator.url,), "default"), Key.load(operator.key))
+    async with home.membership().client(home.key()) as client:
+        yield Project(operator, home, Board(client, "default"), monkeypatch)
+
+
+def agent(transition, **inputs):
+    """An agent claims the task, and takes this step."""
+    claim = "agent", "TASK_CLAIMED", {"task": TASK, "agent": "ada", "lease_ms": 600_000}
+    return claim, ("agent", transition, {"task": TASK, **inputs})
+
+
+STOPPED = (("operator", "TASK_STOPPED", {"task": TASK, "reason": "wait"}),)
+REQUEST = {"task": TASK, "attempt": 1, "number": 1}
+
+
+class Case(NamedTuple):
+    """What must hold after an action, the steps ``before`` it, and how it is sent on each way that offers it."""
+
+    holds: object
+    page: tuple
+    command: tuple = ()
+    review: tuple = ()
+    issue: tuple = ()
+    before: tuple = ()
+
+
+CASES = [
+    Case(
+        lambda it: it.state.entries["use-redacted-there"].text == KEPT,
+        page=("add", {"title": TEXT, "text": TEXT}),
+        command=("task", "add", TEXT, "--text", TEXT),
+    ),
+    Case(lambda it: it.state.entries[NewGoal.of(KEPT).id].goal, page=("add-goal", {"text": TEXT})),
+    Case(
+        lambda it: (it.task.title, it.task.text) == (TASK, KEPT),
+        page=("edit", {"task": TASK, "text": TEXT}),
+        command=("task", "edit", TASK, "--text", TEXT),
+    ),
+    Case(
+        lambda it: [each.text for each in it.task.messages] == [KEPT],
+        page=("message", {"task": TASK, "text": TEXT}),
+        command=("task", "message", TASK, TEXT),
+        issue=("comment", TEXT),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.answers[-1].answer) == ("OPEN", KEPT),
+        before=agent("TASK_RETURNED", outcome="question", reason="Which key?"),
+        page=("answer", {"task": TASK, "text": TEXT}),
+        command=("task", "answer", TASK, TEXT),
+        review=("a", TEXT),
+        issue=("comment", TEXT),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.request.answer) == ("CLAIMED", KEPT),
+        before=agent("TASK_REQUEST_MADE", kind="question", text="Which key?"),
+        page=("answer-request", {**REQUEST, "answer": TEXT}),
+        command=("task", "answer", TASK, TEXT),
+        review=("a", TEXT),
+        issue=("comment", TEXT),
+    ),
+    Case(
+        lambda it: it.task.request.answer == "b",
+        before=agent("TASK_REQUEST_MADE", kind="question", text="Tabs?", choices=[{"id": "b", "label": "Spaces"}]),
+        page=("answer-request", {**REQUEST, "answer": "spaces."}),
+        command=("task", "answer", TASK, "spaces."),
+        review=("a", "spaces."),
+        issue=("comment", "spaces."),
+    ),
+    Case(
+        lambda it: it.task.state == "ACCEPTED",
+        before=agent("TASK_DONE", evidence=WORK),
+        page=("approve", {"task": TASK, "commit": WORK, "reason": TEXT}),
+        command=("task", "approve", TASK, TEXT),
+        review=("a",),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.past_verdicts[-1].reason) == ("OPEN", KEPT),
+        before=agent("TASK_DONE", evidence=WORK),
+        page=(
+            "reject",
+            {"task": TASK, "commit": WORK, "comments": [{"file": "a", "line": 1, "text": TEXT}], "reason": TEXT},
+        ),
+        command=("task", "reject", TASK, TEXT),
+        review=("r", "y"),
+    ),
+    Case(
+        lambda it: it.state.entries["cart"].part_of == TASK,
+        before=agent("TASK_DONE", evidence=WORK, proposal=[{"id": "cart", "title": "Cart"}]),
+        page=("accept-plan", {"task": TASK, "commit": WORK, "tasks": [{"id": "cart", "title": TEXT}]}),
+        command=("plan", TASK, "--yes"),
+        review=("a",),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.wait.reason) == ("STUCK", KEPT),
+        page=("stop", {"task": TASK, "reason": TEXT}),
+        command=("task", "stop", TASK, TEXT),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.reasons[-1]) == ("OPEN", KEPT),
+        before=STOPPED,
+        page=("retry", {"task": TASK, "reason": TEXT}),
+        command=("task", "retry", TASK, TEXT),
+        review=("r", TEXT),
+        issue=("comment", f"/swoosh retry {TEXT}"),
+    ),
+    Case(
+        lambda it: it.task.state == "DROPPED",
+        before=STOPPED,
+        page=("drop", {"task": TASK, "reason": TEXT}),
+        command=("task", "drop", TASK, TEXT),
+        review=("d",),
+        issue=("close",),
+    ),
+    Case(lambda it: it.state.rules.paused.now, page=("pause", {"now": True}), command=("pause", "--now")),
+    Case(
+        lambda it: not it.state.rules.paused,
+        before=(("operator", "AGENTS_PAUSED", {}),),
+        page=("resume", {}),
+        command=("resume",),
+    ),
+    Case(
+        lambda it: it.state.rules.day_budget.tokens == 2_000_000 and not it.state.rules.task_budget,
+        page=("budgets", {"day": "2M"}),
+        command=("budget", "--day", "2M"),
+    ),
+]
+WAYS = ("page", "command", "review", "issue")
+
+
+def test_every_action_of_the_page_has_a_case():
+    assert {case.page[0] for case in CASES} == set(ACTIONS)
+
+
+@pytest.mark.parametrize(
+    ("case", "way"),
+    [pytest.param(case, way, id=f"{case.page[0]}-{way}") for case in CASES for way in WAYS if getattr(case, way)],
+)
+async def test_an_action_does_the_same_on_every_way(project, case, way):
+    project.add(TASK, goal=case.page[0] == "accept-plan")
+    project.takes(case.before)
+    told = await getattr(project, way)(*getattr(case, way))
+    assert case.holds(project), told
+    board = str(dict(project.state.entries.items()))
+    assert A20.lower() not in board.lower()
+    assert way == "issue" or (SECRET_REMOVED in told) == ("[REDACTED]" in board)
+
+
+async def test_a_goal_from_the_terminal_loses_its_secret_too(project):
+    await project.command("pause")  # so that the command does not wait for an agent
+    assert SECRET_REMOVED in (await typed("plan", TEXT)).stderr
+    assert list(project.state.entries) == [NewGoal.of(KEPT).id]
+
+
+# --- the tasks after a dropped one ------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def chain(project):
+    """`user` and then `docs` wait for the task. `free` does not, since the task between them is dropped."""
+    for name, *after in ([TASK], ["user", TASK], ["docs", "user"], ["gone", TASK], ["free", "gone"]):
+        project.add(name, *after)
+    project.takes((*STOPPED, ("operator", "TASK_DROPPED", {"task": "gone", "reason": "not needed"})))
+    return project
+
+
+def states(project):
+    return " ".join(project.state.entries[name].state for name in (TASK, "user", "docs", "free"))
+
+
+@pytest.mark.parametrize("way", ["page", "option", "question", "review"])
+@pytest.mark.parametrize(
+    ("wish", "after"), [("continue", "OPEN OPEN"), ("stop", "STUCK OPEN"), ("drop", "DROPPED DROPPED")]
+)
+async def test_the_person_decides_about_the_tasks_after_a_dropped_one(chain, way, wish, after):
+    chain.in_terminal()
+    told = await {
+        "page": lambda: chain.page("drop", {"task": TASK, "dependents": wish}),
+        "option": lambda: chain.command("task", "drop", TASK, "--dependents", wish),
+        "question": lambda: chain.command("task", "drop", TASK, keys=wish[0]),
+        "review": lambda: chain.review("d", wish[0]),
+    }[way]()
+    assert states(chain) == f"DROPPED {after} OPEN" and ": user" in told
+
+
+@pytest.mark.parametrize(("way", "words"), [("command", ("task", "drop", TASK)), ("issue", ("close",))])
+async def test_where_nobody_can_be_asked_they_are_named_and_go_on(chain, way, words):
+    assert "go on without its work: user, docs." in await getattr(chain, way)(*words)
+    assert states(chain) == "DROPPED OPEN OPEN OPEN"
+
+
+async def test_going_back_or_a_refusal_drops_nothing(chain):
+    chain.in_terminal()
+    assert (await typed("task", "drop", TASK, input="b\n")).exit_code == 1
+    assert (await typed("task", "drop", "gone", "--dependents", "drop")).exit_code == 1
+    assert (await typed("task", "drop", TASK, "x" * 10_000, "--dependents", "drop")).exit_code == 1
+    assert states(chain) == "STUCK OPEN OPEN OPEN"
+
+
+async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monkeypatch):
+    action, drop = Drop(TASK, dependents=Dependents.DROP), chain.board.drop
+
+    async def drop_once(*arguments):
+        return Unknown("", "no answer") if "DROPPED" in states(chain) else await drop(*arguments)
+
+    with monkeypatch.context() as patch, pytest.raises(NotAccepted) as raised:
+        patch.setattr(chain.board, "drop", drop_once)
+        await action.perform(Sender(chain.board, "click"))
+    assert "already dropped: docs" in raised.value.progress and (await chain.board.read()).ready == ["free"]
+    for _ in range(2):
+        await action.perform(Sender(chain.board, "click"))
+    assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
