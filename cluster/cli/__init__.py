@@ -90,11 +90,18 @@ _GROUPS = {
     },
 }
 """{what for: {command: the module of this package that defines it under the same name, with _ for -}}."""
+_COMMON = {
+    *("up", "plan", "open", "report", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
+    *("mcp", "invite", "join", "doctor", "init", "serve", "status"),
+}
+"""What `--help` lists, besides the commands of plugins. `--help-all` lists the others too."""
+_LISTS_ALL = "swoosh.help_all"
 _COMMANDS = {name: f"{__name__}.{module}" for group in _GROUPS.values() for name, module in group.items()}
 for _plugin in plugins.packages():
     _its_own = {name: f"{_plugin.__name__}.commands.{name}" for name in _plugin.COMMANDS}
     _GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)
     _COMMANDS |= _its_own
+    _COMMON.update(_its_own)
 
 
 class _Commands(click.Group):
@@ -104,11 +111,19 @@ class _Commands(click.Group):
         return [name for name, module in _COMMANDS.items() if find_spec(module)]
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        known, width = self.list_commands(ctx), max(map(len, _COMMANDS))
+        known = self.list_commands(ctx)
+        shown = [name for name in known if name in _COMMON or _LISTS_ALL in ctx.meta]
+        width = max(map(len, shown))
         for title, group in _GROUPS.items():
-            rows = [(name.ljust(width), self._summary(ctx, name)) for name in group if name in known]
-            with formatter.section(title):
-                formatter.write_dl(rows)
+            if rows := [(name.ljust(width), self._summary(ctx, name)) for name in group if name in shown]:
+                with formatter.section(title):
+                    formatter.write_dl(rows)
+        if more := len(known) - len(shown):
+            formatter.write_paragraph()
+            formatter.write_text(
+                f"`swoosh --help-all` lists {more} more commands: for budgets, the merge queue, audits, councils and "
+                "operating a cluster. `swoosh COMMAND --help` explains one."
+            )
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         names = [name for name in self.list_commands(ctx) if name.startswith(incomplete)]
@@ -128,12 +143,20 @@ class _Commands(click.Group):
         return found
 
 
+def _help_all(ctx: click.Context, _: click.Parameter, is_given: bool) -> None:
+    if is_given and not ctx.resilient_parsing:
+        ctx.meta[_LISTS_ALL] = True
+        click.echo(ctx.get_help())
+        ctx.exit()
+
+
 @click.command(
     cls=_Commands,
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="Example: swoosh up ~/atlas --tasks PLAN.md --agent claude",
 )
 @click.version_option(package_name="swoosh", prog_name="swoosh")
+@click.option("--help-all", is_flag=True, expose_value=False, callback=_help_all, help="List all commands and exit.")
 def main() -> None:
     """Put AI coding agents to work on your git repository, on one machine or on a cluster."""
     atexit.register(gc.freeze)  # collecting the garbage of a process that ends takes a fifth of a short command

@@ -55,15 +55,23 @@ def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
 
 
 def test_the_list_of_commands_loads_none_of_them(tmp_path):
-    printed, modules = started(tmp_path, "--help")
+    printed, modules = started(tmp_path, "--help-all")
     assert "doctor" in printed
     assert "cluster.cli.shared" not in modules, "give the command's function a docstring, and name it as the command"
 
 
 def test_that_list_has_the_summaries_of_the_real_commands():
-    listed, ctx = " ".join(swoosh("--help", terminal_width=200).stdout.split()), click.Context(main)
+    listed, ctx = " ".join(swoosh("--help-all", terminal_width=200).stdout.split()), click.Context(main)
     for name in main.list_commands(ctx):
         assert f" {name} {main.get_command(ctx, name).get_short_help_str(80)}" in listed
+
+
+def test_the_short_list_has_both_uses_and_the_rest_is_still_completed():
+    printed = swoosh("--help").stdout
+    assert all(f"\n  {name} " in printed for name in ("up", "review", "serve", "rollout"))
+    assert "bisect" not in printed and "Develop" not in printed and "`swoosh --help-all` lists" in printed
+    completed = swoosh(prog_name="swoosh", env=completing("swoosh", "")).stdout.splitlines()
+    assert completed[1::3] == main.list_commands(click.Context(main)) and "bisect" in completed
 
 
 def test_commands_and_options_are_completed():
