@@ -1,14 +1,15 @@
-"""``swoosh review``: goes through the questions and the submissions that wait for a person."""
+"""``swoosh review``: goes through the questions, submissions and stuck tasks that wait for a person."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
 
 import click
 
 from cluster.agents.actions.base import Action, ActionError, NotAccepted
 from cluster.agents.actions.messages import answer_to
+from cluster.agents.actions.tasks import Drop, Retry
 from cluster.agents.actions.verdicts import Approve, Reject
 from cluster.agents.changes.comparison import TaskWork, earlier_reviews
 from cluster.agents.changes.isolated import isolated
@@ -16,18 +17,22 @@ from cluster.agents.changes.patch import for_terminal, summary
 from cluster.agents.changes.reply import Reply
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.policy.goals import awaited_proposal
-from cluster.agents.policy.task_status import Asked, awaited_input
+from cluster.agents.local.records import current_source
+from cluster.agents.policy.report import need_entries, need_lines
+from cluster.agents.policy.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
 from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.policy.views.needs import Need, Needs
+from cluster.agents.policy.views.source import Source
 from cluster.cli.acting import perform
-from cluster.cli.board import ask, users_home, your_key
+from cluster.cli.board import ask, now_ms, users_home, your_key
 from cluster.cli.choices import Choice, choose, is_interactive
 from cluster.cli.pager import edited, show_paged, wants_colour
 from cluster.cli.plan_review import PlanReview
 from cluster.cli.shared import Connection, connected, fail, project_option, run, say
+from cluster.cli.steering import ask_about_dependents
 from cluster.cli.task_diff import Change, read_change
 from swoosh.client import Board, Key, Unknown
-from swoosh.client.tasks import Seen
+from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import BoardTask, LineComment, TaskState
 from swoosh.text import legible
 
@@ -47,7 +52,7 @@ def review(connection: Connection, project: str, key: Key) -> None:
     Each submission is shown in git's pager, with the task and with any warnings from SWOOSH's automatic inspection of
     the commit. You then approve it, skip it, or request changes in git's editor, where you can write comments below
     lines of the diff. A verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh
-    plan`.
+    plan`. A stuck task can be retried or dropped. At the end, everything else that needs you is listed.
     """
     if not is_interactive():
         fail(_NO_TERMINAL)
@@ -63,28 +68,59 @@ class Session:
     key: Key
     home: Home
 
+    def snapshot(self) -> Snapshot:
+        """The board, with the merge queue and the agents that are present."""
+        return ask(self.connection, lambda client: Board(client, self.project).snapshot())
+
     def read(self) -> Seen:
         """The board."""
-        return ask(self.connection, lambda client: Board(client, self.project).read())
+        return self.snapshot().board
 
     def go_through(self) -> None:
-        offered: set[tuple[str, int, int]] = set()
+        """Offer each task that the user can decide on once, and then list the needs that are left."""
+        offered: set[Hashable] = set()
         while True:
-            board = self.read()
-            waiting = _waiting(board, self.key.principal)
-            new = [name for name in waiting if _occasion(name, board.tasks[name]) not in offered]
+            source = current_source(self.home, self.project, self.snapshot(), now_ms())
+            tasks, needs = source.board.tasks, Needs(source)
+            waiting = _waiting(source.board, needs, self.key.principal)
+            new = [name for name in waiting if _occasion(name, tasks[name]) not in offered]
             if not new:
-                say(f"You have skipped {', '.join(waiting)}." if waiting else "No question and no work waits for you.")
-                return
-            name, task = new[0], board.tasks[new[0]]
-            offered.add(_occasion(name, task))
-            click.secho(f"\n{name}: {one_line(task.title)} ({len(new) - 1} more waiting)", bold=True)
-            if awaited_proposal(task):
+                break
+            offered.add(_occasion(new[0], tasks[new[0]]))
+            self._offer(new[0], needs.of(new[0]), source, more=len(new) - 1)
+        if waiting:
+            say(f"You have skipped {', '.join(waiting)}.")
+        say("\n".join(["Needs you:", *need_lines(need_entries(needs, source))]) if needs else "Nothing waits for you.")
+
+    def _offer(self, name: str, need: Need | None, source: Source, more: int) -> None:
+        task, optional = source.board.tasks[name], "" if need else "an agent will review it; "
+        click.secho(f"\n{name}: {one_line(task.title)} ({optional}{more} more waiting)", bold=True)
+        match source.status(name):
+            case PlanProposed():
                 self.review_plan(name, task, Choice.SKIP, Choice.QUIT)
-            elif task.state == TaskState.DONE:
-                self._judge(TaskWork(self.home, board.rules, name, task))
-            else:
+            case InReview():
+                self._judge(TaskWork(self.home, source.board.rules, name, task))
+            case Asking() | Asked():
                 self.answer(name, task)
+            case _:
+                assert need, "only work in review is offered without a need"
+                click.echo(need.sentence)
+                self._retry_or_drop(name, task)
+
+    def _retry_or_drop(self, name: str, task: BoardTask) -> None:
+        while (choice := choose(name, Choice.RETRY, Choice.DROP, Choice.SKIP, Choice.QUIT)) != Choice.SKIP:
+            action: Action
+            if choice == Choice.RETRY:
+                action = Retry(name, click.prompt("A hint for the agent (optional)", default="", show_default=False))
+            elif dependents := ask_about_dependents(name, self.read()):
+                action = Drop(name, dependents=dependents)
+            else:
+                continue
+            if _occasion(name, self.read().tasks[name]) != _occasion(name, task):  # both steps also undo newer work
+                say(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
+                return
+            if self._perform(action):
+                return
 
     def review_plan(self, name: str, task: BoardTask, *ways_out: Choice) -> bool:
         """Let the user decide on the proposal for a goal. Returns whether they have."""
@@ -155,19 +191,17 @@ class Session:
         return True
 
 
-def _waiting(board: Seen, user: str) -> list[str]:
-    """What waits for the user. Running agents come first, since they stand still until they have their answer."""
-    tasks = board.tasks
-    return [
-        *(name for name in board.in_state(TaskState.CLAIMED) if tasks[name].open_request),
-        *(name for name in board.in_state(TaskState.STUCK) if isinstance(awaited_input(tasks[name]), Asked)),
-        *(name for name in board.in_state(TaskState.DONE) if user not in tasks[name].verdicts),
-    ]
+def _waiting(board: Seen, needs: Needs, user: str) -> list[str]:
+    """The tasks with a need of their own, and then the work that agents would review. Not what the user has judged."""
+    in_review = board.in_state(TaskState.DONE)
+    judged = {name for name in in_review if user in board.tasks[name].verdicts}
+    urgent = [need.task for need in needs if need.task and need.actions and not need.subject]
+    return [name for name in dict.fromkeys([*urgent, *in_review]) if name not in judged]
 
 
-def _occasion(name: str, task: BoardTask) -> tuple[str, int, int]:
-    """Tells a task's questions and submissions apart, so that each is offered once."""
-    return name, task.claims, task.open_request.number if task.open_request else 0
+def _occasion(name: str, task: BoardTask) -> Hashable:
+    """Tells a task's questions, submissions and failures apart."""
+    return name, task.claims, task.state, task.open_request.number if task.open_request else 0
 
 
 def _show(work: TaskWork, since: str | None = None) -> Change | None:

@@ -8,7 +8,7 @@ from cluster.agents.policy.forge.issue_tasks import CLOSED, REOPENED
 from cluster.agents.policy.forge.issues import BACKLOG, GONE
 from cluster.agents.policy.forge.polling import WRITES_AT_ONCE
 from cluster.agents.policy.forge.text import BREAK
-from cluster.http.whoosh import ingest
+from cluster.http.whoosh import issues
 from swoosh import limits
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -59,7 +59,9 @@ def test_a_task_that_a_webhook_has_made_is_the_same_task(site):
     text = " Cafe\u0301\r\n\u202emaps "
     site.labelled(text=text)
     issue = {"number": 1, "title": "Mend the index", "body": text, "html_url": f"{site.forge.url}/issues/1"}
-    site.does("pam", "TASKS_ADDED", None, tasks=[ingest.task_of({"issue": issue}, outside=False)])
+    read = issues.read({"issue": issue})
+    task = {"id": read.task_id(site.solo.regions()), "title": read.title, "text": read.text, "source": read.address}
+    site.does("pam", "TASKS_ADDED", None, tasks=[task])
     site.start()
     site.wait(10)
     assert set(site.sent) == {"TASK_STEERED"} and "another text" not in site.status()

@@ -18,6 +18,7 @@ from cluster.agents.page.address import token_of
 from cluster.agents.page.app import application
 from cluster.agents.page.context import Page
 from cluster.agents.policy.goals import NewGoal
+from cluster.cli.choices import Choice
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Key, Unknown
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -240,6 +241,23 @@ async def test_a_goal_from_the_terminal_loses_its_secret_too(project):
     await project.command("pause")  # so that the command does not wait for an agent
     assert SECRET_REMOVED in (await typed("plan", TEXT)).stderr
     assert list(project.state.entries) == [NewGoal.of(KEPT).id]
+
+
+async def test_review_does_not_retry_a_task_that_was_done_while_it_waited_for_a_key(project, monkeypatch):
+    project.add(TASK)
+    project.takes(STOPPED)
+
+    def choose(subject, *choices):
+        if Choice.RETRY not in choices:
+            return Choice.SKIP
+        project.takes(
+            (("operator", "TASK_REOPENED", {"task": TASK, "reason": "go"}), *agent("TASK_DONE", evidence=WORK))
+        )
+        return Choice.RETRY
+
+    monkeypatch.setattr("cluster.cli.review.choose", choose)
+    told = await project.review("a hint")
+    assert project.task.state == "DONE" and "meanwhile" in told and f"Needs you:\n  {TASK}" in told
 
 
 # --- the tasks after a dropped one ------------------------------------------------------------------------------------

@@ -57,10 +57,10 @@ async def test_review_goes_through_questions_and_submissions(up):
             accepted(await board.reopen("replaced", "again"))
         second = await up.submit("replaced", {"other.txt": "other\n"})
         await terminal.answers("[q]uit: ", "a")
-        assert "That was not recorded" in await terminal.shows("other.txt")
+        assert "That was not recorded" in await terminal.answers("later - [a]pprove", "s")
+        await terminal.shows("other.txt")
         assert (await up.task("replaced")).state == "DONE"
         await terminal.answers("[q]uit: ", "a")
-        await terminal.answers("later - [a]pprove", "s")
         await terminal.shows("You have skipped later.")
     assert "\x1b]" not in terminal.screen and "\x1b[8m" not in terminal.screen and "<ESC>" in terminal.screen
 

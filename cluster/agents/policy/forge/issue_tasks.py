@@ -14,6 +14,7 @@ from swoosh.state import BoardTask, HandledEvents, PullRequest, PullState, TaskR
 from swoosh.task_ids import task_id
 
 CLOSED, REOPENED = "its issue was closed", "its issue was opened again"
+"""The reasons in the log. A webhook's drop records nothing else, so ``CLOSED`` is a stored value: never reword it."""
 """The reasons with which a task is dropped and opened again."""
 
 
