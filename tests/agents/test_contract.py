@@ -338,3 +338,13 @@ async def test_a_setup_that_fails_says_why(world):
     with pytest.raises(SetupFailed, match="registry does not answer"):
         await repository.open(ADA, "t", 1, world.break_setup())
     assert await repository.recover([ADA]) == []
+
+
+async def test_only_ordinary_files_are_read_and_links_are_deleted_without_their_targets(world):
+    workspace = await (await world.machine(local=True)).open_review(ADA, "t", None, RULES)
+    world.write(workspace, "link", Link("story"))
+    world.write(workspace, "folder/file", "text")
+    assert [workspace.read(name, 3) for name in ("story", "link", "folder", "absent")] == [b"onc", None, None, None]
+    for name in ("link", "folder", "absent", ".gitignore"):
+        workspace.unlink(name)
+    assert [workspace.read(name, 9) for name in ("story", ".gitignore")] == [b"once\n", None]

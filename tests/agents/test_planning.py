@@ -53,7 +53,7 @@ class Shop(Story):
 @pytest.fixture
 async def shop(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(availability, "PAUSE_MS_FIRST", 10)
+    monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 10)
     shop = Shop(tmp_path)
     await shop.add("lexer", approvals=0, check="make test")
     sure(await shop.board().drop("lexer", "not needed"))

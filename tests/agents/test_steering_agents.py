@@ -256,6 +256,19 @@ async def test_a_missed_message_may_answer_a_question_but_waits_out_a_limit(stor
     assert (parser(story).attempts[0].cause, parser(story).messages_read) == ("limit", 1)
 
 
+async def test_messages_that_keep_coming_end_the_attempt_and_count_towards_its_bound(story, puppets, monkeypatch):
+    monkeypatch.setattr(supervision, "FOLLOW_UPS_MAX", 1)
+    async with story.running("alice", puppets, once=True) as alice:
+        for name in ("one", "two"):
+            run = await puppets.next()
+            sure(await story.board().message("parser", f"Mind point {name}"))
+            run.write(name)
+            run.end()
+        assert not await alice
+    assert (parser(story).state, parser(story).failures, parser(story).free_retries) == ("OPEN", 0, 1)
+    assert {"one", "two"} <= story.files("swoosh/tasks/parser")
+
+
 async def test_requests_of_all_runs_reach_a_person_also_with_forbidden_text(story, puppets):
     story.world.forbidden = "ACME"
     async with story.running("alice", puppets):

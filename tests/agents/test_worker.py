@@ -15,7 +15,9 @@ from cluster.agents.steps import FORBIDDEN
 from cluster.agents.workspace.repository import GitRepository
 from cluster.config import packaged_chart
 from cluster.runtime.backoff import Backoff
+from swoosh.client import Refused
 from swoosh.hashing import digest_file
+from swoosh.outcome import Code
 from swoosh.state import TaskRules
 from tests.helpers import worker_world
 from tests.helpers.merging import sure
@@ -28,7 +30,7 @@ LIMIT = "echo 'Usage limit reached. Try again later.'"
 @pytest.fixture
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(availability, "PAUSE_MS_FIRST", 10)
+    monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 10)
     story = Story(tmp_path)
     yield story
     assert not story.workspaces, "every agent deletes its workspace"
@@ -240,7 +242,7 @@ async def test_agents_wait_out_a_limit_and_go_on_by_themselves(story, tmp_path):
 
 
 async def test_agents_that_work_until_done_end_if_nobody_logs_in(story, monkeypatch):
-    monkeypatch.setattr(availability, "PAUSE_MS_FIRST", 60_000)
+    monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 60_000)
     monkeypatch.setitem(availability.PAUSES_UNTIL_HOPELESS, "login", 1)
     await story.add("parser")
     assert not await story.run(
@@ -379,3 +381,15 @@ async def test_agents_work_with_a_cluster_that_still_has_statechart_4(tmp_path, 
     assert await story.review("bob", "true")
     task = await story.task("parser")
     assert (task.state, task.failures) == ("ACCEPTED", 2) and "swoosh upgrade activate" in task.reasons[-1]
+
+
+async def test_an_agent_whose_claims_are_refused_does_not_try_for_ever(story):
+    async def refuse(*_, **__):
+        return next(refusals)
+
+    refusals = iter([Refused(Code.NOT_AUTHORISED, ("the key is revoked",))])
+    await story.add("parser")
+    async with story.agent("alice", "true", once=True) as alice:
+        alice.connection.board.claim = refuse
+        assert not await alice.run()
+    assert story.statuses[-1].cause == "login" and "the key is revoked" in story.statuses[-1].detail

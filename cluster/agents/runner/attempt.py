@@ -13,7 +13,7 @@ A person who stops a task ends its claim before any of this. The next attempt th
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial, reduce
 
@@ -28,7 +28,7 @@ from cluster.agents.interfaces import (
     Workspace,
 )
 from cluster.agents.policy import outcomes, scheduling, supervision
-from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.text import SHORT
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
@@ -41,10 +41,6 @@ from swoosh.outcome import Code
 from swoosh.regions.tasks import REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, PullState, TaskState, Usage
 
-_OLD_CHART = (
-    "this cluster's statechart cannot hold a submission for a person's approval; an admin must upgrade all "
-    "nodes and then run: swoosh upgrade activate"
-)
 _CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
 
 
@@ -95,7 +91,6 @@ class Attempt:
         self.messages = 0
         """The number of the last message that the agent has had."""
         self._reported_usage, self._reported_messages = Usage(), 0
-        self._is_older_chart = False
         self._saved: Saved | None = None
         self._published: Published | None = None
         self.wrote = True
@@ -161,18 +156,11 @@ class Attempt:
     async def heartbeat(self, note: str = "") -> None:
         """Renew the lease, report the usage and the messages read so far, and show ``note`` beside the task."""
         connection, usage, messages = self._connection, usage_of(self.executions), self.messages
-        renew = partial(connection.board.renew, self.name, seconds=connection.lease)
         withdraws = self.requests.is_withdrawn
-
-        def send(text: str, key: str | None) -> Awaitable[Outcome]:
-            if self._is_older_chart:
-                return renew(note=text, idem_key=key)
-            return renew(note=text, usage=usage, messages=messages, withdraws=withdraws, idem_key=key)
-
-        outcome = await connection.step_with_text(send, note)
-        if is_chart_too_old(outcome):
-            self._is_older_chart = True
-            outcome = await connection.step_with_text(send, note)
+        renew = partial(connection.board.renew, self.name, usage=usage, messages=messages, withdraws=withdraws)
+        outcome = await connection.step_with_text(
+            lambda text, key: renew(seconds=connection.lease, note=text, idem_key=key), note
+        )
         check_accepted(outcome)
         self._reported_usage, self._reported_messages = usage, messages
         if withdraws:
@@ -248,22 +236,15 @@ class Attempt:
             MessageUnread: a message has come that the agent has not had.
         """
         work = submission or Submission(commit="", size="")
-        holds = work.holds
-        task_done = partial(
-            self._connection.board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence
-        )
-
-        def done(text: str, key: str | None) -> Awaitable[Outcome]:
-            if text is FORBIDDEN:  # the forbidden text may be in a hold or a remark, but a held submission stays held
-                return task_done(note=text, holds=[FORBIDDEN] if holds else [], report=self._report(), idem_key=key)
-            return task_done(note=text, holds=holds, remarks=work.remarks, report=self._report(), idem_key=key)
-
-        outcome = await self._connection.step_with_text(done, note)
-        if is_chart_too_old(outcome) and holds:
-            await self.end(outcomes.failure(f"{holds[0]}; {_OLD_CHART}"))
-            raise NotAccepted(Refused(Code.INPUTS_INVALID, (_OLD_CHART,)))
-        if is_chart_too_old(outcome):
-            outcome = await self._connection.step_with_text(lambda text, key: task_done(note=text, idem_key=key), note)
+        board, step, report = self._connection.board, self._connection.step, self._report()
+        done = partial(board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence, report=report)
+        outcome = await step(lambda key: done(note=note, holds=work.holds, remarks=work.remarks, idem_key=key))
+        if isinstance(outcome, Refused) and outcome.findings:  # any of the texts may be forbidden; a hold must stay
+            outcome = await step(lambda key: done(note=FORBIDDEN, holds=[FORBIDDEN] * bool(work.holds), idem_key=key))
+        if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID and work.holds:
+            reason = f"{work.holds[0]}; it cannot be held for a person's approval: {why_not(outcome)}"
+            await self.end(outcomes.failure(reason))
+            raise NotAccepted(Refused(outcome.code, (reason,)))
         if isinstance(outcome, Refused) and refused_by(outcome, "messages_read"):
             raise MessageUnread(outcome)
         check_accepted(outcome)
@@ -275,11 +256,6 @@ class Attempt:
             lambda text, key: board.end_attempt(self.name, ending._replace(reason=text), self._report(), idem_key=key),
             ending.reason,
         )
-        if is_chart_too_old(outcome):  # it has no waits, so only a failure keeps the task from being tried for ever
-            failed = ending.outcome not in scheduling.INCONCLUSIVE
-            outcome = await take(
-                lambda text, key: board.give_back(self.name, text, failed=failed, idem_key=key), ending.reason
-            )
         check_accepted(outcome)
 
     async def report_late(self, *, slept: bool) -> None:

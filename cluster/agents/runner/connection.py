@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.interfaces import RemoteAway
 from cluster.agents.steps import with_text
 from cluster.runtime.backoff import Backoff
@@ -53,7 +54,7 @@ class Connection:
         view: SharedView | None = None,
     ) -> None:
         self._view = view or SharedView()
-        self.board, self.principal = Board(client, project, self._view.board), client.principal
+        self.board, self.principal = CompatibleBoard(client, project, self._view.board), client.principal
         self.clock, self.lease, self._waiting = clock, lease, waiting
 
     @property

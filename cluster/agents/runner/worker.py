@@ -81,7 +81,7 @@ class Worker(Agent):
 
     async def take(self, task: str, board: Seen) -> Result:
         """Claim a task and do it."""
-        parts = (self.identity, self.connection, self.pool.repository, task)
+        parts, began_ms = (self.identity, self.connection, self.pool.repository, task), self.connection.now_ms
         try:
             if board.tasks[task].state == TaskState.CLAIMED:
                 await Attempt(*parts, board).end(outcomes.interruption(AttemptCause.LEASE, "the agent was restarted"))
@@ -91,6 +91,7 @@ class Worker(Agent):
             return Result.NOT_STARTED
         except NotAccepted as error:
             self.say(f"cannot take {task}: {error}")
+            self._cool_down_after(error, began_ms)
             return Result.NOT_STARTED
         self.say(f"works on {task}: {text.one_line(attempt.task.title)}")
         self.show(Activity.WORKING, task, "prepares its workspace")
@@ -290,9 +291,13 @@ class Worker(Agent):
         self.say(f"no longer has {attempt.name}: {why}" + (f"; its work is in {branch}" if branch else ""))
         if isinstance(why, ClaimLost):
             await attempt.report_late(slept=slept)
-        else:  # the cluster refuses this agent, and would do so again at once
-            refusal = Unavailability(AttemptCause.LOGIN, f"the cluster refuses the agent's steps: {why}")
-            self.availability.cool_down(refusal, attempt.started_ms, self.connection.now_ms)
+        else:
+            self._cool_down_after(why, attempt.started_ms)
+
+    def _cool_down_after(self, refusal: NotAccepted, began_ms: int) -> None:
+        """The cluster refuses this agent, and would do so again at once. That needs a person, as a login does."""
+        why = Unavailability(AttemptCause.LOGIN, f"the cluster refuses the agent's steps: {refusal}")
+        self.availability.cool_down(why, began_ms, self.connection.now_ms)
 
     async def _stop(self, attempt: Attempt, cause: BaseException) -> None:
         """Save the work and give the task back, without waiting long. The task has done nothing wrong."""
