@@ -15,6 +15,7 @@ force, from the next entry on.
 
 from __future__ import annotations
 
+from bisect import insort
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
@@ -365,6 +366,7 @@ class Machine:
         self._projects: dict[str, Project] = {}
         self._heads: MerkleMap[HeadSummary] = MerkleMap(dict(source.projects()))
         self._moved: set[str] = set()
+        self._ids = sorted(self._heads)
         self._facts = FactBoard(MerkleMap({f"{f.kind}/{f.subject}": f for f in source.facts()}))
         self._registry = self._registry_of(self._must_have(CLUSTER))
 
@@ -405,7 +407,7 @@ class Machine:
 
     def project_ids(self) -> list[str]:
         """Ids of every project, sorted, ``@cluster`` included."""
-        return sorted({*self._heads, *self._moved})
+        return list(self._ids)
 
     def ledger(self, project_id: str, idem_key: str) -> LedgerEntry | None:
         """The ledger entry of a key, or None. As of ``position``, provided the caller commits each Applied in turn."""
@@ -465,6 +467,9 @@ class Machine:
         return None
 
     def _absorb(self, layer: Layer) -> None:
+        for project_id in layer.projects:
+            if project_id not in self._projects and project_id not in self._heads:
+                insort(self._ids, project_id)
         self._projects.update(layer.projects)
         self._moved.update(layer.projects)
         self._facts = layer.registry.facts

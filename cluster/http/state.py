@@ -7,6 +7,7 @@ slices show the same state.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
@@ -194,15 +195,17 @@ async def get_projects(request: web.Request) -> web.Response:
     if after:
         project_id(after)
     await consistent(request)
-    matching = [name for name in node.machine.project_ids() if request.query.get("search", "") in name]
-    ids = [name for name in matching if name > after]
+    matching, search = node.machine.project_ids(), request.query.get("search", "")
+    if search:
+        matching = [name for name in matching if search in name]
+    ids = matching[bisect_right(matching, after) :]
     rows, seen = [], provenance(request)  # read first, so that a reader misses nothing after this index
     for name in ids[:limit]:
         await node.clock.sleep(0)
         project = node.machine.project(name)
         if project is not None:
             rows.append(_row(project))
-    total = sum(name != CLUSTER for name in matching)
+    total = len(matching) - (search in CLUSTER)
     following = rows[-1]["project"] if len(ids) > limit else None
     return responses.ok({"projects": rows, "next": following, "total": total, **seen})
 

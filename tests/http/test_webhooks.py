@@ -319,13 +319,21 @@ async def test_the_events_of_an_issue_are_decided_in_the_order_in_which_they_cam
     assert site.task("github").state == "DROPPED"
 
 
-async def test_an_issue_can_be_a_source_of_its_project(site: Site) -> None:
+async def test_whooshs_label_on_a_strangers_issue_makes_only_the_repository_a_source(site: Site) -> None:
     said = Issue("gitea", "stranger", "bzzz-task").opened()
     taken, again = [await site.hears("gitea", said) for _ in range(2)]
-    sources = ["https://gitea.example/chorus/atlas/issues/12", "https://gitea.example/chorus/atlas.git"]
+    sources = ["https://gitea.example/chorus/atlas.git"]
     assert (taken.status, taken.body["sources"], taken.body["duplicate"]) == (200, sources, False)
     assert (again.status, again.body["duplicate"]) == (200, True)
     assert site.regions("gitea").ingestion.phase == "FETCH"
+    assert "a member can take it off" in taken.body["warnings"][0]
+
+
+@pytest.mark.parametrize("forge", ["gitea", "github", "gitlab"])
+async def test_an_open_task_follows_the_labels_of_its_issue(site: Site, forge: str) -> None:
+    for labels in (("Bug",), ("Bug", "ui")):
+        assert (await site.hears(forge, Issue(forge, "lena", *labels).opened())).status == 200
+        assert site.regions(forge).tasks.entries["issue-12"].issue.labels == labels
 
 
 # --- which project ----------------------------------------------------------------------------------------------------

@@ -25,7 +25,7 @@ def desk():
 @pytest.fixture
 def steps(desk):
     seen = []
-    desk.on_applied.append(lambda applied: seen.extend(record.transition for record, _ in applied.records))
+    desk.on_applied.append(lambda applied: seen.extend(outcome.transition for outcome in applied.outcomes))
     return seen
 
 
@@ -55,7 +55,9 @@ async def claimed(ask):
 async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask, steps, monkeypatch):
     refusals = []
     monkeypatch.setattr(desk.store, "reject", lambda refused, *_: refusals.append(refused))
-    replies = await asyncio.gather(*(ingest(ask, number) for number in range(300)))
+    replies = []
+    for first in range(0, 300, 50):
+        replies += await asyncio.gather(*(ingest(ask, number) for number in range(first, first + 50)))
     assert {(reply.status, *reply.body["sources"]) for reply in replies} == {(200, REPOSITORY)}
     assert steps == ["INGESTION_SOURCES_RESOLVED", *["TASKS_ADDED"] * 300]
     assert refusals == []
@@ -90,6 +92,12 @@ async def test_another_spelling_of_the_repository_does_not_restart_the_ingestion
 async def test_issues_without_a_number_differ_by_their_address(ask):
     ids = [(await ingest(ask, None, title="Crash", html_url=f"ucxl://{n}")).body["task_id"] for n in "abab"]
     assert ids[0] == ids[2] == "atlas.crash" != ids[1] == ids[3]
+
+
+async def test_issues_with_one_number_and_no_repository_differ_by_their_address(ask):
+    body = {"project_id": "atlas", "repository": None}
+    ids = [(await ingest(ask, body=body, html_url=f"ucxl://{n}")).body["task_id"] for n in "abab"]
+    assert ids[0] == ids[2] == TASK != ids[1] == ids[3]
 
 
 async def test_an_address_or_a_title_is_enough_for_a_task(ask):

@@ -6,7 +6,7 @@ The sources of a project's content are those that a request lists, or else the r
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from http import HTTPStatus
 from typing import Any
@@ -17,7 +17,7 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
 from cluster.http.whoosh import adapter, issues, reading
-from cluster.http.whoosh.adapter import Call, Intent
+from cluster.http.whoosh.adapter import Call, Intent, IntentFor
 from cluster.http.whoosh.issues import Issue
 from cluster.network.repositories import place
 from cluster.node.node import Node
@@ -106,23 +106,29 @@ def as_sources(issue: Issue) -> tuple[str, ...]:
 
 async def add_sources(request: web.Request, call: Call, project_id: str, wanted: tuple[str, ...]) -> web.Response:
     """Let the project's content have these sources, too. The caller has just done a linearizable read."""
-    lock = request.app[SOURCE_LOCKS].setdefault(project_id, asyncio.Lock())
-    is_first = not lock.locked()
-    async with lock:
-        return await adapter.propose(request, call, project_id, partial(_resolved, wanted), is_current=is_first)
+    return await _change_sources(request, call, project_id, partial(_resolved, wanted))
 
 
-async def add_repository(request: web.Request, call: Call, project_id: str, where: tuple[str, ...]) -> None:
-    """Let the repository of an issue be a source, if it can become one now. That never refuses the issue,
-    since the next one brings the repository again. The caller has just done a linearizable read."""
+async def add_repository(
+    request: web.Request, call: Call, project_id: str, where: tuple[str, ...], warnings: Sequence[str] = ()
+) -> web.Response:
+    """Let the repository of an issue be a source, if it can become one now. A refusal need not stop the issue, since
+    the next one brings the repository again. The caller has just done a linearizable read."""
+    says = {"project_id": project_id, "sources": list(where[:1]), **adapter.warned(warnings)}
 
     def intent_for(project: Project) -> Intent | web.Response:
-        return _resolved(where[:1], project) if _needs_repository(project, where) else adapter.already_done(project, {})
+        intent = _resolved(where[:1], project) if _needs_repository(project, where) else None
+        return intent._replace(says=says) if isinstance(intent, Intent) else adapter.already_done(project, says)
 
     project = request.app[NODE].machine.project(project_id)
-    if project is not None and _needs_repository(project, where):
-        async with request.app[SOURCE_LOCKS].setdefault(project_id, asyncio.Lock()):
-            await adapter.propose(request, call, project_id, intent_for, is_current=True)
+    if project is not None and not _needs_repository(project, where):
+        return adapter.already_done(project, says)
+    return await _change_sources(request, call, project_id, intent_for)
+
+
+async def _change_sources(request: web.Request, call: Call, project_id: str, intent_for: IntentFor) -> web.Response:
+    async with request.app[SOURCE_LOCKS].setdefault(project_id, asyncio.Lock()):
+        return await adapter.propose(request, call, project_id, intent_for, is_current=True)
 
 
 def _needs_repository(project: Project, where: tuple[str, ...]) -> bool:

@@ -33,12 +33,10 @@ class Issue(NamedTuple):
     def task_id(self, regions: ProjectRegions) -> str:
         """The id of its task in a project. Without a number it comes from the title, which two issues may share."""
         if self.number:
-            return numbered_id(regions, self.number, self.repositories)
-        name = _in_project(regions, task_id(lenient.bare(self.title)), self.repositories)
-        held = regions.tasks.entries.get(name)
-        if held is not None and held.source and self.address and held.source != self.address:
-            return task_id(f"{name}-{digest_hex('issue', self.address.encode())[:8]}")
-        return name
+            return numbered_id(regions, self.number, self.address, self.repositories)
+        return _unused(
+            regions, _in_project(regions, task_id(lenient.bare(self.title)), self.repositories), self.address
+        )
 
 
 class Details(NamedTuple):
@@ -90,9 +88,19 @@ def repositories(said: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(each for each in spelled if each))
 
 
-def numbered_id(regions: ProjectRegions, number: str, where: tuple[str, ...]) -> str:
-    """The id of the task for the issue with this number. ``where`` are the addresses of its repository."""
-    return _in_project(regions, issue_task_id(number), where)
+def numbered_id(regions: ProjectRegions, number: str, address: str, where: tuple[str, ...]) -> str:
+    """The id of the task for the issue with this number. ``where`` are the addresses of its repository. If the issue
+    or the project names no repository, only the issue's ``address`` tells it from another with that number."""
+    name = _in_project(regions, issue_task_id(number), where)
+    return name if where and regions.meta.repository else _unused(regions, name, address)
+
+
+def _unused(regions: ProjectRegions, name: str, address: str) -> str:
+    """This id, or a longer one if the issue at another address has it."""
+    held = regions.tasks.entries.get(name)
+    if held is not None and held.source and address and held.source != address:
+        return task_id(f"{name}-{digest_hex('issue', address.encode())[:8]}")
+    return name
 
 
 def _in_project(regions: ProjectRegions, name: str, where: tuple[str, ...]) -> str:

@@ -160,6 +160,8 @@ async def _follow(request: web.Request, call: Call, event: IssueEvent) -> web.Re
         if is_source and (issue := issues.read(_as_body(event))):
             return await ingest.add_sources(request, call, project_id, ingest.as_sources(issue))
         return responses.ignored(f"the statechart in force knows no tasks from issues; {NO_BOARD}")
+    if is_source and not (meaning.releases or meaning.reopens):
+        return await ingest.add_repository(request, call, project_id, where, [_unreleased(TASK, event)])
     if is_source:
         await ingest.add_repository(request, call, project_id, where)
     return await _follow_task(request, call, project_id, event, meaning)
@@ -265,7 +267,8 @@ def _released(
 def _held(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:
     """The id of an issue's task on the board, and the task if it is there."""
     regions = as_project(project.regions)
-    name = issues.numbered_id(regions, event.number, issues.repositories(_as_body(event)))
+    address = lenient.text(event.issue, "html_url", "url")
+    name = issues.numbered_id(regions, event.number, address, issues.repositories(_as_body(event)))
     return name, regions.tasks.entries.get(name)
 
 
