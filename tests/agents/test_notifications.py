@@ -111,6 +111,26 @@ async def test_many_events_become_one_message(scene):
     assert message.body.endswith(f"… and 1,042 more.\n{PAGE}#/atlas") and len(message.body) < 2_000
 
 
+async def test_a_new_event_pushes_no_present_one_out_of_the_record(scene, monkeypatch):
+    monkeypatch.setattr(sent, "PAST_EVENTS_KEPT", 1)
+    scene.tasks = {"parser": question(), "lexer": question()}
+    async with scene.running(PHONE):
+        await scene.wait()
+        scene.tasks["docs"] = question()
+        await scene.wait(10)
+    assert scene.titles() == ["atlas: 2 things need you", "atlas: Question (docs)"]
+
+
+async def test_a_failure_is_a_notice_until_a_message_arrives(scene):
+    scene.tasks, scene.failing = {"parser": question()}, {PHONE}
+    async with scene.running(CHAT, PHONE) as notifier:
+        await scene.wait()
+        assert [each.about for each in notifier.notices()] == ["URL number 2"]
+        scene.failing = set()
+        await scene.wait(20)
+        assert notifier.notices() == []
+
+
 def test_wording_many_events_pauses_for_the_event_loop():
     tasks = {f"task-{number}": question() for number in range(2 * EVENTS_PER_SLICE)}
     source = Source("atlas", Snapshot(Seen(TaskRules(), tasks), MergeQueue(), ProjectUsage()), 0)

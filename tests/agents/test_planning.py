@@ -77,7 +77,7 @@ async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_pla
     assert goal.attempts[0].base == shop.base and goal.attempts[0].transcript
     assert "cart" not in board.tasks and scheduling.only_a_person_can_help(board)
     assert scheduling.reviewable(board, shop.board("bob").client.principal) == []
-    assert status.next_step(GOAL.id, await shop.board().read()) == f"swoosh plan {GOAL.id}"
+    assert status.summary(GOAL.id, await shop.board().read()).endswith(f"; swoosh plan {GOAL.id})")
     told = "alice proposes 2 tasks. Nothing begins before you accept the plan."
     assert await shop.events() == [("A plan to review", told)]
 

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.agents.policy import news, status
+from cluster.agents.policy.task_status import status_of
 from swoosh.client.tasks import Seen
 from swoosh.state import (
     AnsweredQuestion,
@@ -117,7 +118,7 @@ def test_every_cause_has_words(cause):
     ],
 )
 def test_what_a_person_can_do(parser, command):
-    assert status.next_step("parser", board(parser)) == command
+    assert status.next_step("parser", parser, status_of("parser", board(parser))) == command
 
 
 @pytest.mark.parametrize(

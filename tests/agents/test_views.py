@@ -91,9 +91,7 @@ def test_needs_come_in_their_order_of_urgency():
         LocalAgent("cy", Activity.STOPPED, NOW, detail="its command fails"),
         LocalAgent("di", Activity.STOPPED, 0),
     ]
-    needs = Needs(
-        source(TROUBLED, **SPENT, agents=halted, notices=[Notice(NoticeKind.COMMITS, "main fails the check")])
-    )
+    needs = Needs(source(TROUBLED, **SPENT, agents=halted, notices=[Notice("commits", "main fails the check")]))
     assert [(need.kind, need.task, need.actions[:1], need.sentence[:42]) for need in needs] == [
         ("permission", "wants", ("answer-request",), "ada asks for permission: Run it?"),
         ("request", "asks", ("answer-request",), "ada asks: Go on?"),

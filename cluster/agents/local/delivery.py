@@ -21,7 +21,8 @@ from cluster.agents.local.sharing import share_branches
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.merger import Merger
 from cluster.agents.policy.forge.polling import poll_seconds
-from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.merge_problems import as_notice
+from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import until_one_ends
@@ -50,10 +51,9 @@ class Deliverer:
         """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
 
     def notices(self) -> Iterator[Notice]:
-        """Those of the merger and of the issue sync."""
-        if self._merger and (left_out := self._merger.why_left_out()):
-            why, _, rest = left_out.partition("\n")
-            yield Notice(NoticeKind.COMMITS, why, detail=rest)
+        """Those of the issue sync, and the merger's warnings that the cluster cannot record."""
+        if self._merger:
+            yield from map(as_notice, self._merger.unrecorded_warnings())
         if self._issues:
             yield from self._issues.notices()
 

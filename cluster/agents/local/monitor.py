@@ -84,7 +84,7 @@ class Monitor:
         notices: Callable[[], Iterable[Notice]],
     ) -> None:
         self._board, self._log, self._clock, self._ask_drivers = board, log, clock, notices
-        self._record, self._file = record, records.RecordFile(home)
+        self._record, self._file = replace(record, started_ms=record.as_of_ms), records.RecordFile(home)
         self._agents: dict[str, AgentStatus] = {}
         self._recorded_agents: dict[str, LocalAgent] = {}
         self.agents_started = asyncio.Event()
@@ -107,7 +107,9 @@ class Monitor:
     def notices(self) -> tuple[Notice, ...]:
         """The notices that hold now, each with the time at which it was first seen."""
         since = {each.key: each.since_ms for each in self._record.notices}
-        return tuple(replace(each, since_ms=since.get(each.key, self._now_ms)) for each in self._ask_drivers())
+        return tuple(
+            replace(each, since_ms=each.since_ms or since.get(each.key, self._now_ms)) for each in self._ask_drivers()
+        )
 
     async def follow_board(self) -> None:
         """Tell what happens on the board, until this is cancelled."""

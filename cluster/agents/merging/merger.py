@@ -36,7 +36,7 @@ from cluster.agents.merging.pull_watcher import PullWatcher
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress, TargetKeeper
 from cluster.agents.merging.warnings import Warnings
-from cluster.agents.policy.merge_problems import Problem, full_text
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.queue import BATCH_MAX
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.target import Target, is_merge_of, landed
@@ -124,11 +124,6 @@ class Merger:
         self._why_standing_by: str | None = None
         self._undelivered: dict[tuple[str, str], float] = {}
         """While it stands by: when to say on the board why each task and submission waits."""
-
-    def why_left_out(self) -> str | None:
-        """Why the user's newest commits cannot be merged into the target, and what to do. None if they can."""
-        found = self._warnings.present
-        return next((full_text(each) for each in reversed(found) if each.code == Problem.COMMITS_LEFT_OUT), None)
 
     def unrecorded_warnings(self) -> list[MergeWarning]:
         """The warnings that hold now, and that the cluster cannot record. All others are on the board."""

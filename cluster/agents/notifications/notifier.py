@@ -135,9 +135,9 @@ class Notifier:
                 to.backoff.succeeded()
                 to.sent.record([each.key for each in events])
         except sending.SendFailed as error:
-            text = f"A notification to {to.name} has failed, and is tried again: {error}"
             if not to.failure:
-                self._say(text)
+                self._say(f"A notification to {to.name} has failed, and is tried again: {error}")
+            text = f"The latest notification to {to.name} has failed: {error}"
             to.failure = Notice(NoticeKind.NOTIFICATIONS, text, about=to.name)
             to.retry_at = self._clock.monotonic() + to.backoff.failed()
         except OSError as error:

@@ -26,12 +26,13 @@ def in_order(board: Seen, names: Iterable[str]) -> list[str]:
 
     Open tasks stay in the given order, because an excerpt lacks the tasks that decide which of them begins first.
     """
+    for_user = _for_user(board)
 
     def rank(name: str) -> tuple[bool, bool, int, bool, int]:
         task = board.tasks[name]
         waits = task.state == TaskState.OPEN and bool(task.waits_for(board.tasks))
         state, number = LISTED_STATES.index(task.state), 0 if task.state == TaskState.OPEN else task.number
-        return task.is_finished, not _needs_user(name, board), state, waits, number
+        return task.is_finished, name not in for_user, state, waits, number
 
     return sorted(names, key=rank)
 
@@ -41,9 +42,9 @@ def most_urgent(board: Seen, names: Iterable[str]) -> list[str]:
     unfinished = [name for name in in_order(board, names) if not board.tasks[name].is_finished]
     if _unfinished(board).total() <= ROWS_MAX:
         return unfinished
-    shown, taken = [], Counter[str | None]()
+    shown, taken, for_user = [], Counter[str | None](), _for_user(board)
     for name in unfinished:
-        kind = None if _needs_user(name, board) else board.tasks[name].state
+        kind = None if name in for_user else board.tasks[name].state
         taken[kind] += 1
         if taken[kind] <= (ROWS_EACH if kind else ROWS_FOR_USER):
             shown.append(name)
@@ -59,8 +60,8 @@ def left_out(board: Seen, shown: Sequence[str]) -> str | None:
     return f"Not shown: {', '.join(counts)}; --all shows them"
 
 
-def _needs_user(name: str, board: Seen) -> bool:
-    return waits_for_person(status_of(name, board))
+def _for_user(board: Seen) -> set[str]:
+    return {name for name in board.active if waits_for_person(status_of(name, board))}
 
 
 def _unfinished(board: Seen) -> Counter[str]:

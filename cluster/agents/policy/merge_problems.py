@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from cluster.agents.policy.notices import GRACE_MS, Heading, Notice
 from swoosh.state import MergeWarning
 
 
 class Problem(StrEnum):
-    """What a merger has found. Those that are in none of the sets below only delay tasks, and are never warnings."""
+    """What a merger has found."""
 
     COMMITS_LEFT_OUT = "commits"
     """The user's newest commits conflict with the target, or fail the check."""
@@ -50,21 +51,27 @@ class Problem(StrEnum):
     """A pull request was merged while its task was being reworked."""
 
 
-NEEDS = frozenset(
-    {
-        *(Problem.COMMITS_LEFT_OUT, Problem.BASE_MISSING),
-        *(Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.TARGET_AHEAD),
-    }
-)
-"""Only a person can end these. A merger then clears the warning."""
-OUTAGES = frozenset({Problem.REPOSITORY_ERROR, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR})
-"""A merger tries again, and clears the warning when it succeeds. They need a person only if they last."""
-NOTICES = frozenset({Problem.BASE_REWRITTEN, Problem.TARGET_BEHIND})
-"""These hold up nothing. A merger clears the warning when its cause is gone."""
+HEADINGS: dict[str, Heading] = {
+    Problem.COMMITS_LEFT_OUT: Heading("Your commits", "Your newest commits are left out", "commit"),
+    Problem.BASE_MISSING: Heading("Your branch", "Your branch is missing", "commit"),
+    Problem.TARGET_CHECKED_OUT: Heading("Target", "The target is checked out", "merge"),
+    Problem.TARGET_DIVERGED: Heading("Target", "The target has lost merged work", "merge"),
+    Problem.TARGET_AHEAD: Heading("Target", "The forge lacks work that is on the target", "merge"),
+    Problem.REPOSITORY_ERROR: Heading("Repository", "The merger cannot use the repository", after_ms=GRACE_MS),
+    Problem.FORGE_UNAVAILABLE: Heading("Forge", "Pull requests are not followed", after_ms=GRACE_MS),
+    Problem.PULL_REQUEST_ERROR: Heading("Forge", "A pull request is not followed", after_ms=GRACE_MS),
+}
+"""The warnings that are needs until a merger clears them. The report lists all others as warnings."""
 EVENTS = frozenset(
     {Problem.WORK_LOST, Problem.WORK_RESTORED, Problem.REWORK_UNMERGED, Problem.FORGE_RIGHTS, Problem.KEYS_UNCERTIFIED}
 )
 """These happened at ``since_ms``, and are not cleared."""
+
+
+def as_notice(warning: MergeWarning) -> Notice:
+    """A warning as the views take it."""
+    text, about = ". ".join(filter(None, (warning.text, warning.advice))), warning.commit or str(warning.since_ms)
+    return Notice(warning.code, text, about, warning.task or None, warning.detail or None, since_ms=warning.since_ms)
 
 
 def full_text(warning: MergeWarning) -> str:

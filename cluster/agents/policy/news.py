@@ -76,7 +76,7 @@ def _review_trouble(status: InReview) -> list[tuple[str, str, str]]:
 def sentence(name: str, board: Seen) -> str:
     """Where a task stands."""
     task, status = board.tasks[name], status_of(name, board)
-    agent, why, step = one_line(task.agent), cause_text(status), next_step(name, board)
+    agent, why, step = one_line(task.agent), cause_text(status), next_step(name, task, status)
     match status:
         case Working(is_planning):
             return f"{agent} {'plans' if is_planning else 'works on'} {name}"

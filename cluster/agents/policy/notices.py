@@ -1,7 +1,8 @@
 """What a driver wants the user to know, and the board does not show.
 
 A driver has a list of the notices that hold now. `swoosh up` stores them with its record, and every view shows them.
-A new kind takes a member of ``NoticeKind`` and, if it is a need, a line in ``AS_NEED``.
+A new kind takes a member of ``NoticeKind`` and, if it is a need, a line in ``HEADINGS``. Mergers record theirs
+in the log instead, since they concern every machine; see merge_problems.py.
 """
 
 from __future__ import annotations
@@ -18,7 +19,6 @@ GRACE_MS = 60_000
 class NoticeKind(StrEnum):
     """The reason code of a notice."""
 
-    COMMITS = "commits"
     PLAN_FILE = "plan_file"
     REMOTE = "remote"
     ISSUES = "issues"
@@ -36,8 +36,7 @@ class Heading(NamedTuple):
     after_ms: int = 0
 
 
-AS_NEED = {
-    NoticeKind.COMMITS: Heading("Your commits", "Your newest commits are left out", "commit"),
+HEADINGS: dict[str, Heading] = {
     NoticeKind.PLAN_FILE: Heading("Plan file", "The board does not follow the plan"),
     NoticeKind.REMOTE: Heading("Remote", "The remote cannot be used", after_ms=GRACE_MS),
     NoticeKind.ISSUES: Heading("Issues", "Issues are not followed", after_ms=GRACE_MS),
@@ -50,14 +49,15 @@ class Notice(msgspec.Struct, frozen=True):
     """One thing to tell the user.
 
     Attributes:
+        kind: a ``NoticeKind``, or the ``Problem`` of a merger.
         text: what has happened and what to do, in one line. It is only shown, and never compared.
         about: tells it from others of its kind, such as a commit. The user is notified once for each.
         detail: more lines, such as the end of a check's output.
         command: one that helps, ready to be copied.
-        since_ms: when it was first seen. The monitor sets it.
+        since_ms: when it was first seen. The monitor sets it, unless the driver has.
     """
 
-    kind: NoticeKind
+    kind: str
     text: str
     about: str | None = None
     task: str | None = None
@@ -66,6 +66,6 @@ class Notice(msgspec.Struct, frozen=True):
     since_ms: int | None = None
 
     @property
-    def key(self) -> tuple[NoticeKind, str | None, str | None]:
+    def key(self) -> tuple[str, str | None, str | None]:
         """Is the same as long as the cause is, also if the wording changes."""
         return self.kind, self.about, self.task

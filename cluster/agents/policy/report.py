@@ -10,7 +10,8 @@ from itertools import pairwise
 import msgspec
 
 from cluster.agents.policy.goals import planned_goals
-from cluster.agents.policy.notices import AS_NEED, Notice
+from cluster.agents.policy.merge_problems import EVENTS
+from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.routing import Workers, worker_pool
@@ -34,7 +35,7 @@ from cluster.agents.policy.task_status import (
 )
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.policy.usage import Used, used
-from cluster.agents.policy.views.needs import Need, Needs
+from cluster.agents.policy.views.needs import NOTICE_HEADINGS, Need, Needs
 from cluster.agents.policy.views.source import Activity, LocalAgent, Source
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.client.task_index import IndexedTasks, totals_of
@@ -89,6 +90,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     queue: MergeQueue = MergeQueue()
     usage: ProjectUsage = ProjectUsage()
     pools: dict[str, AgentPool] = {}
+    started_ms: int = 0
     state: RunState = RunState.RUNNING
     error: str | None = None
     options: tuple[str, ...] = ()
@@ -191,7 +193,6 @@ def report_of(
     reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
     source = record.source(now_ms)
     needs = Needs(source)
-    noticed = (notice.text for notice in record.notices if notice.kind not in AS_NEED)
     return Report(
         project=record.project,
         state=record.state,
@@ -204,7 +205,11 @@ def report_of(
         reverted=tuple(_merged(name, record.board) for name in reverted),
         needs_you=tuple(need_entries(needs, source)),
         waiting={name: why for name in source.in_state(TaskState.OPEN) if (why := cause_text(source.status(name)))},
-        warnings=(*record.warnings, *noticed, *map(str, need_entries(needs.passing, source))),
+        warnings=(
+            *record.warnings,
+            *_warnings(source, record.started_ms),
+            *map(str, need_entries(needs.passing, source)),
+        ),
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,
         usage=used(record.usage.total, (record.tasks[name] for name in record.board.in_state(TaskState.CLAIMED))),
@@ -214,6 +219,14 @@ def report_of(
         start_first=None if cluster_answers or not source.has_ended else record.command,
         log=log,
     )
+
+
+def _warnings(source: Source, started_ms: int) -> Iterator[str]:
+    """The notices that are no needs, without the events of earlier runs."""
+    for notice in source.all_notices:
+        is_past = notice.kind in EVENTS and (notice.since_ms or 0) < started_ms
+        if notice.kind not in NOTICE_HEADINGS and not is_past:
+            yield "\n".join(filter(None, (one_line(notice.text), notice.detail)))
 
 
 def _merged(name: str, board: Seen) -> MergedTask:
@@ -263,7 +276,9 @@ def _task_entry(need: Need, name: str, source: Source) -> NeedEntry:
             look = []
         case _:
             pass
-    return NeedEntry(need.kind, name, why or need.sentence, tuple(filter(None, (*look, next_step(name, board)))))
+    return NeedEntry(
+        need.kind, name, why or need.sentence, tuple(filter(None, (*look, next_step(name, board.tasks[name], status))))
+    )
 
 
 def need_lines(entries: Iterable[NeedEntry]) -> Iterator[str]:

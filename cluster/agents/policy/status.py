@@ -237,10 +237,9 @@ def _with_reason(text: str, reason: str) -> str:
 # --- what a person can do ---------------------------------------------------------------------------------------------
 
 
-def next_step(name: str, board: Seen) -> str | None:
+def next_step(name: str, task: BoardTask, status: TaskStatus) -> str | None:
     """The commands with which a person can move a task on. None if there is nothing for them to do."""
-    task = board.tasks[name]
-    match status_of(name, board):
+    match status:
         case Asked():
             return f"swoosh task answer {name} 'your answer'"
         case Stuck(WaitCause.BUDGET):
@@ -280,7 +279,7 @@ def summary(name: str, board: Seen, running: RunningCheck | None = None, workers
     task, status = board.tasks[name], status_of(name, board, running, workers)
     match status:
         case Asked() | Asking() | PlanProposed():
-            note = next_step(name, board)
+            note = next_step(name, task, status)
         case Working() | Dropped():
             note = short_line(task.note)
         case Planned(added):
@@ -328,7 +327,7 @@ def details(
         yield f"Accept it as it is: swoosh task approve {which}"
         yield f"Ask for another plan: swoosh task reject {which} 'what must change'"
         yield f"Edit it first: {plan_command(name)}"
-    elif step := next_step(name, board):
+    elif step := next_step(name, task, status):
         yield f"You can: {step}"
 
 

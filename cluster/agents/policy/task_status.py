@@ -150,9 +150,10 @@ class Checking(Struct, frozen=True):
 
 
 class Delayed(Struct, frozen=True):
-    """It is accepted, but the merger cannot go on with it."""
+    """It is accepted, but the merger cannot go on with it. ``code`` is a ``Problem``; older mergers give none."""
 
     reason: str
+    code: str | None
 
 
 class Delivered(Struct, frozen=True):
@@ -196,21 +197,19 @@ def status_of(
 ) -> TaskStatus:
     """The status of a task. ``running`` is the check that runs now, and ``workers`` are those present, if known."""
     task = board.tasks[name]
-    if awaited := awaited_input(task):
-        return awaited
     match task.state:
-        case TaskState.CLAIMED:
-            return Working(bool(task.goal))
+        case TaskState.OPEN:
+            return _open(name, board, workers)
+        case TaskState.CLAIMED | TaskState.STUCK:
+            return awaited_input(task) or Working(bool(task.goal))
         case TaskState.DONE:
             return _submitted(task, board.rules)
         case TaskState.ACCEPTED:
             return _accepted(name, task, running)
         case TaskState.MERGED:
             return Merged(task.merged, check_status(task), is_reverted(name, board.tasks))
-        case TaskState.DROPPED:
-            return Dropped(task.note)
         case _:
-            return _open(name, board, workers)
+            return Dropped(task.note)
 
 
 def awaited_input(task: BoardTask) -> AwaitsInput | None:
@@ -281,7 +280,7 @@ def _accepted(name: str, task: BoardTask, running: RunningCheck | None) -> Accep
     if task.pull_request and task.is_delivered:
         return Delivered(task.pull_request.url)
     if task.delay:
-        return Delayed(task.delay)
+        return Delayed(task.delay, task.delay_cause or None)
     if running and name in running.tasks:
         return Checking(running)
     return Queued() if task.commit else Completed()

@@ -160,7 +160,7 @@ def _line(name: str, source: Source) -> str | None:
     if isinstance(found := source.status(name), Planned):
         added = [source.board.tasks[each] for each in found.added]
         return f"{sum(each.is_finished for each in added)} of {counted(len(added), 'task')} finished"
-    if why := why_waiting(name, source):
+    if why := why_waiting(found, source):
         return why
     for agent in source.agents:
         if agent.task == name and (agent.activity, task.state) == (Activity.REVIEWING, TaskState.DONE):

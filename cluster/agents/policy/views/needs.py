@@ -11,14 +11,15 @@ after a restart. The next question or submission of the same task has another ke
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import chain, islice
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
-from cluster.agents.policy import status
+from cluster.agents.policy import merge_problems, notices, status
 from cluster.agents.policy.goals import plan_command, planned_goals
-from cluster.agents.policy.notices import AS_NEED, GRACE_MS
+from cluster.agents.policy.notices import GRACE_MS
 from cluster.agents.policy.outages import lasting_outage
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.routing import start_command
@@ -56,11 +57,13 @@ from swoosh.state import (
 )
 
 SENTENCE_CHARS = 400
+NOTICE_HEADINGS = notices.HEADINGS | merge_problems.HEADINGS
 _NAMED_MAX = 5
 _ALL_TASKS = "all tasks"
 
 
-class Kind(NamedTuple):
+@dataclass(frozen=True, slots=True, eq=False)
+class Kind:
     """A kind of need. ``code`` is for programs, ``label`` for people, and the most likely action comes first."""
 
     code: str
@@ -273,7 +276,8 @@ def _is_left_to_agents(name: str, source: Source, reviewers: list[LocalAgent], p
 
 
 def _of_task(kind: Kind, name: str, source: Source) -> Need:
-    task, why = source.board.tasks[name], wording.why_waiting(name, source) or ""
+    task, found = source.board.tasks[name], source.status(name)
+    why = wording.why_waiting(found, source) or ""
     answer, retry = f"swoosh task answer {name} 'your answer'", f"swoosh task retry {name}"
 
     def need(sentence: str, command: str, request: Request | None = None, detail: str | None = None) -> Need:
@@ -291,7 +295,7 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
             command=command,
         )
 
-    match source.status(name):
+    match found:
         case Asking(asked):
             command = f"swoosh task show {name}" if asked.choices else answer  # it lists the choices
             return need(f"{task.agent} {status.asks_text(asked)}: {asked.text}", command, _request(task.claims, asked))
@@ -369,8 +373,8 @@ def _target(source: Source) -> Iterator[Need]:
 
 def _notices(source: Source) -> Iterator[Need]:
     """A notice that is about nothing in particular counts as a new event if it comes back on another day."""
-    for notice in source.notices:
-        if heading := AS_NEED.get(notice.kind):
+    for notice in source.all_notices:
+        if heading := NOTICE_HEADINGS.get(notice.kind):
             task = source.board.tasks.get(notice.task or "")
             since_ms = source.now_ms if notice.since_ms is None else notice.since_ms
             yield _need(
@@ -388,20 +392,27 @@ def _notices(source: Source) -> Iterator[Need]:
 
 
 def _accepted(source: Source) -> Iterator[Need]:
-    """One need for all tasks with the same delay, one for all pull requests, and one for what a run has left."""
-    tasks, delayed, delivered, queued = source.board.tasks, dict[str, list[str]](), [], []
+    """One need for all tasks with the same delay, one for all pull requests, and one for what a run has left.
+
+    A delay is left out if its cause is a need already. One without a code is put down to a broken target, if any.
+    """
+    tasks, delivered, queued = source.board.tasks, [], []
+    delayed: dict[str, tuple[str, list[str]]] = {}
+    told = {each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS}
+    if source.snapshot.queue.target_failure:
+        told.add(merge_problems.Problem.TARGET_BROKEN)
     for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
-        match found := status_of(name, source.board):
+        match status_of(name, source.board):
             case Queued():
                 queued.append(name)
             case Delivered():
                 delivered.append(name)
-            case Delayed() if not source.snapshot.queue.target_failure:  # else that is its reason, and a need already
-                delayed.setdefault(found.reason, []).append(name)
+            case Delayed(reason, code) if (code or merge_problems.Problem.TARGET_BROKEN) not in told:
+                delayed.setdefault(code or reason, (reason, []))[1].append(name)
             case _:
                 pass
     merge = Kind("merge", "Merge waits", "merge")
-    for why, names in delayed.items():
+    for why, names in delayed.values():
         title, is_new = f"{len(names):,} tasks cannot be merged", source.now_ms - tasks[names[0]].since_ms < GRACE_MS
         yield _of_group(merge, names, source, title, wording.sentence(why), command="swoosh queue", may_pass=is_new)
     if queued and source.has_ended:

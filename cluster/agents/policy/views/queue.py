@@ -103,7 +103,7 @@ def queue_view(source: Source) -> QueueView:
 
 def _waiting(name: str, source: Source) -> Waiting:
     task = source.board.tasks[name]
-    why = wording.why_waiting(name, source) or wording.in_sentence_case(
+    why = wording.why_waiting(source.status(name), source) or wording.in_sentence_case(
         queue_status.why_waiting(name, source.board, source.snapshot.queue, source.now_ms)
     )
     return Waiting(link(name, source), task.since_ms, why)

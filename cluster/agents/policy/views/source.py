@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 
+from cluster.agents.policy.merge_problems import as_notice
 from cluster.agents.policy.notices import Notice
 from cluster.agents.policy.queue_status import running_check
 from cluster.agents.policy.routing import Workers, present
@@ -80,7 +81,7 @@ class Source:
     has_ended: bool = False
     expected_workers: Sequence[AgentPool] = ()
 
-    @property
+    @cached_property
     def board(self) -> Seen:
         """The rules and tasks."""
         return self.snapshot.board
@@ -94,6 +95,12 @@ class Source:
     def workers(self) -> Workers:
         """The workers that are present, on any machine."""
         return Workers.of(self.snapshot.pools, self.now_ms, *self.expected_workers)
+
+    @property
+    def all_notices(self) -> list[Notice]:
+        """The mergers' warnings in the log, and the notices of this process."""
+        both = (*map(as_notice, self.snapshot.queue.warnings or ()), *self.notices)
+        return list({each.key: each for each in both}.values())
 
     def status(self, name: str) -> TaskStatus:
         """The status of a task."""

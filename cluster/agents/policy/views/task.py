@@ -287,7 +287,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
 
 def _cause(name: str, source: Source) -> str | None:
     board = source.board
-    task, why = board.tasks[name], why_waiting(name, source)
+    task, why = board.tasks[name], why_waiting(source.status(name), source)
     match task.state:
         case TaskState.MERGED:
             return (note := revert_note(name, board.tasks)) and in_sentence_case(note)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 
 from cluster.agents.policy import status
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.task_status import (
     Asked,
@@ -16,6 +17,7 @@ from cluster.agents.policy.task_status import (
     InReview,
     OutOfTries,
     Stuck,
+    TaskStatus,
 )
 from cluster.agents.policy.text import short_line
 from cluster.agents.policy.views.source import Source
@@ -34,16 +36,16 @@ def sentence(phrase: str) -> str:
     return in_sentence_case(phrase) + ("" if phrase.endswith((".", "?", "!", "…")) else ".")
 
 
-def why_waiting(name: str, source: Source) -> str | None:
+def why_waiting(found: TaskStatus, source: Source) -> str | None:
     """Why a task waits. None if it gets on, is finished, or simply has not had its turn yet."""
-    match found := source.status(name):
+    match found:
         case Asked(text) | Asking(AgentRequest(text=text)):
             return short_line(text)
         case Stuck(reason=reason):
             return _reason(reason) or None
         case InReview(holds):
             return " ".join(map(_reason, (*holds, *status.why_unreviewed(found)))) or None
-        case Delayed() if source.snapshot.queue.target_failure:
+        case Delayed(code=None | Problem.TARGET_BROKEN) if source.snapshot.queue.target_failure:
             return f"Waits until {short_line(source.board.rules.target or TARGET)} passes the check again."
         case _:
             why = status.cause_text(found)
