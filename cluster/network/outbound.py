@@ -4,7 +4,9 @@ So one file shows what may leave, to which addresses, and under which certificat
 only; the name in a member's certificate is derived from its id, never from its address. Outside systems are reached
 only at configured addresses, only while the license allows it, and not while they keep failing. If one answers that it
 is busy, none of our calls leaves for it until the pause that it asks for is over. Agents report their own
-addresses, so the configuration has patterns for them; these patterns apply to agents only, and an agent must match one.
+addresses, so the configuration has patterns for them; these patterns apply to agents only, and an agent must match one
+unless it was discovered through `whoosh.discover`.
+
 Code that uses another protocol than HTTP calls `Outbound.permit` before it connects, and again before it sends. When
 the grace period ends, requests in flight are dropped and no connection stays open.
 
@@ -23,7 +25,9 @@ import ssl
 import struct
 from collections import Counter
 from collections.abc import AsyncIterable, Awaitable, Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from fnmatch import fnmatchcase
+from ipaddress import ip_address
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
@@ -123,6 +127,10 @@ _AGENTS = "agents"
 _PORTS = {"http": 80, "https": 443, "nats": 4222, "tls": 4222}
 
 
+class NoSuchName(Unreachable):
+    """DNS answered that a name has no address."""
+
+
 class Blocked(Exception):
     """The request was not sent, for the reason given."""
 
@@ -198,6 +206,7 @@ class OutboundRules:
         self.allow(allowed)
         # Square brackets belong to IPv6 addresses here, not to patterns.
         self._agents = tuple(pattern.lower().replace("[", "[[]") for pattern in agents)
+        self._discovered: frozenset[str] = frozenset()
         self._breakers: dict[tuple[str, str], Breaker] = {}
         self.closed, self.seconds_left = closed, seconds_left
         self.counts: Counter[tuple[str, str]] = Counter()
@@ -206,6 +215,12 @@ class OutboundRules:
     def allow(self, addresses: Collection[str]) -> None:
         """Permit exactly these addresses from now on. Of a URL, its host and port count."""
         self._allowed = frozenset(address.lower().rpartition("/")[2] for address in addresses)
+
+    def allow_agents(self, urls: Iterable[str]) -> None:
+        """Permit exactly these agents from now on, beside those that match a pattern."""
+        before, self._discovered = self._discovered, frozenset(map(address_of, urls))
+        for address in before - self._discovered:  # the next agent at this address has not failed
+            self._breakers.pop((_AGENTS, address), None)
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
         """As `Outside.permit`. Counts the calls it blocks."""
@@ -252,7 +267,7 @@ class OutboundRules:
 
     def _unlisted(self, system: str, address: str) -> str | None:
         if system == _AGENTS:
-            if any(fnmatchcase(address, pattern) for pattern in self._agents):
+            if address in self._discovered or any(fnmatchcase(address, pattern) for pattern in self._agents):
                 return None
             return f"{address} matches no address pattern for agents; see whoosh.agents"
         if address in self._allowed:
@@ -267,13 +282,46 @@ class OutboundRules:
 Send = Callable[[Call, float], Awaitable[Reply]]
 """Sends a permitted call and waits the given number of seconds for the complete answer. Raises OSError,
 aiohttp.ClientError or ValueError if there was none."""
+LookUp = Callable[[str], Awaitable[list[str]]]
+"""Returns the IP addresses of a host. Raises as `socket.getaddrinfo` does."""
+
+
+async def system_look_up(host: str) -> list[str]:
+    """As `LookUp`, with this machine's resolver."""
+    return [each["host"] for each in await resolver().resolve(host, family=socket.AF_UNSPEC)]
 
 
 class Outbound:
     """Sends requests to outside systems, if `OutboundRules` permit them."""
 
-    def __init__(self, rules: OutboundRules, send: Send) -> None:
-        self._rules, self._send = rules, send
+    def __init__(self, rules: OutboundRules, send: Send, look_up: LookUp = system_look_up) -> None:
+        self._rules, self._send, self._look_up = rules, send, look_up
+
+    def allow_agents(self, urls: Iterable[str]) -> None:
+        """As `OutboundRules.allow_agents`."""
+        self._rules.allow_agents(urls)
+
+    async def resolve(self, address: str) -> list[str]:
+        """Every ``ip:port`` of a ``host:port``. IPv6 counts only if there is no IPv4, or servers would count twice.
+
+        Raises:
+            Blocked: the license allows no outbound traffic.
+            NoSuchName: the host has no address.
+            Unreachable: the lookup failed.
+        """
+        host, _, port = address.rpartition(":")
+        with suppress(ValueError):
+            return [_joined(str(ip_address(host.strip("[]"))), int(port))]
+        if (reason := self._rules.closed(None)) is not None:
+            raise Blocked(reason)
+        try:
+            found = await self._look_up(host)
+        except UnicodeError as error:  # a label is empty or too long
+            raise NoSuchName(str(error)) from None
+        except OSError as error:
+            is_final = error.errno in (socket.EAI_NONAME, socket.EAI_NODATA)
+            raise (NoSuchName if is_final else Unreachable)(error.strerror or str(error)) from None
+        return [_joined(each, int(port)) for each in [each for each in found if ":" not in each] or found]
 
     def permit(self, system: str, url: str, project: str | None = None) -> None:
         """As `Outside.permit`."""
@@ -284,12 +332,14 @@ class Outbound:
         self.permit(call.system, call.url, call.project)
         breaker = self._rules.breaker(call.system, call.url)
         breaker.begin()
+        patience = self._rules.patience(call)
         try:
-            reply = await self._send(call, self._rules.patience(call))
+            reply = await self._send(call, patience)
         except (aiohttp.ClientError, OSError, ValueError) as error:
             breaker.failed()
             self._rules.counts[call.system, "unreachable"] += 1
-            seen = f"{call.system} at {address_of(call.url)}: {type(error).__name__} {cause(error)}"
+            why = cause(error) or (f"no answer within {patience:.3g} s" if isinstance(error, TimeoutError) else "")
+            seen = f"{call.system} at {address_of(call.url)}: {type(error).__name__} {why}"
             raise Unreachable(seen[:300]) from None
         self._rules.counts[call.system, "answered"] += 1
         if is_busy(reply):

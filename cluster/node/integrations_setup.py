@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from cluster.config import Config
 from cluster.network.license_gate import LicenseGate
-from cluster.network.outbound import Http, OutboundRules, Outside, address_of
+from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
 from cluster.providers.agents import Agents
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
@@ -46,7 +46,7 @@ def sockets(config: Config) -> Http:
     return Http(proxy=config.outbound.proxy, context=context)
 
 
-def providers(config: Config, outside: Outside, entropy: Entropy, store: Store) -> Iterator[Provider]:
+def providers(config: Config, outside: Outbound, entropy: Entropy, store: Store) -> Iterator[Provider]:
     """Those of each configured system, and what every node has."""
     scanner = Scanner(config.policy)
     host = Host(

@@ -1,13 +1,13 @@
 """Asks agents that serve HTTP as WHOOSH's do to fill a council that the cluster forms, and checks that they are there.
 
 Committed state alone decides what is asked. Needed are a project whose council is being formed and that is not held up,
-an open role, and an agent whose fact has not expired. Each such agent is sent the opportunity, and again after every
-``rebroadcast_seconds``, until no role is open or the time to form the council is over. A newly registered agent or a
-new election is asked about at once. An agent that does not answer waits for its next turn. Agents respond by claiming a
-role, over HTTP, at any node; their direct answers are not read.
+an open role, and an agent that has registered or was discovered (agent_discovery.py). Each such agent is sent the
+opportunity, and again after every ``rebroadcast_seconds``, until no role is open or the time to form the council is
+over. A new agent or a new election is asked about at once. An agent that does not answer waits for its next turn.
+Agents respond by claiming a role, over HTTP, at any node; their direct answers are not read.
 
-Agents report their own addresses. So an address is parsed and rebuilt before it is used, and `OutboundRules` permit
-only those that match the operator's patterns.
+Agents that register report their own addresses. So an address is parsed and rebuilt before it is used, and
+`OutboundRules` permit only those that match the operator's patterns or were discovered.
 
 When a fact is close to its end, it is renewed if the agent's own ``/health`` answers; otherwise it expires. This module
 must never keep anything that the next leader would miss: a new leader asks all agents again.
@@ -15,28 +15,29 @@ must never keep anything that the next leader would miss: a new leader asks all 
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from functools import partial
-from string import ascii_letters, digits
+from itertools import islice
 from typing import Any, NamedTuple
-from urllib.parse import urlsplit
 
 import msgspec
 import structlog
 
-from cluster.network.outbound import Blocked, Busy, Call, Outside, Unreachable, address_of
+from cluster.network.outbound import Blocked, Busy, Call, Outbound, Unreachable
+from cluster.network.received_text import clean
+from cluster.providers.agent_discovery import AgentDiscovery
 from cluster.providers.provider import Leadership, is_aging
 from cluster.providers.role_profiles import Profile, profile_in
 from cluster.providers.task_pool import TaskPool
 from cluster.providers.watchlist import Watchlist
-from cluster.providers.whoosh_settings import PREFIX, Whoosh, council_address, project_name
+from cluster.providers.whoosh_settings import PREFIX, Whoosh, base_of, council_address, project_name
 from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import Entropy
 from swoosh import limits, quorum
 from swoosh.facts import Known
 from swoosh.hlc import HLC, time_text
-from swoosh.inputs import is_printable
 from swoosh.machine import Applied
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import FactAccepted, Refused
@@ -47,17 +48,25 @@ from swoosh.state import Project, ProjectRegions
 LOOK_SECONDS = 0.25
 PROJECTS_BETWEEN_PAUSES = 16
 TIMEOUT_SECONDS = 5.0
+OFFERS_PER_LOOK, RENEWALS_PER_LOOK = 32, 16
+"""How many requests begin at each look. With the timeout, this also bounds how many are open. A shared limit on open
+requests would let agents that hang use it up."""
+OPEN_PER_AGENT = 16
 HEALTH_LOOKS = 20
 """The number of health checks in the life of a fact. Only those in its last third are made, so one answer may get
 lost."""
 CLAIMED = "COUNCIL_ROLE_CLAIMED"
 OPPORTUNITY, HEALTH = "/api/v1/opportunities/council", "/health"
 
-_HOST = frozenset(ascii_letters + digits + ".-_:")
 _JSON = {"Content-Type": "application/json", "Accept": "application/json"}
 _log = structlog.get_logger(__name__)
 
-Errand = Callable[[], Awaitable[float]]
+
+class Job(NamedTuple):
+    """A request to an agent. ``run`` sends it, and returns the seconds until it is due again."""
+
+    agent: str
+    run: Callable[[], Awaitable[float]]
 
 
 class Opening(NamedTuple):
@@ -83,7 +92,7 @@ class Agents:
 
     name = "agents"
 
-    def __init__(self, whoosh: Whoosh, outside: Outside, entropy: Entropy, redact: Redact) -> None:
+    def __init__(self, whoosh: Whoosh, outside: Outbound, entropy: Entropy, redact: Redact) -> None:
         """``redact`` is applied to the texts in what is sent."""
         self._whoosh, self._outside, self._entropy, self._redact = whoosh, outside, entropy, redact
         self._begin()
@@ -102,7 +111,8 @@ class Agents:
 
     async def run(self, leadership: Leadership) -> None:
         """Ask agents and renew their facts, until cancelled."""
-        pool = TaskPool(leadership.clock, self._entropy)
+        pool, lookups = (TaskPool(leadership.clock, self._entropy, at_once=math.inf) for _ in range(2))
+        discovery = AgentDiscovery(self._whoosh.discover, self._outside)
         self._begin()
         self._watched.wake(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
@@ -110,12 +120,14 @@ class Agents:
             while True:
                 pool.collect()
                 if leadership.caught_up:  # before that, a finished council may look as if it were being formed
-                    await self._look(leadership, pool)
-                self.trouble = self._words()
+                    discovery.refresh(lookups, leadership.clock)
+                    await self._look(leadership, pool, discovery.endpoints)
+                self.trouble = "; ".join(filter(None, map(_summary, (discovery.faults, self._faults)))) or None
                 await leadership.clock.sleep(LOOK_SECONDS)
         finally:
             leadership.on_applied.remove(self._on_applied)
             pool.cancel()
+            lookups.cancel()
 
     def _on_applied(self, applied: Applied) -> None:
         """Look again at the projects that changed: a council may be forming there."""
@@ -123,18 +135,23 @@ class Agents:
 
     # --- due tasks ----------------------------------------------------------------------------------------------------
 
-    async def _look(self, leadership: Leadership, pool: TaskPool) -> None:
+    async def _look(self, leadership: Leadership, pool: TaskPool, discovered: list[str]) -> None:
         present = self._present(leadership)
-        wanted: dict[str, Errand] = dict(self._renewals(leadership, present))
+        renewals, offers = dict(self._renewals(leadership, present)), dict[str, Job]()
+        endpoints: dict[str, str] = {}
         for number, project_id in enumerate(self._watched.turn(), 1):
             opening = self._asking(leadership, project_id)
             if opening is not None:
-                wanted.update(self._questions(opening, present))
+                endpoints = endpoints or _endpoints(present, discovered)
+                offers.update(self._offers(opening, endpoints))
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
-        pool.retain(wanted)
-        for name, job in wanted.items():
-            pool.begin(name, job)
+        # A fault counts only while a later request can clear it.
+        called = {known.subject for known in present} | endpoints.keys()
+        self._faults = {agent: fault for agent, fault in self._faults.items() if agent in called}
+        pool.retain(renewals.keys() | offers.keys())
+        _start(pool, renewals, RENEWALS_PER_LOOK)
+        _start(pool, offers, OFFERS_PER_LOOK)
 
     def _present(self, leadership: Leadership) -> list[Known]:
         """The facts of registered agents that have reported an address, by principal."""
@@ -152,14 +169,13 @@ class Agents:
             is_live = now_ms < known.expires_at and registry.fact("agent", known.subject) is not None
             if is_live and known.body.get("endpoint") and (identity is None or not identity.revoked):
                 found.append(known)
-        self._faults = {known.subject: fault for known in found if (fault := self._faults.get(known.subject))}
         return sorted(found, key=lambda known: known.subject)
 
-    def _renewals(self, leadership: Leadership, present: list[Known]) -> Iterator[tuple[str, Errand]]:
+    def _renewals(self, leadership: Leadership, present: list[Known]) -> Iterator[tuple[str, Job]]:
         """The facts that are close to their end. Agents with a key of their own renew their facts themselves."""
         for known in present:
             if known.subject.startswith(PREFIX) and is_aging(known, leadership.now_ms):
-                yield f"health of {known.subject}", partial(self._renew, leadership, known.subject)
+                yield f"health of {known.subject}", Job(known.subject, partial(self._renew, leadership, known.subject))
 
     def _asking(self, leadership: Leadership, project_id: str) -> Opening | None:
         """The roles that agents are asked to fill, or None.
@@ -184,12 +200,11 @@ class Agents:
             told = {"project": project_id, "election": election, "open_roles": opening.roles}
             _log.warning("the time to form a council is over, and nobody is asked any more", **told)
 
-    def _questions(self, opening: Opening, present: list[Known]) -> Iterator[tuple[str, Errand]]:
-        """One question for each agent. Its name contains everything that would make it a new question."""
-        for known in present:
-            endpoint = known.body["endpoint"]
-            name = f"{opening.project.id} {opening.election} {known.subject} {endpoint}"
-            yield name, partial(self._ask, opening, known.subject, endpoint)
+    def _offers(self, opening: Opening, endpoints: Mapping[str, str]) -> Iterator[tuple[str, Job]]:
+        """One offer for each agent. Its name contains everything that would make it a new offer."""
+        for agent, endpoint in endpoints.items():
+            name = f"{opening.project.id} {opening.election} {agent} {endpoint}"
+            yield name, Job(agent, partial(self._ask, opening, agent, endpoint))
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
@@ -226,7 +241,7 @@ class Agents:
         except Unreachable as error:
             return self._missed(agent, "failed", str(error))
         if not 200 <= reply.status < 300:
-            said = reply.body[:120].decode("utf-8", "replace").strip()
+            said = " ".join(clean(reply.body[:120].decode("utf-8", "replace")).split())
             return self._missed(agent, "failed", f"{base}{path} answers {reply.status} {said}".strip())
         self.counts["answered"] += 1
         if self._faults.pop(agent, None) is not None:
@@ -240,12 +255,28 @@ class Agents:
         self._faults[agent] = reason
         return False
 
-    def _words(self) -> str | None:
-        """One line for `/health`: the first fault by principal, and the number of others."""
-        if not self._faults:
-            return None
-        agent, more = min(self._faults), len(self._faults) - 1
-        return f"{agent}: {self._faults[agent]}" + (f"; and {more} more cannot be reached" if more else "")
+
+def _endpoints(registered: list[Known], discovered: list[str]) -> dict[str, str]:
+    """The endpoint of each agent, by its principal. One that was only discovered goes by its endpoint."""
+    endpoints = {known.subject: known.body["endpoint"] for known in registered}
+    taken = set(map(base_of, endpoints.values())) if discovered else ()
+    return endpoints | {endpoint: endpoint for endpoint in discovered if endpoint not in taken}
+
+
+def _start(pool: TaskPool, jobs: Mapping[str, Job], most: int) -> None:
+    """Start up to ``most`` of the jobs that are due, except for agents that have too many open requests."""
+    open_to = Counter(jobs[name].agent for name in pool.running if name in jobs)
+    for name in islice((name for name in pool.due(jobs) if open_to[jobs[name].agent] < OPEN_PER_AGENT), most):
+        open_to[jobs[name].agent] += 1
+        pool.begin(name, jobs[name].run)
+
+
+def _summary(faults: Mapping[str, str]) -> str:
+    """One line for `/health`: the first fault by name, and the number of others."""
+    if not faults:
+        return ""
+    first, more = min(faults), len(faults) - 1
+    return f"{first}: {faults[first]}" + (f"; and {more} more cannot be reached" if more else "")
 
 
 def opening_of(leadership: Leadership, project_id: str) -> Opening | None:
@@ -263,23 +294,6 @@ def opening_of(leadership: Leadership, project_id: str) -> Opening | None:
         return None
     held = {member.role for member in found.members}
     return Opening(project, regions, tuple(role for role in roles_of(council) if role not in held))
-
-
-def base_of(endpoint: str) -> str | None:
-    """The base URL of an agent's routes, rebuilt from its parts. None if it is not a plain http(s)://host:port/path.
-
-    The address that is checked must be the one that is used, even if another parser would read the text differently.
-    """
-    try:
-        parts = urlsplit(endpoint)
-        host, port = parts.hostname or "", parts.port
-    except ValueError:
-        return None
-    is_plain = is_printable(endpoint) and host and _HOST.issuperset(host) and port != 0
-    has_more = "@" in parts.netloc or parts.query or parts.fragment
-    if parts.scheme not in ("http", "https") or not is_plain or has_more:
-        return None
-    return f"{parts.scheme}://{address_of(endpoint)}{parts.path.rstrip('/')}"
 
 
 def opportunity(opening: Opening, profiles: Mapping[str, Profile]) -> dict[str, Any]:

@@ -7,7 +7,8 @@ the time until it is due again. A running task is never started a second time.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
+import math
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import NamedTuple
 
 from cluster.network.outbound import Blocked, Unreachable
@@ -35,8 +36,8 @@ class _Last(NamedTuple):
 class TaskPool:
     """The tasks of one provider in one term."""
 
-    def __init__(self, clock: Clock, entropy: Entropy) -> None:
-        self._clock, self._entropy = clock, entropy
+    def __init__(self, clock: Clock, entropy: Entropy, at_once: float = AT_ONCE) -> None:
+        self._clock, self._entropy, self._at_once = clock, entropy, at_once
         self._running: dict[str, asyncio.Task[None]] = {}
         self._last: dict[str, _Last] = {}
 
@@ -49,15 +50,26 @@ class TaskPool:
         (name, trouble), more = troubled[0], len(troubled) - 1
         return f"{name}: {trouble}" + (f"; and {more} more are in trouble" if more else "")
 
+    @property
+    def running(self) -> Collection[str]:
+        """The names of the tasks that have begun and are not collected yet."""
+        return self._running.keys()
+
+    def due(self, names: Iterable[str]) -> list[str]:
+        """Those of these tasks that may begin now: first the new ones, then those that have waited longest."""
+        now = self._clock.monotonic()
+        due_at = {name: self._last[name].again_at if name in self._last else -math.inf for name in names}
+        return sorted(
+            (name for name, at in due_at.items() if at <= now and name not in self._running), key=due_at.__getitem__
+        )
+
     def begin(self, name: str, job: Callable[[], Awaitable[float]]) -> None:
         """Start a task, unless it is running, is not due yet, or too many are running.
 
         ``job`` returns the seconds until it may be due again. It raises Trouble, Blocked or Unreachable if it
         failed.
         """
-        last = self._last.get(name)
-        is_due = last is None or last.again_at <= self._clock.monotonic()
-        if is_due and name not in self._running and len(self._running) < AT_ONCE:
+        if len(self._running) < self._at_once and self.due([name]):
             self._running[name] = asyncio.ensure_future(self._do(name, job))
 
     def forget(self, name: str) -> None:

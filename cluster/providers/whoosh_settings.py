@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from string import ascii_letters, digits
 from types import MappingProxyType
 from urllib.parse import urlsplit
 
 from msgspec.structs import asdict, replace
 
+from cluster.network.outbound import address_of
 from cluster.providers import role_profiles
 from cluster.providers.role_profiles import Profile
 from cluster.providers.system import Files, is_http_url, parsed
@@ -20,10 +22,12 @@ from cluster.runtime.section import AtLeastOne, Live, NotNegative, SealedFile, S
 from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import Access
 from swoosh.addresses import COMPONENT, Address
+from swoosh.inputs import is_printable
 from swoosh.state import ProjectRegions
 
 PREFIX = "whoosh:"
 """The prefix of the principals for which the nodes sign: callers and agents without keys."""
+_HOST = frozenset(ascii_letters + digits + ".-_:")
 
 
 class WhooshTable(Section, frozen=True):
@@ -49,6 +53,8 @@ class WhooshTable(Section, frozen=True):
     """Requests per minute from one caller at one address; 0 means unlimited."""
     agents: tuple[str, ...] = ()
     """Addresses (`host:port`, `*` as wildcard) where registered agents may be reached."""
+    discover: Live[tuple[str, ...]] = ()
+    """Agents that get offers without registering: `host:port` (one agent for each address of the host) or a URL."""
     roles: Live[str] = ""
     """File that describes the roles of a council."""
     formation_seconds: AtLeastOne = 1_800
@@ -76,6 +82,9 @@ class WhooshTable(Section, frozen=True):
         for pattern in self.agents:
             if not re.fullmatch(r"(?:[\w.*-]+|\[[0-9A-Fa-f:.*]+\]):(?:\d{1,5}|\*)", pattern, re.ASCII):
                 yield f"whoosh.agents: expected host:port, * allowed in both, got {pattern[:80]!r}"
+        for number, entry in enumerate(self.discover, 1):  # not quoted, since a URL may have a password
+            if not base_of(entry) and not _is_host_and_port(entry):
+                yield f"whoosh.discover: entry {number} must be host:port or http(s)://host[:port][/path], without *"
 
     def load(self, files: Files) -> Whoosh:
         """Open and parse the files that the keys name.
@@ -111,6 +120,23 @@ CLOSED = Whoosh()
 """No caller is accepted, and no agent is asked."""
 
 
+def base_of(endpoint: str) -> str | None:
+    """The base URL of an agent's routes, rebuilt from its parts. None if it is not a plain http(s)://host:port/path.
+
+    The address that is checked must be the one that is used, even if another parser would read the text differently.
+    """
+    try:
+        parts = urlsplit(endpoint)
+        host, port = parts.hostname or "", parts.port
+    except ValueError:
+        return None
+    is_plain = is_printable(endpoint) and host and _HOST.issuperset(host) and port != 0
+    has_more = "@" in parts.netloc or parts.query or parts.fragment
+    if parts.scheme not in ("http", "https") or not is_plain or has_more:
+        return None
+    return f"{parts.scheme}://{address_of(endpoint)}{parts.path.rstrip('/')}"
+
+
 def project_name(project_id: str, regions: ProjectRegions) -> str:
     """The name in the newest request for the project's council, else the one that it was created with, else its id."""
     formations = (regions.council.formation, regions.meta.formation)
@@ -125,6 +151,10 @@ def council_address(project_id: str, agent_id: str = "any", role: str = "any", t
 
 def _component(text: str) -> str:
     return "".join(each if each in COMPONENT else "-" for each in text)
+
+
+def _is_host_and_port(text: str) -> bool:
+    return "/" not in text and base_of(f"http://{text}") == f"http://{text.lower()}"
 
 
 def _is_origin(text: str) -> bool:

@@ -4,6 +4,7 @@ simulated; the outbound rules are the real ones.
 
 from __future__ import annotations
 
+import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NamedTuple
@@ -16,10 +17,10 @@ from structlog.testing import capture_logs
 from chaos.workload.solo import ELECTORS, TERM
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Call, Outbound, OutboundRules, Reply
-from cluster.providers.agents import HEALTH_LOOKS, LOOK_SECONDS, Agents, base_of
+from cluster.providers.agent_discovery import REFRESH_SECONDS, TIMEOUT_SECONDS
+from cluster.providers.agents import HEALTH_LOOKS, LOOK_SECONDS, OFFERS_PER_LOOK, OPEN_PER_AGENT, Agents
 from cluster.providers.role_profiles import Profile
-from cluster.providers.task_pool import AT_ONCE
-from cluster.providers.whoosh_settings import Whoosh
+from cluster.providers.whoosh_settings import Whoosh, base_of
 from cluster.runtime.randomness import SeededEntropy
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
@@ -65,17 +66,37 @@ class Street(Leading):
 
     settling = 40
 
-    def __init__(self) -> None:
+    def __init__(self, *discover: str, again_s: int = AGAIN_S) -> None:
         super().__init__()
         self.drive(lambda regions: regions.boot.licensed, "atlas")
         patterns = ("*.agents.test:9000",)
         rules = OutboundRules(self.clock, ["kaching.test:443"], patterns)
         rules.closed = LicenseGate(self.solo.machine, self.clock).closed
-        whoosh = Whoosh(agents=patterns, profiles={"lead": LEAD}, rebroadcast_seconds=AGAIN_S, agent_seconds=LIFE_S)
+        whoosh = Whoosh(
+            agents=patterns,
+            profiles={"lead": LEAD},
+            discover=discover,
+            rebroadcast_seconds=again_s,
+            agent_seconds=LIFE_S,
+        )
         self.asked: list[Asked] = []
         self.doors: dict[str, Behaviour] = {}
         self.open_doors = self.most_open = 0
-        self.provider = Agents(whoosh, Outbound(rules, self._send), SeededEntropy(1), Scanner(BUILT_IN).redact)
+        self.dns: dict[str, list[str] | Exception] = {}
+        """The answer for each name. A lookup of any other name hangs."""
+        outbound = Outbound(rules, self._send, self._look_up)
+        self.provider = Agents(whoosh, outbound, SeededEntropy(1), Scanner(BUILT_IN).redact)
+
+    async def _look_up(self, host: str) -> list[str]:
+        if host not in self.dns:
+            await self.clock.sleep(3_600)
+        if isinstance(answer := self.dns[host], Exception):
+            raise answer
+        return answer
+
+    async def is_silent(self, call: Call) -> Reply:
+        await self.clock.sleep(call.timeout)
+        raise TimeoutError
 
     async def _send(self, call: Call, patience: float) -> Reply:
         host = urlsplit(call.url).hostname or ""
@@ -365,24 +386,38 @@ async def test_a_failing_agent_does_not_delay_the_others(street: Street, way: Be
     assert told == ["agent is not reached", "agent answers again"]
 
 
-async def test_silent_agents_are_asked_in_parallel_up_to_a_limit(street: Street) -> None:
-    async def is_silent(call: Call) -> Reply:
-        await street.clock.sleep(call.timeout)
-        raise TimeoutError
-
-    names = [f"a{number:02}" for number in range(2 * AT_ONCE)]
+async def test_silent_agents_delay_no_other(street: Street) -> None:
+    names = [f"a{number:02}" for number in range(2 * OFFERS_PER_LOOK)]
     street.register(*names, "zoe")
-    street.doors = dict.fromkeys(names, is_silent)
+    street.doors = dict.fromkeys(names, street.is_silent)
     street.form()
     async with street.running():
+        await street.pass_time(0)
+        assert street.hosts() == names[:OFFERS_PER_LOOK]
         await street.pass_time()
-        assert street.hosts() == names[:AT_ONCE]
-        await street.pass_time(2 * 5 + LOOKS_S)
-        assert street.hosts() == [*names[AT_ONCE:], "zoe"]
-    assert street.most_open == AT_ONCE
+        assert street.hosts() == [*names[OFFERS_PER_LOOK:], "zoe"]
+        await street.pass_time(5)
     assert street.provider.trouble == (
-        "whoosh:a00: agents at a00.agents.test:9000: TimeoutError ; and 31 more cannot be reached"
+        "whoosh:a00: agents at a00.agents.test:9000: TimeoutError no answer within 5 s; and 63 more cannot be reached"
     )
+
+
+async def test_a_silent_agent_gets_a_limited_number_of_offers_at_once(street: Street) -> None:
+    for number in range(OPEN_PER_AGENT + 4):
+        street.drive(lambda regions: regions.boot.licensed, f"p{number}")
+        street.form()
+    street.register("ada", "zoe")
+    street.doors["ada"] = street.is_silent
+    await street.run(2)
+    assert Counter(street.hosts()) == {"ada": OPEN_PER_AGENT, "zoe": OPEN_PER_AGENT + 4}
+
+
+async def test_repeated_offers_do_not_crowd_out_first_ones() -> None:
+    street = Street("tasks.chorus:9000", again_s=1)
+    street.dns["tasks.chorus"] = addresses = [f"127.0.1.{n}" for n in range(7 * OFFERS_PER_LOOK)]
+    street.form()
+    await street.run(3)
+    assert set(street.hosts()) == set(addresses)
 
 
 async def test_agents_are_asked_only_at_allowed_addresses(street: Street) -> None:
@@ -554,3 +589,95 @@ async def test_an_agent_with_a_key_reports_its_own_presence(street: Street) -> N
     async with street.running():
         await street.pass_time(LIFE_S)
     assert street.looks() == 0
+
+
+# --- agents that never register ---------------------------------------------------------------------------------------
+
+A, B, C = "127.0.1.1", "127.0.1.2", "127.0.1.3"
+REFRESH_S = REFRESH_SECONDS + LOOKS_S
+
+
+async def test_each_discovered_agent_gets_one_offer() -> None:
+    street = Street(f"{A}:9000", "[::1]:9000", "https://far.test/7/", "tasks.chorus:9000", "hangs.test:9000")
+    street.dns["tasks.chorus"] = [A, B, C, "fd00::2"]
+    street.register("cy", endpoint=f"http://{C}:9000/")
+    async with street.running():
+        await street.pass_time()
+        street.form()
+        await street.pass_time()
+    called = sorted(each.call.url.removesuffix("/api/v1/opportunities/council") for each in street.asked)
+    assert called == [*(f"http://{host}:9000" for host in (A, B, C, "[::1]")), "https://far.test:443/7"]
+
+
+async def test_discovered_agents_come_and_go() -> None:
+    street = Street("tasks.chorus:9000")
+    street.dns["tasks.chorus"], street.doors[A] = [A, B], is_gone
+    street.form()
+    async with street.running():
+        await street.pass_time()
+        assert street.hosts() == [A, B] and street.provider.trouble.startswith(f"http://{A}:9000: ")
+        street.dns["tasks.chorus"] = [B, C]
+        await street.pass_time(REFRESH_S)
+        assert street.hosts() == [C] and street.provider.trouble is None
+        street.register("ada", endpoint=f"http://{A}:9000")
+        await street.pass_time(AGAIN_S)
+        assert street.hosts() == [B, C], "an address that has left DNS may no longer be called"
+
+
+@pytest.mark.parametrize(
+    ("dns", "message", "still_asked"),
+    [
+        ({"tasks.chorus": socket.gaierror(socket.EAI_NONAME, "unknown")}, "does not resolve; start the agents", {B}),
+        ({"tasks.chorus": socket.gaierror(socket.EAI_AGAIN, "Try again")}, "cannot be resolved (Try again)", {A, B}),
+        ({}, "cannot be resolved (no answer within 15 s)", {A, B}),
+    ],
+)
+async def test_a_failed_lookup_is_reported_once_and_the_others_go_on(dns, message, still_asked) -> None:
+    street = Street("tasks.chorus:9000", f"{B}:9000")
+    street.dns = {"tasks.chorus": [A]}
+    with capture_logs() as logged:
+        async with street.running():
+            await street.pass_time()
+            street.dns = dict(dns)
+            await street.pass_time(REFRESH_S + TIMEOUT_SECONDS)
+            street.form()
+            await street.pass_time()
+            assert street.provider.trouble.startswith(f"tasks.chorus:9000: the name {message}")
+            assert set(street.hosts()) == still_asked
+            street.dns = {"tasks.chorus": [C]}
+            await street.pass_time(REFRESH_S)
+            assert street.hosts() == [C] and street.provider.trouble is None
+    assert [each["event"] for each in logged].count("agents cannot be looked up") == 1
+
+
+async def test_nonsense_from_an_agent_is_reported_in_one_line_while_offers_are_sent() -> None:
+    async def babbles(call: Call) -> Reply:
+        return Reply(418, {}, b"I am\r\n\x00\x1ba teapot")
+
+    street = Street(f"{A}:9000")
+    street.doors[A] = babbles
+    street.form("lead")
+    async with street.running():
+        await street.pass_time()
+        assert street.provider.trouble.endswith("/api/v1/opportunities/council answers 418 I am a teapot")
+        street.claim("lead", "bob")
+        await street.pass_time()
+        assert street.provider.trouble is None
+
+
+async def test_without_a_license_no_name_is_looked_up() -> None:
+    street = Street("tasks.chorus:9000")
+    street.dns["tasks.chorus"] = AssertionError("looked up")
+    body = {"license_id": "lic-1", "status": "suspended", "valid_until": street.solo.now_ms}
+    street.solo.tick(1)
+    street.solo.fact("license", street.solo.machine.cluster_id, body)
+    await street.run()
+    assert "license" in street.provider.trouble
+
+
+@pytest.mark.parametrize(
+    "entry", ["tasks.chorus", "*.test:80", "a:0", "a:99999", "a:80/x", "ftp://a:80", "u:p@a:80", ""]
+)
+def test_an_entry_that_is_no_address_is_refused(entry: str) -> None:
+    [fault] = Whoosh(discover=("Tasks.stack_chorus:80", "[::1]:80", "https://a.test", entry)).faults()
+    assert fault.startswith("whoosh.discover: entry 4 must be host:port")

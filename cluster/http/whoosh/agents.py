@@ -21,7 +21,7 @@ from cluster.http.whoosh.adapter import Call
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.role_profiles import profile_in
-from cluster.providers.whoosh_settings import PREFIX, council_address
+from cluster.providers.whoosh_settings import PREFIX, base_of, council_address
 from swoosh import facts, limits, state
 from swoosh.facts import Agent, Known
 from swoosh.hlc import time_text
@@ -69,8 +69,24 @@ async def note_request(request: web.Request, call: Call) -> web.Response | None:
     It need not have registered: WHOOSH found agents by itself. Without a fact, the leader would take back at once what
     it claims.
     """
-    _, answer = await _report(request, call, lambda held: {"name": call.agent} if held is None else held.body)
+
+    def content(held: Known | None) -> dict[str, Any]:
+        body = {"name": call.agent} if held is None else held.body
+        return {**body, **_named_endpoint(request.app[NODE], call)}
+
+    _, answer = await _report(request, call, content)
     return responses.for_whoosh(answer, {}, created=False) if isinstance(answer, Unavailable) else None
+
+
+def _named_endpoint(node: Node, call: Call) -> dict[str, str]:
+    """The `endpoint` in a request, where agents are discovered. It tells the leader whose health it can check there.
+
+    One that would get the fact refused is ignored.
+    """
+    base = base_of(lenient.text(call.document, "endpoint")) if node.config.whoosh.discover else None
+    if base is None or len(base) > limits.ADDRESS_CHARS_MAX or node.secret_check.scanner.scan(base):
+        return {}
+    return {"endpoint": base}
 
 
 async def _report(

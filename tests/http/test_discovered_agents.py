@@ -1,0 +1,28 @@
+"""An agent that never registers may name its endpoint in a claim, so that the leader can check its health."""
+
+import pytest
+
+from cluster.providers.whoosh_settings import Whoosh
+from cluster.security.bearer_tokens import Access
+from tests.helpers.desk import Desk
+from tests.helpers.secrets import CANARY
+
+AT = "http://127.0.1.1:9000"
+
+
+@pytest.mark.parametrize(
+    ("discover", "endpoint", "stored"),
+    [
+        (("tasks.chorus:9000",), f"{AT}/", AT),
+        (("tasks.chorus:9000",), "nonsense", None),
+        (("tasks.chorus:9000",), f"{AT}/{'x' * 600}", None),
+        (("tasks.chorus:9000",), f"{AT}/{CANARY}", None),
+        ((), AT, None),
+    ],
+    ids=["usable", "no URL", "too long", "secret", "discovery is off"],
+)
+async def test_a_claim_records_the_agent_with_its_endpoint_if_that_is_usable(serve, discover, endpoint, stored):
+    ask = await serve(Desk(whoosh=Whoosh(access=Access(anonymous=frozenset({"agent"})), discover=discover)))
+    await ask.post("/api/v1/councils/atlas/claims", {"agent_id": "ada", "role_name": "lead", "endpoint": endpoint})
+    [agent] = (await ask.get("/api/v1/agents")).body["agents"]
+    assert (agent["agent_id"], agent["endpoint"]) == ("ada", stored)
