@@ -19,6 +19,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from aiohttp import web
 
+from cluster.http import placement
 from cluster.http.rate import RATE_LIMITS
 from cluster.http.request import NODE, context_of
 from cluster.shhh.report import quarantining
@@ -79,6 +80,8 @@ async def check(request: web.Request, judge: Judge[T], document: Any) -> Verdict
     result: Verdict[T] = verdict
     if not isinstance(verdict, Refused) and (secrets := quarantining(node.secret_check.look(document))):
         result = await node.secret_check.refuse(document, secrets, context.due, dry_run=context.dry_run)
+    elif not isinstance(verdict, Refused):
+        result = placement.refusal(request, document) or verdict
     if isinstance(result, Refused) and signer and not context.dry_run:
         node.refusals.add(result, signer)
     return result

@@ -1,0 +1,41 @@
+"""Refuses to create a project that the proxy in front of several clusters assigns to another one.
+
+The proxy (deploy/haproxy/clusters.cfg) routes by path, but only a node can tell which project a body creates. So the
+proxy sends its map in a header, such as `X-Swoosh-Projects: +/ -/acme-`. The longest prefix of `/PROJECT/` decides: `+`
+means this cluster, and `-` or no match another. The header can only forbid, so its sender need not be trusted.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from aiohttp import web
+
+from cluster.http.request import NODE
+from swoosh.outcome import Code, Refused
+from swoosh.proposal import DEFAULT_PROJECT
+
+HEADER = "X-Swoosh-Projects"
+
+
+def refusal(request: web.Request, document: Any) -> Refused | None:
+    """The refusal of an admitted proposal or batch that would create a project in the wrong cluster."""
+    rules = request.headers.get(HEADER)
+    if rules is None:
+        return None
+    machine = request.app[NODE].machine
+    for proposal in document.get("proposals", [document]):
+        row = machine.chart.project.resolve(proposal.get("transition", ""))
+        project = proposal.get("project", DEFAULT_PROJECT)
+        if row is not None and row.creates and machine.project(project) is None and not _is_here(project, rules):
+            reason = (
+                f"the project {project} cannot be created at this endpoint, which may lead to another cluster than its "
+                f"own; send the request to the endpoint that ends in /{project}"
+            )
+            return Refused(Code.MALFORMED, (reason,), project, row.name)
+    return None
+
+
+def _is_here(project: str, rules: str) -> bool:
+    matching = (rule for rule in rules.split() if f"/{project}/".startswith(rule[1:]))
+    return max(matching, key=len, default="-").startswith("+")
