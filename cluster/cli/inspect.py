@@ -51,6 +51,19 @@ STATUS_COLUMNS = (
     "VERSION",
     "TROUBLE",
 )
+_OPEN_READS = (
+    (
+        {"whoosh": "token", "state": "anybody"},
+        "WHOOSH's routes need a token, but /state shows the same projects and tasks to anybody. To close it, set "
+        'readers = "keys" under [http] in swoosh.toml, and restart the node.',
+    ),
+    (
+        {"whoosh": "anybody", "state": "token"},
+        "/state needs a token, but WHOOSH's routes show the same projects and tasks to anybody. To close them, give "
+        "their callers tokens, and remove anonymous under [whoosh] in swoosh.toml.",
+    ),
+)
+"""Values of `readers` in a node's report with which only one of two ways to the same data is closed."""
 
 Report = dict[str, Any]
 """One node's answer to ``GET /health``."""
@@ -122,6 +135,12 @@ class Survey:
         """How many more nodes may fail, according to the nodes that hear a majority."""
         heard = [r["consensus"]["faults_left"] for r in self.reports.values() if r["consensus"]["quorum"]]
         return max(heard, default=0)
+
+    def warnings(self) -> Iterator[str]:
+        """Where anybody can read what seems to need a token. That may be intended, so the verdict ignores it."""
+        for readers, warning in _OPEN_READS:
+            if nodes := sorted(node for node, report in self.reports.items() if report.get("readers") == readers):
+                yield f"Reads are open on {', '.join(nodes)}: {warning}"
 
     def agreement(self) -> Agreement | None:
         """The largest group of verified nodes with the same hash at the same index; None if there is none."""
@@ -264,7 +283,8 @@ def print_status(found: Survey, *, as_json: bool = False) -> None:
     if as_json:
         agree = agreement._asdict() if agreement else None
         said = {"nodes": found.reports, "members": found.members, "silent": found.silent, "leader": found.leader}
-        print_json({**said, "verdict": found.verdict.name.lower(), "faults_left": found.faults_left, "agree": agree})
+        summary = {"verdict": found.verdict.name.lower(), "faults_left": found.faults_left, "agree": agree}
+        print_json({**said, **summary, "warnings": list(found.warnings())})
         return
     print_table(STATUS_COLUMNS, found.rows())
     for endpoint, reason in found.silent.items():
@@ -274,6 +294,8 @@ def print_status(found: Survey, *, as_json: bool = False) -> None:
             f"The column TROUBLE is incomplete, because the members' reports cannot be read: {found.refusal}. "
             "Give --token-file or SWOOSH_TOKEN."
         )
+    for warning in found.warnings():
+        say(warning)
     if found.verdict is Verdict.NO_LEADER:
         missing = f": {', '.join(found.unreachable)} cannot be reached" if found.unreachable else " yet"
         say(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")

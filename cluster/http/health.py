@@ -8,7 +8,7 @@ of text.
 from __future__ import annotations
 
 from importlib.metadata import PackageNotFoundError, version
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from aiohttp import web
 
@@ -91,9 +91,19 @@ async def get_health(request: web.Request) -> web.Response:
             "chart_hash": node.chart.hash,
             "charts": [chart.hash for chart in node.machine.build.every()],
             "insecure": node.insecure,
+            "readers": readers_of(node),
             "certificate_until": None if node.certificate is None else node.certificate.expires_at,
         }
     )
+
+
+def readers_of(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
+    """Who can read projects and tasks: through `/state` and SWOOSH's other reads, and through WHOOSH's routes."""
+    access = node.config.whoosh.access
+    return {
+        "state": "token" if node.config.read_tokens else "anybody",
+        "whoosh": "anybody" if access.anonymous else "token" if access.tokens or access.provider.keys else "nobody",
+    }
 
 
 def troubles_of(node: Node) -> dict[str, str | None]:
