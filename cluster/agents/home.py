@@ -10,6 +10,8 @@ It lies in the repository's own git folder, so every worktree finds it, no file 
     .git/swoosh/admins          the public keys of the admins of a cluster that was joined, which `swoosh audit` trusts
     .git/swoosh/agents/*.pem    one key per agent, made when it first comes
     .git/swoosh/cluster/        the nodes, if `swoosh up` runs them
+    .git/swoosh/identity        where this folder belongs, which tells it from a copy
+    .git/swoosh/outside-keys/   links to keys and cluster directories elsewhere, which sandboxes hide
     .git/swoosh/workspaces/     a record of each workspace; the workspaces themselves are elsewhere
 
 A workspace is a repository with a ``.git/swoosh`` of its own. There ``key.pem`` is the agent's key, and the file
@@ -41,6 +43,7 @@ from swoosh.hashing import digest_hex
 from swoosh.outcome import Code
 
 AGENT_ROLES = ("agent", "provider:agent")
+OUTSIDE_KEYS = "outside-keys"
 _WORKSPACE, _TOKEN_FILE, _REGISTERED, _ADMINS = "workspace", "token", "repositories", "admins"
 
 
@@ -139,6 +142,16 @@ class Home(NamedTuple):
         return self.folder / "lock"
 
     @property
+    def nodes_folder(self) -> Path:
+        """The files of the repository's own nodes. It does not exist if the cluster runs elsewhere."""
+        return self.folder / "cluster"
+
+    @property
+    def temporary_lock(self) -> Path:
+        """The file that is held while the nodes run only for some commands. It then contains their endpoints."""
+        return self.folder / "temporary.lock"
+
+    @property
     def merge_lock(self) -> Path:
         """The file that a merger holds while it runs."""
         return self.worktrees / "merge.lock"
@@ -172,8 +185,19 @@ class Home(NamedTuple):
         present = self.folder / "key.pem"
         if present.exists() and (key := Key.load(present)).principal != but.principal:
             _write(self._kept_key(key.principal), key.pem())
-            for path in (self.folder / "agents").glob("*.pem"):
-                path.unlink()
+            self.delete_agent_keys()
+
+    def delete_agent_keys(self) -> None:
+        """Let the agents of this repository get new keys."""
+        for path in (self.folder / "agents").glob("*.pem"):
+            path.unlink()
+
+    def hide_from_agents(self, path: Path) -> None:
+        """Have sandboxes hide a key file outside this folder, or the keys in a cluster's directory."""
+        link = self.folder / OUTSIDE_KEYS / digest_hex("folder", bytes(path.resolve()))[:16]
+        link.parent.mkdir(mode=0o700, exist_ok=True)
+        with suppress(FileExistsError):
+            link.symlink_to(path.resolve())
 
     def _kept_key(self, principal: str) -> Path:
         return self.folder / "keys" / f"{principal[-16:]}.pem"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import re
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
@@ -36,13 +37,30 @@ def hold(path: Path) -> int | None:
     return descriptor
 
 
+def wait_for_lock(path: Path, *, shared: bool = False) -> int:
+    """As ``hold``, but this waits until the lock is free. Several processes can have a ``shared`` one."""
+    descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
+    fcntl.flock(descriptor, fcntl.LOCK_SH if shared else fcntl.LOCK_EX)
+    return descriptor
+
+
 def is_held(path: Path) -> bool:
-    """Whether somebody has locked a file with ``hold``."""
-    if not path.exists():
-        return False
-    if (lock := hold(path)) is not None:
-        os.close(lock)
-    return lock is None
+    """Whether somebody has locked a file with ``hold``. Two who ask at once do not take each other for that."""
+    return _would_block(path, fcntl.LOCK_SH)
+
+
+def is_shared(path: Path) -> bool:
+    """Whether somebody has a shared lock on a file. It looks twice, since asking also locks the file for a moment."""
+    return _would_block(path, fcntl.LOCK_EX) and not is_held(path) and _would_block(path, fcntl.LOCK_EX)
+
+
+def _would_block(path: Path, kind: int) -> bool:
+    try:
+        with suppress(FileNotFoundError), path.open("r+b" if kind == fcntl.LOCK_EX else "rb") as file:
+            fcntl.flock(file, kind | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    return False
 
 
 def hold_name(folder: Path, name: str) -> int | None:

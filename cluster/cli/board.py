@@ -11,12 +11,10 @@ import click
 
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import listen_file
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.cli.completion import task_ids
 from cluster.cli.forge_options import use_known_forge
 from cluster.cli.shared import Connection, chart_in_force, fail, key_option
-from cluster.network.ports import is_unserved
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
 from swoosh.state import MergeQueue
@@ -40,8 +38,8 @@ def accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
 
 
 def ask(connection: Connection, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None) -> T:
-    """Do a command's work. If the cluster would be on this machine and is not, say so instead of waiting for it."""
-    if is_stopped(connection) and not _is_up():
+    """Do a command's work. If the cluster is stopped and cannot be started from here, say so instead of waiting."""
+    if not connection.own_nodes and connection.is_stopped and not _is_up():
         fail(f"no cluster runs at {', '.join(connection.endpoints)}; start it with `swoosh up` in your repository")
     return connection.ask(work, key)
 
@@ -52,15 +50,6 @@ def ask_with_git(connection: Connection, work: Callable[[Client], Coroutine[Any,
         return ask(connection, work, key)
     except (RepositoryError, OSError, ValueError) as error:
         fail(str(error))
-
-
-def is_stopped(connection: Connection) -> bool:
-    """Whether the cluster would be on this machine, and does not run. With ``--listen``, its address does not tell."""
-    if all(map(is_unserved, connection.endpoints)):
-        return True
-    if any("//127.0.0.1:" in each for each in connection.endpoints) or (home := home_here()) is None:
-        return False
-    return listen_file(home).exists() and not home.is_up and home.membership().endpoints == connection.endpoints
 
 
 def _is_up() -> bool:

@@ -1,15 +1,23 @@
-"""The server side of `swoosh up`: implements ``cluster.agents.local.server.Server`` with the code of `swoosh init`."""
+"""The server side of `swoosh up`: implements ``cluster.agents.local.server.Server`` with the code of `swoosh init`.
+
+As a program, it runs the nodes for commands after `swoosh stop`; see ``cluster.cli.own_nodes``.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
+from cluster.agents.home import Home
+from cluster.agents.local.nodes import NodeFailed
+from cluster.agents.local.temporary_nodes import serve_commands
 from cluster.cli.init import Plan, create, development_license, window_settings
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.process import until_stopped
 from cluster.runtime.randomness import SystemEntropy
-from cluster.worker.council import Council
 from swoosh import canonical
 from swoosh.client import Board, Client, Key
 
@@ -38,4 +46,19 @@ class LocalServer:
         return chart.hash, chart.version
 
     async def serve_council(self, client: Client, board: Board, folder: Path, say: Callable[[str], None]) -> None:
+        from cluster.worker.council import Council
+
         await Council(client, board, folder, SystemClock(), say).run()
+
+
+def main(top: str, folder: str, lock: str) -> None:
+    """Run the temporary nodes. An error goes to standard error, from which the command reads it."""
+    home = Home(Path(top), Path(folder))
+    try:
+        asyncio.run(until_stopped(serve_commands(home, int(lock), LocalServer(), SystemClock())))
+    except (NodeFailed, OSError, ValueError) as error:
+        sys.exit(str(error))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -45,7 +45,7 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     try:
         with in_one_line():
             home = run(home_of(Path()))
-            endpoints = moving.move(home, make_cluster).endpoints
+            endpoints = moving.move(home, directory, make_cluster).endpoints
     except (RepositoryError, ValueError) as error:
         fail(str(error))
     say(f"Made the new cluster in {directory}. Bring each node's folder to its server, with genesis.json and")

@@ -30,7 +30,7 @@ from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.task_status import Asked, Asking, awaited_input
 from cluster.agents.policy.text import short_line
 from cluster.cli.acting import act, new_goal
-from cluster.cli.board import ask, is_stopped, now_ms, users_home
+from cluster.cli.board import ask, now_ms, users_home
 from cluster.cli.choices import Choice, is_interactive
 from cluster.cli.plan_review import presented
 from cluster.cli.review import Session
@@ -91,13 +91,18 @@ def plan(
         raise click.UsageError('say what you want, as in `swoosh plan "Add a search"`, or name a file with --from')
     wanted = _wanted(goal, path, auto_accept=yes)
     name, home = wanted if isinstance(wanted, str) else wanted.id, users_home("plan")
-    is_served = key is not None and (home.is_up or not is_stopped(connection))
+    is_served = key is not None and (home.is_up or not connection.is_stopped)
     if key and is_served and (home.is_up or not agent):
         if agent:
             say("`swoosh up` is running, so the agents that are there plan, and --agent is not used.")
         _Planning(Session(connection, project, key, home), name, yes, is_alone=False).see_through(wanted)
         return
     options = ("--agent", agent) if agent else _last_options(home)
+    if key and connection.own_nodes and isinstance(wanted, str):
+        planning = _Planning(Session(connection, project, key, home), name, yes, is_alone=True)
+        if not planning.attend_without_agent():
+            _suggest_up(planning.session, name, options or ("--agent", _some_agent()))
+            return
     if not options:
         words = ("--from", str(path)) if path else (goal or "",)
         command = shlex.join(("swoosh", "plan", *words, *["--yes"] * yes, "--agent", _some_agent()))
@@ -107,8 +112,12 @@ def plan(
         connection = replace(connection, endpoints=member.endpoints, token=member.token())
         session = Session(connection, member.project, home.key(), home)
         _Planning(session, name, yes, is_alone=True).see_through(wanted)
-        if goals.is_planned(_find(session, name)):
-            say(f"Let agents do the tasks: {shlex.join(('swoosh', 'up', *options))}")
+        _suggest_up(session, name, options)
+
+
+def _suggest_up(session: Session, name: str, options: Sequence[str]) -> None:
+    if goals.is_planned(_find(session, name)):
+        say(f"Let agents do the tasks: {shlex.join(('swoosh', 'up', *options))}")
 
 
 def _wanted(goal: str | None, path: Path | None, *, auto_accept: bool) -> NewGoal | str:
@@ -189,6 +198,13 @@ class _Planning:
                 )
             raise
 
+    def attend_without_agent(self) -> bool:
+        """Deal with the goal for as long as it waits for the user. Returns whether it then needs an agent."""
+        while (task := _find(self.session, self.name)).state not in (TaskState.OPEN, TaskState.CLAIMED):
+            if not self._attend(task):
+                return False
+        return True
+
     def _attend(self, task: BoardTask) -> bool:
         """Deal with a goal that has come to a halt. Returns whether to follow it further."""
         session, name = self.session, self.name
@@ -213,7 +229,7 @@ class _Planning:
             return True
         else:
             why = goals.standing(name, task) if task.is_finished else f"{sentence(name, session.read())}."
-            fail(why + " `swoosh task` works only while `swoosh up` runs." * self.is_alone)
+            fail(why)
         return False
 
     def _show_result(self, task: BoardTask) -> None:

@@ -10,20 +10,26 @@ import asyncio
 import functools
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence, Sized
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 import click
 import msgspec
+from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 from rich.cells import cell_len
 from rich.console import Console
 from rich.table import Column, Table
 from rich.text import Text
 
+from cluster.agents.connecting import is_stopped
+from cluster.agents.copies import IsACopy, refuse_copy
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import RepositoryError
 from cluster.cli import known_clusters
+from cluster.cli.own_nodes import NodesOnDemand, StartingTransport
 from cluster.network.ports import is_unserved
 from cluster.runtime import exits
 from cluster.runtime.clock import SystemClock, within
@@ -42,6 +48,10 @@ if TYPE_CHECKING:
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:8101"
 COMPLETION_SECONDS = 2.0
+START_SECONDS, START_PAUSE_SECONDS = 30.0, 0.1
+"""How much longer a command waits for nodes that must start first, and how often it asks them."""
+KEY_FILE = "swoosh.key_file"
+"""Where the ``meta`` of a command's context has the file from which --key was loaded."""
 SHORT_DIGITS = 12
 PROJECTS_READ = "200"
 """As many as a node gives at once."""
@@ -61,23 +71,37 @@ _messages = Console(stderr=True, highlight=False, soft_wrap=True)
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """How a command connects to the cluster and prints the result. ``timeout`` in seconds, for the whole command."""
+    """How a command connects to the cluster and prints the result. ``timeout`` in seconds, for the whole command.
+
+    ``own_nodes`` is set if the cluster is that of the repository around the present folder, and its nodes are there.
+    """
 
     endpoints: tuple[str, ...]
     output: str
     timeout: float
     token: str | None = None
+    own_nodes: NodesOnDemand | None = None
 
-    def client(self, key: Key | None = None, *, attempt: float = 5.0) -> Client:
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the cluster would be on this machine, and does not run."""
+        return is_stopped(self.own_nodes.home) if self.own_nodes else all(map(is_unserved, self.endpoints))
+
+    def client(self, key: Key | None = None, *, attempt: float = 5.0, may_start: bool = False) -> Client:
         """A client for these endpoints. The caller must close it. ``attempt``: how long it waits for one node."""
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
-        return Client(self.endpoints, key=key, policy=policy, transport=LocalReads(bearer=self.token))
+        if self.own_nodes is None:
+            return Client(self.endpoints, key=key, policy=policy, transport=LocalReads(bearer=self.token))
+        if may_start and self.is_stopped:
+            policy = Policy(self.timeout + START_SECONDS, policy.attempt, pause_max=START_PAUSE_SECONDS)
+        transport = StartingTransport(self.own_nodes, self.token, may_start=may_start)
+        return Client(self.endpoints, key=key, policy=policy, transport=transport)
 
     def ask(self, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None, attempt: float = 5.0) -> T:
-        """Do a command's work with a client, as `run` does it."""
+        """Do a command's work with a client, as `run` does it. A repository's stopped nodes are started for that."""
 
         async def go() -> T:
-            async with self.client(key, attempt=attempt) as client:
+            async with self.client(key, attempt=attempt, may_start=True) as client:
                 return await work(client)
 
         return run(go())
@@ -164,9 +188,33 @@ def connected(command: Command) -> Command:
     )
     @functools.wraps(command)
     def wrapped(endpoints: tuple[str, ...], token: str | None, output: str, timeout: float, **arguments: Any) -> Any:
-        return command(Connection(endpoints, output, timeout, token), **arguments)
+        try:
+            nodes = _own_nodes(click.get_current_context())
+        except IsACopy as error:
+            fail(str(error))
+        result = command(Connection(endpoints, output, timeout, token, nodes), **arguments)
+        if nodes and nodes.were_needed and arguments.get("key") and not nodes.home.is_up:  # only changes need a key
+            say("`swoosh up` is not running. Agents and merges go on when you start it.")
+        return result
 
     return wrapped
+
+
+def _own_nodes(ctx: click.Context) -> NodesOnDemand | None:
+    """The nodes of the repository around the present folder, if it has some and the command uses its cluster.
+
+    Raises:
+        IsACopy: the repository must not use that cluster.
+    """
+    known = known_clusters.of(ctx)
+    if known.endpoints and ParameterSource.COMMANDLINE not in map(ctx.get_parameter_source, ("endpoints", "cluster")):
+        with suppress(RepositoryError, OSError, ValueError):
+            home = asyncio.run(home_of(Path.cwd()))
+            if home.membership().key == known.key:  # and not that of an agent's workspace
+                refuse_copy(home)
+                if home.nodes_folder.exists():
+                    return ctx.with_resource(closing(NodesOnDemand(home, known.endpoints)))
+    return None
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
@@ -275,14 +323,14 @@ def ask_for_completion(
 ) -> list[CompletionItem]:
     """What ``work`` finds for a shell's completion. If no node answers soon, that is nothing, and nothing is said."""
     endpoints = ctx.params.get("endpoints") or known_clusters.of(ctx).endpoints or (DEFAULT_ENDPOINT,)
-    connection = Connection(tuple(endpoints), "json", COMPLETION_SECONDS, ctx.params.get("token"))
 
     async def ask() -> list[CompletionItem]:
         async with connection.client() as client:
             return await within(SystemClock(), COMPLETION_SECONDS, work(client))
 
     try:
-        return [] if all(map(is_unserved, endpoints)) else asyncio.run(ask())
+        connection = Connection(tuple(endpoints), "json", COMPLETION_SECONDS, ctx.params.get("token"), _own_nodes(ctx))
+        return [] if connection.is_stopped else asyncio.run(ask())
     except (ClientError, Malformed, OSError, ValueError):
         return []
 
@@ -343,7 +391,7 @@ def _complete_key(_: click.Context, __: click.Parameter, incomplete: str) -> lis
 
 def _load_key(ctx: click.Context, parameter: click.Parameter, value: Path | None, *, required: bool) -> Key | None:
     known = known_clusters.of(ctx).key
-    value = value or (Path(known) if known else None)
+    value = ctx.meta[KEY_FILE] = value or (Path(known) if known else None)
     if value is None and required:
         raise click.MissingParameter(ctx=ctx, param=parameter)
     try:

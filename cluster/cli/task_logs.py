@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from cluster.agents.home import Home
-from cluster.cli.board import ask, is_stopped, task_argument, users_home
+from cluster.cli.board import ask, task_argument, users_home
 from cluster.cli.shared import Connection, connected, fail, project_option, say
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client
@@ -57,7 +57,7 @@ def logs(
     if home.file.exists() and project != home.membership().project:
         fail(f"this repository has no transcripts of the project {project}; run this in that project's repository")
     try:
-        is_down = not follow and is_stopped(connection)
+        is_down = not follow and connection.is_stopped
         if not (is_down and printer.print_new(attempt or files.latest_attempt(printer.logs, task))):
             ask(connection, lambda client: _print(client, project, printer, attempt, follow=follow))
     except BrokenPipeError:

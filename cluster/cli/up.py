@@ -17,7 +17,7 @@ from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKER
 from cluster.cli.agent import label_option
 from cluster.cli.forge_options import forge_options
 from cluster.cli.report import print_report
-from cluster.cli.shared import FILE, FOLDER, PLAN, address, fail, key_option, plain, run
+from cluster.cli.shared import FILE, FOLDER, KEY_FILE, PLAN, address, fail, key_option, plain, run
 from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
@@ -165,7 +165,9 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 )
 @click.option("--nodes", type=click.Choice(["1", "3"]), help="How many nodes to run. Default: 1.")
 @click.option(
-    "--port", type=click.IntRange(1, 65_000), help="The port of the first node. Default: a free one from 8101."
+    "--port",
+    type=click.IntRange(1, 65_000),
+    help="The port of the first node. It is remembered. Default: a free one from 8101.",
 )
 @click.option(
     "--page-port",
@@ -279,7 +281,9 @@ def up(
     cluster: OwnCluster | Join = OwnCluster(int(nodes) if nodes else None, port, hosts, listen)
     try:
         if join and key:
-            cluster = Join(tuple(map(address, join.replace(",", " ").split())), key, token_file, project)
+            cluster = Join(
+                tuple(map(address, join.replace(",", " ").split())), key, token_file, project, context.meta[KEY_FILE]
+            )
         agents = None if agent is None else Agents(agent, reviewer or agent, count, timeout, until_done, labels)
         new_goal = None if goal is None else NewGoal.of(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:

@@ -13,8 +13,10 @@ from cluster.agents import names
 from cluster.agents.home import Membership, cache_folder, home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
 from cluster.agents.local.background import exclusively
+from cluster.agents.local.moving import NewCluster, move
 from cluster.agents.page.address import token_of
 from cluster.agents.workspace.sandbox import choose
+from cluster.cli.local_cluster import LocalServer
 from swoosh.client import Key
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
 
@@ -46,6 +48,29 @@ async def test_global_settings_cannot_be_created_either(user):
     (user.home_folder / ".gitconfig").unlink()
     assert attempt_to(await user.open(PROTECT), "git config --global user.name Bot").returncode
     assert user.sh("git config --global --list") == ""
+
+
+@both
+async def test_an_agent_sees_no_key_of_a_cluster_that_a_repository_was_moved_to(user, mode):
+    def make_cluster(_nodes):
+        LocalServer().create(servers, 24100, 1)
+        return NewCluster("swoosh-servers", ("http://127.0.0.1:24101",))
+
+    user.sh("git init -q ../other")
+    other, servers = await home_of(user.folder / "other"), user.home_folder / "servers"
+    other.join(Membership(("http://127.0.0.1:24111",), "other"), Key.generate())
+    other.nodes_folder.mkdir()
+    move(other, servers, make_cluster)
+    search = f"grep -rlE 'PRIVATE KEY|AGE-SECRET-KEY' {servers} | wc -l; ls {servers}/genesis.json | wc -l"
+    assert user.sh(search).split() == ["5", "1"]
+    assert inside(await user.open(mode), search).split() == ["0", "1"]
+
+
+async def test_a_key_that_was_used_to_join_is_hidden_with_the_others_of_its_cluster(user):
+    home, key = await user.home(), LocalServer().create(user.home_folder / "servers", 24100, 1)
+    home.join(Membership(("http://127.0.0.1:24101",), "atlas"), Key.load(key))
+    home.hide_from_agents(key)
+    assert inside(await user.open(PROTECT), "grep -rlE 'PRIVATE KEY|AGE-SECRET-KEY' ~/servers | wc -l") == "0"
 
 
 @both

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.agents.adapters.registry import AGENTS
 from cluster.agents.home import Home, Membership
-from cluster.agents.local import doctor, membership
+from cluster.agents.local import doctor, node_ports
 from swoosh.client import Key
 from tests.helpers.terminal import swoosh, typed
 from tests.helpers.workspaces import User
@@ -98,7 +98,7 @@ def test_one_ready_agent_is_enough(machine, monkeypatch):
 
 
 def test_a_taken_port_of_the_own_cluster_is_named(machine, monkeypatch):
-    monkeypatch.setattr(doctor, "is_taken", membership.is_taken)
+    monkeypatch.setattr(doctor, "is_taken", node_ports.is_taken)
     home = Home(machine.top, machine.top / ".git" / "swoosh")
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"
@@ -106,6 +106,8 @@ def test_a_taken_port_of_the_own_cluster_is_named(machine, monkeypatch):
         (home.folder / "cluster").mkdir()
         node = {"id": "node-1", "http": f"http://{address}", "peer": address, "config": "swoosh.toml"}
         (home.folder / "cluster" / "cluster.json").write_text(json.dumps({"cluster_id": "c", "nodes": [node]}))
+        assert "`swoosh up` will choose another one" in machine.examined()["cluster"]
+        (home.folder / "listen").write_text("127.0.0.1")
         assert f"problem: another program uses its port {other.getsockname()[1]}" in machine.examined()["cluster"]
     (home.folder / "cluster" / "cluster.json").write_text("{")
     assert "cannot be read" in machine.examined()["cluster"]

@@ -12,8 +12,9 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.agents.home import Home, Membership, home_of
-from cluster.agents.local.membership import Join, OwnCluster, choose_base_port, join
+from cluster.agents.local.membership import Join, join
 from cluster.agents.local.monitor import Log, Monitor
+from cluster.agents.local.node_ports import choose_base_port
 from cluster.agents.local.project import check_new_base
 from cluster.agents.local.trial import find_check
 from cluster.agents.names import hold
@@ -40,7 +41,7 @@ async def test_repositories_have_different_ports_also_if_only_one_is_up(
         return found
 
     def choose_port(home: Home) -> int:
-        return choose_base_port(home, OwnCluster(), LocalServer())
+        return choose_base_port(home, None, 1, LocalServer())
 
     atlas, other = await home("atlas"), await home("other")
     port = choose_port(atlas)

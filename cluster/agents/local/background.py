@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from cluster.agents.copies import original_of, record_identity
 from cluster.agents.home import Home
-from cluster.agents.names import hold
+from cluster.agents.names import hold, wait_for_lock
 from cluster.runtime.clock import Clock
 
 LOOK_SECONDS = 0.1
@@ -36,21 +37,29 @@ def _is_called_from_workspace_of(home: Home) -> bool:
 
 @contextmanager
 def exclusively(home: Home) -> Iterator[None]:
-    """Hold the repository's lock, and keep the id of this process in it for `swoosh stop`. Registers the repository.
+    """Hold the repository's lock, and keep the id of this process in it for `swoosh stop`.
+
+    It waits until temporary nodes have ended, and registers the repository unless that is a copy.
 
     Raises:
         OSError: another `swoosh up` has it.
     """
     lock = hold(home.lock)
+    while lock is None and not home.is_up:  # somebody was only asking whether it is held
+        lock = hold(home.lock)
     if lock is None:
         raise OSError(
             f"`swoosh up` is running already for {home.top}; `swoosh report` shows how far it is, and `swoosh stop` "
             "ends it"
         )
     try:
-        home.register()
         os.ftruncate(lock, 0)
         os.write(lock, f"{os.getpid()}\n".encode())
+        temporary = wait_for_lock(home.temporary_lock)
+        os.ftruncate(temporary, 0)  # if their process was killed, it has left their endpoints
+        os.close(temporary)
+        if original_of(home) is None:
+            record_identity(home)
         yield
     finally:
         os.ftruncate(lock, 0)

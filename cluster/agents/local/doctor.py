@@ -15,13 +15,14 @@ from tempfile import TemporaryDirectory
 from cluster.agents import process
 from cluster.agents.adapters.registry import AGENTS, adapter_for
 from cluster.agents.adapters.structured import CodingAgent
+from cluster.agents.connecting import client_of, is_stopped
+from cluster.agents.copies import IsACopy
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import Command, RepositoryError, SandboxMode
-from cluster.agents.local import membership
-from cluster.agents.local.files import forge_file, nodes_folder
+from cluster.agents.local import node_ports
+from cluster.agents.local.files import forge_file, listen_file
 from cluster.agents.local.forge_use import TROUBLES, ForgeOptions, ForgeUse, describe
-from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.records import last_base
 from cluster.agents.policy.text import clean, short_line
 from cluster.agents.workspace import ports, resources, sandbox
@@ -187,18 +188,20 @@ async def _run(clock: Clock, *words: str) -> tuple[bool, str]:
 async def _cluster(home: Home | None, clock: Clock) -> Finding:
     """Whether the repository's cluster answers, or can be started."""
     if home is None or not home.file.exists():
-        usual = range(membership.FIRST_PORT + 1, membership.LAST_PORT, membership.PORTS_APART)
+        usual = range(node_ports.FIRST_PORT + 1, node_ports.LAST_PORT, node_ports.PORTS_APART)
         if all(is_taken(("127.0.0.1", port)) for port in usual):
             return Finding("cluster", Level.PROBLEM, "all usual ports are in use; choose one with `swoosh up --port N`")
         return Finding("cluster", Level.OK, "there is none yet, and `swoosh up` has free ports for one")
     try:
-        if nodes_folder(home).exists() and not home.is_up:
-            return _own_ports(LocalNodes(nodes_folder(home), clock, print).ports)
+        if is_stopped(home) and not home.is_up:
+            return _own_ports(home)
         member = home.membership()
-        async with member.client(home.key(), Policy(budget=CLUSTER_SECONDS)) as client:
+        async with client_of(home, home.key(), Policy(budget=CLUSTER_SECONDS)) as client:
             await client.state(member.project, projection=["Meta"])
+    except IsACopy as error:
+        return Finding("cluster", Level.PROBLEM, str(error))
     except ClientError as error:
-        advice = f"see the logs in {nodes_folder(home)}" if nodes_folder(home).exists() else "ask who runs it"
+        advice = f"see the logs in {home.nodes_folder}" if home.nodes_folder.exists() else "ask who runs it"
         return Finding("cluster", Level.PROBLEM, f"the cluster does not answer ({error}); {advice}")
     except (OSError, ValueError, KeyError) as error:
         text = f"a file in {home.folder} cannot be read ({error}); restore it from a backup"
@@ -206,10 +209,13 @@ async def _cluster(home: Home | None, clock: Clock) -> Finding:
     return Finding("cluster", Level.OK, f"it answers at {', '.join(member.endpoints)}")
 
 
-def _own_ports(needed: list[int]) -> Finding:
+def _own_ports(home: Home) -> Finding:
+    needed = node_ports.ports_of(home.nodes_folder)
     if taken := [port for port in needed if is_taken(("127.0.0.1", port))]:
-        text = f"another program uses its port {taken[0]}; find it with `lsof -i :{taken[0]}`, and stop it"
-        return Finding("cluster", Level.PROBLEM, text)
+        text = f"another program uses its port {taken[0]}"
+        if not listen_file(home).exists():
+            return Finding("cluster", Level.WARNING, f"{text}; `swoosh up` will choose another one")
+        return Finding("cluster", Level.PROBLEM, f"{text}; stop it, or choose another one with `swoosh up --port N`")
     return Finding("cluster", Level.OK, f"it is stopped, and its ports are free: {', '.join(map(str, needed))}")
 
 

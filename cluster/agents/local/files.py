@@ -7,9 +7,9 @@ from pathlib import Path
 from cluster.agents.home import Home
 
 
-def nodes_folder(home: Home) -> Path:
-    """The files of the repository's own nodes. It does not exist if the cluster runs elsewhere."""
-    return home.folder / "cluster"
+def commands_lock(home: Home) -> Path:
+    """The file that commands share while they need temporary nodes."""
+    return home.folder / "commands.lock"
 
 
 def former_nodes_folder(home: Home) -> Path:

@@ -17,7 +17,7 @@ from cluster.agents.home import Home, Membership, home_of
 from cluster.agents.local.background import exclusively, refuse_agents
 from cluster.agents.local.files import no_check_file
 from cluster.agents.local.invitation import Invitation
-from cluster.agents.local.membership import admins_of, refuse_own_cluster, repository_name
+from cluster.agents.local.membership import admins_of, part_from_original, refuse_own_cluster, repository_name
 from cluster.agents.local.project import address_of
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.receipts.registry import with_certificate
@@ -76,6 +76,7 @@ async def join_by_invitation(
         await git(home.top, "config", "swoosh.remote", remote)
         no_check_file(home).touch()  # whether the project has a check is not for this machine to guess
         home.retire_keys(but=key)
+        part_from_original(home)
         home.join(Membership(invitation.endpoints, invitation.project), key, token)
 
 

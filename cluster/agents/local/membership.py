@@ -9,8 +9,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote
 
-from cluster.agents.home import Home, Membership, cache_folder
-from cluster.agents.local.files import nodes_folder
+from msgspec.structs import replace
+
+from cluster.agents.connecting import is_stopped
+from cluster.agents.copies import original_of, record_identity, refuse_copy
+from cluster.agents.home import Home, Membership
+from cluster.agents.local.node_ports import SUMMARY, choose_base_port, ports_of, reserve, taken, write_ports
 from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.project import address_of, create_project
 from cluster.agents.local.server import Server
@@ -18,7 +22,6 @@ from cluster.agents.local.sharing import choose_address
 from cluster.agents.policy.start import Rights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
-from cluster.network.ports import is_taken
 from cluster.network.repositories import place
 from cluster.runtime.clock import Clock
 from cluster.security.key_tokens import claimed_key, token_for
@@ -29,14 +32,13 @@ from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.task_ids import task_id
 
-FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
 START_SECONDS = 30.0
 """How long a request may take while the nodes start."""
 
 
 @dataclass(frozen=True, slots=True)
 class OwnCluster:
-    """The size and first port of the cluster that a new repository gets. None is the default, or what it has.
+    """The size and first port of the repository's own cluster. None is the default, or what it has.
 
     ``hosts`` are the names to which its nodes answer in this run, besides localhost. ``listen`` is the IP address at
     which they serve other machines: empty for none, and None for the same as last time.
@@ -56,6 +58,7 @@ class Join:
     key: Key
     token_file: Path | None = None
     project: str | None = None
+    key_file: Path | None = None
 
 
 async def join(home: Home, wanted: Join) -> None:
@@ -83,23 +86,33 @@ async def join(home: Home, wanted: Join) -> None:
         state = await client.state(project, projection=["Meta"])
         admins = await admins_of(client)
     named = state.projection["Meta"]["Repository"] if state else ""
-    if project != earlier.project and place(named) != place(repository):
+    if (project != earlier.project or original_of(home)) and place(named) != place(repository):
         raise ValueError(
             f"the cluster has a project {project} already, for {named or 'no repository'}, and this is {repository}; "
             "choose another name with --project"
         )
+    part_from_original(home)
     home.join(membership, wanted.key, own_token)
     home.trust(admins)
+    if wanted.key_file and wanted.key_file.is_file() and not wanted.key_file.resolve().is_relative_to(home.folder):
+        home.hide_from_agents(wanted.key_file)
+
+
+def part_from_original(home: Home) -> None:
+    """If a copy joins a cluster, it becomes a member like any new clone, whose agents have keys of their own."""
+    if original_of(home):
+        home.delete_agent_keys()
+        record_identity(home, is_new=True)
 
 
 def refuse_own_cluster(home: Home) -> None:
     """Raise a ValueError if the repository has a cluster of its own, and so cannot join another."""
-    if home.file.exists() and nodes_folder(home).exists():
+    if home.file.exists() and home.nodes_folder.exists():
         raise ValueError(
             f"{home.top} has a cluster of its own; to leave it, move {home.folder} to a safe place, with all tasks and "
             "their signed history"
         )
-    shutil.rmtree(nodes_folder(home), ignore_errors=True)  # what an interrupted first start has left
+    shutil.rmtree(home.nodes_folder, ignore_errors=True)  # what an interrupted first start has left
 
 
 async def rights_of(client: Client, project: str) -> Rights:
@@ -147,59 +160,66 @@ def own_nodes(
     Raises:
         OSError: a port is in use, or this machine lacks the address.
         ValueError: the cluster has another size, or runs elsewhere and cannot listen here.
+        IsACopy: the repository must not use the cluster that runs elsewhere.
     """
-    folder = nodes_folder(home)
+    folder = home.nodes_folder
     if not home.file.exists():
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
-        key = server.create(folder, choose_base_port(home, wanted, server), wanted.nodes or 1)
-        home.join(Membership(LocalNodes(folder, clock, say).endpoints, _project_name(home.top.name)), Key.load(key))
+        size = wanted.nodes or 1
+        key = server.create(folder, choose_base_port(home, wanted.port, size, server), size)
+        endpoints = LocalNodes(folder / SUMMARY, clock, say).endpoints
+        home.join(Membership(endpoints, _project_name(home.top.name)), Key.load(key))
     if not folder.exists():
+        refuse_copy(home)
         if wanted.listen:
             raise ValueError(f"the nodes of {home.top} run elsewhere; leave out --listen")
         return None
-    listen = choose_address(home, wanted.listen)
-    nodes = LocalNodes(folder, clock, say, wanted.hosts, listen)
-    if wanted.nodes and wanted.nodes != len(nodes.names):
-        raise ValueError(f"the cluster of {home.top} has {len(nodes.names)} nodes; leave out --nodes {wanted.nodes}")
-    if taken := _taken(nodes.ports):
-        raise OSError(
-            f"another program uses port {taken[0]}, which belongs to the cluster of {home.top}; stop it first"
-        )
+    if not is_stopped(home):
+        raise OSError(f"a node of {home.top} is running already; stop the `swoosh serve` that runs it")
+    listen, original = choose_address(home, wanted.listen), original_of(home)
+    ports = _choose_ports(home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None)
+    nodes = LocalNodes(write_ports(folder, ports), clock, say, wanted.hosts, listen)
     server.renew_license(folder, nodes.cluster_id)
-    if listen or _key_of_token(home.membership()):  # it listens for others, or did so last time
-        person, membership = home.key(), Membership(nodes.endpoints, home.membership().project)
-        home.join(membership, person, token_for(person, nodes.cluster_id) if listen else None)
+    person, earlier = home.key(), home.membership()
+    if listen or _key_of_token(earlier):  # it listens for others, or did so last time
+        token = token_for(person, nodes.cluster_id) if listen else None
+        home.join(Membership(nodes.endpoints, earlier.project), person, token)
+    elif earlier.endpoints != nodes.endpoints:
+        home.join(replace(earlier, endpoints=nodes.endpoints), person)
+    if original:
+        record_identity(home, is_new=True)
+        say(f"This is a copy of {original}. It has a board of its own, with the tasks as they were when it was copied.")
+        if home.remote:
+            say(f"Both push the branches swoosh/* to {home.remote}, so go on with only one of them.")
     return nodes
 
 
-def choose_base_port(home: Home, wanted: OwnCluster, server: Server) -> int:
-    """The port before that of the first node. Two repositories never get the same, even if only one of them is up.
+def _choose_ports(
+    home: Home, wanted: OwnCluster, server: Server, say: Callable[[str], None], *, is_copy: bool, is_shared: bool
+) -> list[int]:
+    """The ports of an existing cluster in this run. It keeps its own, unless they are taken or are its original's.
 
-    Raises:
-        OSError: none is free.
+    If it ``is_shared``, other machines know them, so a port that is taken is left only with ``--port``.
     """
-    taken: list[int] = []
-    for base_port in [wanted.port - 1] if wanted.port else range(FIRST_PORT, LAST_PORT, PORTS_APART):
-        taken = _taken(server.ports(base_port, wanted.nodes or 1))
-        if not taken and (wanted.port or _reserve(home, base_port)):
-            return base_port
-    why = f"another program uses port {taken[0]}" if taken else "other repositories have all usual ports"
-    raise OSError(f"{why}; choose another one with --port")
-
-
-def _taken(ports: list[int]) -> list[int]:
-    return [port for port in ports if is_taken(("127.0.0.1", port))]
-
-
-def _reserve(home: Home, base_port: int) -> bool:
-    """Reserve these ports for the repository. Returns False if another repository has them."""
-    link = cache_folder() / "ports" / str(base_port)
-    link.parent.mkdir(parents=True, exist_ok=True)
-    if link.is_symlink() and not (link / home.lock.name).exists():  # its repository is gone
-        link.unlink(missing_ok=True)
-    with suppress(FileExistsError):
-        link.symlink_to(home.folder)
-    return link.readlink() == home.folder
+    earlier = ports = ports_of(home.nodes_folder)
+    size, used = len(earlier) // 2, taken(earlier)
+    if wanted.nodes and wanted.nodes != size:
+        raise ValueError(f"the cluster of {home.top} has {size} nodes; leave out --nodes {wanted.nodes}")
+    if used and is_shared and not (wanted.port or is_copy):
+        raise OSError(
+            f"another program uses port {used[0]}, which belongs to the cluster of {home.top}. Stop it, or choose "
+            "another one with --port and tell the machines that have joined"
+        )
+    if used or is_copy or wanted.port not in (None, earlier[0]):
+        ports = server.ports(choose_base_port(home, wanted.port, size, server, avoid=earlier), size)
+    if ports != earlier:
+        why = f"Another program uses port {used[0]}. " if used and not is_copy else ""
+        say(f"{why}The cluster has port {ports[0]} from now on, instead of {earlier[0]}.")
+        if is_shared and not is_copy:
+            say("Each machine that has joined needs the new address: swoosh up --join URL --key .git/swoosh/key.pem")
+    with suppress(OSError):  # a folder that was moved has lost its reservation
+        reserve(home, ports[0] - 1)
+    return ports
 
 
 def _project_name(name: str) -> str:

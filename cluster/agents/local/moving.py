@@ -6,9 +6,10 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from cluster.agents.copies import original_of, record_identity
 from cluster.agents.home import Home, Membership
 from cluster.agents.local.background import exclusively, refuse_agents
-from cluster.agents.local.files import former_nodes_folder, listen_file, nodes_folder
+from cluster.agents.local.files import former_nodes_folder, listen_file
 from cluster.runtime.durable import sync_names
 from cluster.security.key_tokens import token_for
 
@@ -20,8 +21,8 @@ class NewCluster(NamedTuple):
     endpoints: tuple[str, ...]
 
 
-def move(home: Home, make_cluster: Callable[[Sequence[Path]], NewCluster]) -> NewCluster:
-    """Have a cluster made from the directories of the repository's nodes, and make the repository a member of it.
+def move(home: Home, directory: Path, make_cluster: Callable[[Sequence[Path]], NewCluster]) -> NewCluster:
+    """Have a cluster made in ``directory`` from the repository's nodes, and make the repository a member of it.
 
     The old nodes are kept, but `swoosh up` no longer starts them: two clusters would each continue the history.
 
@@ -30,7 +31,7 @@ def move(home: Home, make_cluster: Callable[[Sequence[Path]], NewCluster]) -> Ne
         ValueError: the repository has no cluster of its own.
     """
     refuse_agents(home, "move")
-    project, nodes, former = home.membership().project, nodes_folder(home), former_nodes_folder(home)
+    project, nodes, former = home.membership().project, home.nodes_folder, former_nodes_folder(home)
     if not nodes.exists():
         raise ValueError(
             f"the nodes of {home.top} run elsewhere already; docs/backup.md says how such a cluster gets other nodes"
@@ -39,6 +40,8 @@ def move(home: Home, make_cluster: Callable[[Sequence[Path]], NewCluster]) -> Ne
         raise OSError(f"{former} is left from an earlier move; put it elsewhere first")
     with exclusively(home):
         key, made = home.key(), make_cluster(sorted(each.parent for each in nodes.glob("*/swoosh.toml")))
+        home.hide_from_agents(directory)
+        record_identity(home, is_new=original_of(home) is not None)
         nodes.rename(former)
         sync_names(home.folder)
         home.join(Membership(made.endpoints, project), key, token_for(key, made.cluster_id))

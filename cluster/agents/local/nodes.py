@@ -9,8 +9,10 @@ import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from cluster.agents.connecting import RUNNING_LOCK
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.local.sharing import Address, local_endpoint, node_variables
+from cluster.agents.names import wait_for_lock
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.exits import ExitCode
@@ -28,23 +30,26 @@ class NodeFailed(Exception):
 
 
 class LocalNodes:
-    """Runs the nodes of the cluster in ``folder``, and restarts any that ends by itself.
+    """Runs the nodes that the file ``summary`` lists, and restarts any that ends by itself.
 
-    A node that ends on a full disk is started again only when there is room, however long that takes. The nodes answer
-    only to localhost, IP addresses and the names in ``hosts``. With ``listen``, they serve callers at that address in
-    place of their own, and every read needs a token.
+    With ``waits_for_room``, a node that ends on a full disk is started again once there is room, however long that
+    takes. The nodes answer only to localhost, IP addresses and the names in ``hosts``. With ``listen``, they serve
+    callers at that address in place of their own, and every read needs a token.
     """
 
     def __init__(
         self,
-        folder: Path,
+        summary: Path,
         clock: Clock,
         say: Callable[[str], None],
         hosts: Sequence[str] = (),
         listen: Address | None = None,
+        *,
+        waits_for_room: bool = True,
     ) -> None:
-        self._folder, self._clock, self._say = folder, clock, say
-        document = json.loads((folder / "cluster.json").read_text())
+        self._folder, self._clock, self._say = summary.parent, clock, say
+        self._waits_for_room = waits_for_room
+        document = json.loads(summary.read_text())
         self.cluster_id: str = document["cluster_id"]
         nodes = document["nodes"]
         self.endpoints: tuple[str, ...] = tuple(local_endpoint(node["http"], listen) for node in nodes)
@@ -53,8 +58,7 @@ class LocalNodes:
             for node in nodes
         }
         self.names: tuple[str, ...] = tuple(node["id"] for node in nodes)
-        self.ports = [int(node[way].rpartition(":")[2]) for node in nodes for way in ("http", "peer")]
-        self._configs: dict[str, Path] = {node["id"]: folder / node["config"] for node in nodes}
+        self._configs: dict[str, Path] = {node["id"]: self._folder / node["config"] for node in nodes}
 
     async def run(self) -> None:
         """Keep all nodes running until this is cancelled; then stop them, so that they hand over and end cleanly.
@@ -62,7 +66,11 @@ class LocalNodes:
         Raises:
             NodeFailed: one ended several times right after its start.
         """
-        await until_one_ends(*map(self._keep, self._configs))
+        lock = wait_for_lock(self._folder / RUNNING_LOCK)
+        try:
+            await until_one_ends(*map(self._keep, self._configs))
+        finally:
+            os.close(lock)
 
     async def _keep(self, node: str) -> None:
         quick = 0
@@ -75,6 +83,8 @@ class LocalNodes:
                 finally:
                     await self._stop(process)
             if code == ExitCode.DISK and (why := shortage([self._folder])):
+                if not self._waits_for_room:
+                    raise NodeFailed(why)
                 self._say(f"{node} has stopped, and starts again once there is room: {why}")
                 while shortage([self._folder]):
                     await self._clock.sleep(PAUSE_SECONDS)

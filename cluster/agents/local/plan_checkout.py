@@ -16,9 +16,10 @@ from typing import Protocol
 
 import msgspec
 
+from cluster.agents.copies import identity_of
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
-from cluster.agents.local.files import nodes_folder, plans_file
+from cluster.agents.local.files import plans_file
 from cluster.agents.plans.reading import plan_files, read_plan
 from cluster.agents.policy.plan import Plan, PlanError
 from cluster.agents.policy.sync_matching import short_hash
@@ -61,7 +62,7 @@ class PlanFiles(Protocol):
 
     @property
     def place(self) -> str:
-        """As ``Checkout.place``."""
+        """As ``Checkout.id``."""
 
     def load(self) -> bytes:
         """What ``store`` was last given. Raises an OSError if there is nothing."""
@@ -108,7 +109,8 @@ class PlanCheckout:
 
     @property
     def place(self) -> str:
-        return "" if nodes_folder(self.home).exists() else short_hash([platform.node(), ascii(self.home.folder)])
+        folder = Path(identity_of(self.home).first_path)
+        return "" if self.home.nodes_folder.exists() else short_hash([platform.node(), ascii(folder)])
 
     def load(self) -> bytes:
         return plans_file(self.home).read_bytes()

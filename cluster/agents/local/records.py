@@ -7,9 +7,10 @@ from contextlib import suppress
 import msgspec
 from msgspec.structs import replace
 
+from cluster.agents.connecting import client_of, is_stopped, temporary_endpoints
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import log_file, nodes_folder, record_file
+from cluster.agents.local.files import log_file, record_file
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
@@ -100,7 +101,7 @@ async def current_report(home: Home, clock: Clock) -> Report:
     record = _with_true_state(home, record)
     if answer is None and (why := shortage([home.folder])):  # on a full disk, the run could not record that
         record = replace(record, notices=(*record.notices, Notice(NoticeKind.MACHINE, why)))
-    return await report_on(home, record, now_ms, cluster_answers=answer is not None)
+    return await report_on(home, record, now_ms, cluster_answers=answer is not None and not is_stopped(home))
 
 
 def current_source(home: Home, project: str, snapshot: Snapshot, now_ms: int) -> Source:
@@ -137,10 +138,14 @@ async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answe
 
 async def read_board(home: Home) -> Snapshot | None:
     """The board, or None if the cluster is not running or does not answer."""
-    if not home.is_up and nodes_folder(home).exists():
+    temporary, policy = tuple(temporary_endpoints(home)), Policy(budget=ASK_SECONDS)
+    if is_stopped(home) and not (temporary or home.is_up):
         return None
-    membership = home.membership()
+    membership, key = home.membership(), home.key()
     with suppress(ClientError):
-        async with membership.client(home.key(), Policy(budget=ASK_SECONDS)) as client:
+        client = (
+            replace(membership, endpoints=temporary).client(key, policy) if temporary else client_of(home, key, policy)
+        )
+        async with client:
             return await Board(client, membership.project).snapshot()
     return None

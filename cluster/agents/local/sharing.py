@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
-from cluster.agents.local.files import listen_file, nodes_folder
+from cluster.agents.local.files import listen_file
 from cluster.runtime.durable import new_file
 
 Address = IPv4Address | IPv6Address
@@ -76,7 +76,7 @@ def endpoints_for_others(home: Home, endpoints: Sequence[str]) -> tuple[str, ...
         ValueError: the repository's own nodes do not listen for others.
     """
     address = listen_address(home)
-    if address is None and nodes_folder(home).exists():
+    if address is None and home.nodes_folder.exists():
         raise ValueError(f"no other machine can reach this cluster yet. {HOW_TO_LISTEN}. Then invite again")
     if address is not None and address.is_unspecified:
         return tuple(f"http://{socket.gethostname()}:{urlsplit(each).port}" for each in endpoints)

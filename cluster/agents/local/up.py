@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from cluster.agents.connecting import client_of
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import project
@@ -127,7 +128,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
             running.append(asyncio.ensure_future(nodes.run()))
         try:
             async with (
-                home.membership().client(home.key(), Policy(budget=START_SECONDS)) as client,
+                client_of(home, home.key(), Policy(budget=START_SECONDS)) as client,
                 serving(home, request.page_port, clock, log.say, log.write) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)

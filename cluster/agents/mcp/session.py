@@ -18,6 +18,7 @@ from typing import Self
 
 from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
+from cluster.agents.connecting import client_of
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
 from cluster.agents.policy import outcomes, supervision
@@ -197,7 +198,7 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
     member, folder = home.membership(), home.folder / "agents"
     repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF, root=_root(home, word)))
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(member.client(home.key(), POLICY))
+        client = await stack.enter_async_context(client_of(home, home.key(), POLICY))
         if home.identity is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
             agent = Identity(home.identity, home.identity)
             yield Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, home.top)

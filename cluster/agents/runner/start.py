@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
+from cluster.agents.connecting import client_of
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Identity, Launcher, SandboxMode
@@ -71,7 +72,7 @@ async def run_agents(
         for team in teams
     }
     async with AsyncExitStack() as stack:
-        person = await stack.enter_async_context(member.client(home.key(), Policy(budget=START_SECONDS)))
+        person = await stack.enter_async_context(client_of(home, home.key(), Policy(budget=START_SECONDS)))
         try:
             await shared.view.read(person, member.project)
         except Unavailable:
@@ -109,7 +110,7 @@ async def present(
     """Register an agent if it is new, and show it as present while the block lasts. Yields it and its client."""
     member = home.membership()
     key, public_name = await home.agent_key(name.text, person, member.project)
-    async with member.client(key, policy) as client:
+    async with client_of(home, key, policy) as client:
         announcing = asyncio.ensure_future(_announce(client, public_name))
         try:
             yield Identity(name.text, public_name, home.key_file(name.text), name.lock, kind), client

@@ -19,7 +19,7 @@ from subprocess import DEVNULL, PIPE
 
 from cluster.agents.credentials import HELD
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
-from cluster.agents.home import Home, Membership, config_folder, known_folders
+from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.policy.text import tail
 from cluster.agents.workspace import hidden_tokens
@@ -46,6 +46,7 @@ _PACKAGED_BROWSERS = (
     *(f".var/app/{name}" for name in ("org.mozilla.firefox", "org.chromium.Chromium", "com.google.Chrome")),
     *(f".var/app/{name}" for name in ("com.brave.Browser", "com.microsoft.Edge")),
 )
+_CLUSTER_SECRETS = ("keys", "ca.key", "offline.key", "node-[0-9]*")
 _SIGNALS = "TERM,INT"
 _ORDINARY_ID = "1000"
 _UNPROTECTED = "Agents and checks can then change your checkout and your git settings, and read your keys."
@@ -182,7 +183,10 @@ class Sandbox:
         for file in (*config_folder().glob("*.toml"), *(folder / self.home.file.name for folder in folders)):
             with suppress(OSError, ValueError):
                 if (key := Membership.read(file).key) and not _is_below(Path(key), [*folders, config_folder()]):
-                    yield Path(key)
+                    yield from _keys_at(Path(key))
+        for folder in folders:
+            for link in _existing(*folder.glob(f"{OUTSIDE_KEYS}/*")):
+                yield from _keys_at(link)
 
     def _workspaces(self) -> Iterator[Path]:
         """The folders that may have workspaces."""
@@ -217,6 +221,19 @@ class Sandbox:
         if not path.exists() or path.read_bytes() != os.fsencode(text):
             path.write_bytes(os.fsencode(text))
         return path
+
+
+def _keys_at(path: Path) -> Iterator[Path]:
+    """A key file, and all secrets of the cluster directory that it is in. ``path`` may also be such a directory.
+
+    The directory itself stays visible, since the user may keep other things in it.
+    """
+    directory = path
+    if not path.is_dir():
+        yield path
+        directory = path.parent.parent
+    if path.is_dir() or (directory / "genesis.json").exists():
+        yield from (each for pattern in _CLUSTER_SECRETS for each in directory.glob(pattern))
 
 
 def _browser_profiles() -> Iterator[Path]:

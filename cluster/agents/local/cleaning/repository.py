@@ -14,13 +14,14 @@ from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
+from cluster.agents.connecting import client_of, is_stopped
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.cleaning.items import Item, Use, files, remove_paths
 from cluster.agents.local.cleaning.refs import SavedWork
-from cluster.agents.local.files import log_file, nodes_folder
+from cluster.agents.local.files import log_file
 from cluster.agents.merging import caches, check_output
 from cluster.agents.names import hold, hold_name
 from cluster.agents.workspace.factory import Workspaces
@@ -73,9 +74,8 @@ async def _board(home: Home) -> Seen | None:
     """The board, if the repository has a cluster and that answers."""
     with suppress(ClientError, OSError, ValueError):
         member = home.membership()
-        is_stopped = nodes_folder(home).exists() and not home.is_up  # another cluster may have its port meanwhile
-        if not is_stopped and not all(map(is_unserved, member.endpoints)):
-            async with member.client(home.key(), Policy(budget=BOARD_SECONDS)) as client:
+        if not is_stopped(home) and not all(map(is_unserved, member.endpoints)):
+            async with client_of(home, home.key(), Policy(budget=BOARD_SECONDS)) as client:
                 return await Board(client, member.project).read()
     return None
 

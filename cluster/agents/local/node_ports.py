@@ -1,0 +1,99 @@
+"""Chooses the ports of a repository's own nodes, and writes them into the nodes' files.
+
+A list of ports has two for each node: the one for callers, and then the one for the other nodes.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.agents.home import Home, cache_folder
+from cluster.agents.local.server import Server
+from cluster.network.ports import is_taken
+from cluster.runtime.durable import new_file
+from swoosh import canonical
+
+FIRST_PORT, PORTS_APART, LAST_PORT = 8100, 10, 9100
+SUMMARY = "cluster.json"
+"""The file that lists the nodes, with their addresses and configuration files."""
+
+
+def choose_base_port(home: Home, wanted: int | None, nodes: int, server: Server, avoid: Collection[int] = ()) -> int:
+    """The port before that of the first node. Unless the user has named that, two repositories never get the same, even
+    if only one of them is up.
+
+    Raises:
+        OSError: none is free.
+    """
+    used: list[int] = []
+    for base_port in [wanted - 1] if wanted else range(FIRST_PORT, LAST_PORT, PORTS_APART):
+        used = taken(ports := server.ports(base_port, nodes))
+        if not used and (wanted or ({*ports}.isdisjoint(avoid) and reserve(home, base_port))):
+            return base_port
+    why = f"another program uses port {used[0]}" if used else "other repositories have all usual ports"
+    raise OSError(f"{why}; choose another one with --port")
+
+
+def taken(ports: Sequence[int]) -> list[int]:
+    """Those of the ports on which a program listens."""
+    return [port for port in ports if is_taken(("127.0.0.1", port))]
+
+
+def reserve(home: Home, base_port: int) -> bool:
+    """Reserve these ports for the repository, in place of earlier ones. Returns False if another one has them."""
+    link = cache_folder() / "ports" / str(base_port)
+    link.parent.mkdir(parents=True, exist_ok=True)
+    if link.is_symlink() and not (link / home.lock.name).exists():  # its repository is gone
+        link.unlink(missing_ok=True)
+    for earlier in link.parent.iterdir():
+        if earlier != link and earlier.resolve() == home.folder.resolve():
+            earlier.unlink()
+    with suppress(FileExistsError):
+        link.symlink_to(home.folder)
+    return link.readlink() == home.folder
+
+
+def ports_of(folder: Path) -> list[int]:
+    """The ports of the nodes in this folder."""
+    nodes = json.loads((folder / SUMMARY).read_bytes())["nodes"]
+    return [int(node[way].rpartition(":")[2]) for node in nodes for way in ("http", "peer")]
+
+
+def write_ports(folder: Path, ports: Sequence[int], prefix: str = "") -> Path:
+    """Give the nodes in this folder these ports, and keep their other settings. Returns the file that lists them.
+
+    With a ``prefix``, the files stay as they are, and copies with that prefix get the ports.
+
+    Raises:
+        ValueError: an address is written in a form that cannot be changed here.
+    """
+    summary = json.loads((folder / SUMMARY).read_bytes())
+    members = {("members", node["id"]): port for node, port in zip(summary["nodes"], ports[1::2], strict=True)}
+    for node, http, peer in zip(summary["nodes"], ports[::2], ports[1::2], strict=True):
+        config = Path(node["config"])
+        text = (folder / config).read_bytes()
+        for (table, key), port in {("http", "listen"): http, ("peer", "listen"): peer, **members}.items():
+            text = _with_port(text, table, key, port)
+            if b":%d" % port not in text:
+                raise ValueError(f'{folder / config}: write {table}.{key} as `{key} = "HOST:PORT"` below `[{table}]`')
+        node["config"] = str(config.with_name(prefix + config.name))
+        node |= {way: f"{node[way].rpartition(':')[0]}:{port}" for way, port in (("http", http), ("peer", peer))}
+        _update(folder / node["config"], text)
+    _update(folder / (prefix + SUMMARY), canonical.encode(summary))
+    return folder / (prefix + SUMMARY)
+
+
+def _with_port(toml: bytes, table: str, key: str, port: int) -> bytes:
+    """Change the port in one address. The user may have added settings and comments, so the rest is not rewritten."""
+    up_to_port = rf"""^(\[{table}\].*\n(?:(?!\[).*\n)*?[ \t]*{re.escape(key)} *= *["'][^"']*:)\d+"""
+    return re.sub(up_to_port.encode(), rb"\g<1>%d" % port, toml, count=1, flags=re.MULTILINE)
+
+
+def _update(path: Path, data: bytes) -> None:
+    if not path.exists() or path.read_bytes() != data:
+        with new_file(path) as draft:
+            draft.write_bytes(data)

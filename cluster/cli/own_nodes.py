@@ -1,0 +1,88 @@
+"""Lets a command use the board of a repository whose `swoosh up` is stopped.
+
+It starts and shares the process that ``cluster.agents.local.temporary_nodes`` describes.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Sequence
+
+from cluster.agents.connecting import OwnNodes, temporary_endpoints
+from cluster.agents.home import Home
+from cluster.agents.local.files import commands_lock
+from cluster.agents.names import hold, is_held, is_shared, wait_for_lock
+from cluster.runtime.clock import stand_still
+from cluster.runtime.watchdog import PACKAGES
+from swoosh.client import ClientError
+from swoosh.client.local_reads import LocalReads
+
+LOOK_SECONDS = 0.05
+
+
+class NodesOnDemand:
+    """One command's use of the repository's own nodes, which it knows as ``endpoints``. The command must close it."""
+
+    def __init__(self, home: Home, endpoints: Sequence[str]) -> None:
+        self.home, self.endpoints = home, endpoints
+        self._lock: int | None = None
+        self._process: subprocess.Popen[str] | None = None
+
+    @property
+    def were_needed(self) -> bool:
+        """Whether the command has found `swoosh up` stopped."""
+        return self._lock is not None
+
+    def start(self) -> Sequence[str]:
+        """Have temporary nodes run until ``close``, unless `swoosh up` runs. Returns their endpoints, if any yet.
+
+        Raises:
+            ClientError: they have failed.
+        """
+        if self.home.is_up:
+            return ()
+        if self._lock is None:
+            self._lock = wait_for_lock(commands_lock(self.home), shared=True)
+        if self._process and self._process.poll() is not None:
+            ended, self._process = self._process, None
+            if (why := ended.communicate()[1].strip()) and ended.returncode:
+                raise ClientError(f"the board of {self.home.top} cannot be opened: {why}")
+        if not self._process and (lock := hold(self.home.temporary_lock)) is not None:
+            try:
+                os.ftruncate(lock, 0)
+                self._process = subprocess.Popen(
+                    (sys.executable, "-m", "cluster.cli.local_cluster", self.home.top, self.home.folder, str(lock)),
+                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
+                    pass_fds=[lock], cwd=PACKAGES, start_new_session=True,
+                )  # fmt: skip
+            finally:
+                os.close(lock)
+        return temporary_endpoints(self.home)
+
+    def close(self) -> None:
+        """The last command waits until the nodes have ended, so that the folder can be copied or moved after it."""
+        if self._lock is None:
+            return
+        os.close(self._lock)
+        while is_held(self.home.temporary_lock):
+            if is_shared(commands_lock(self.home)):
+                return
+            stand_still(LOOK_SECONDS)
+        if self._process:
+            self._process.communicate()
+
+
+class StartingTransport(OwnNodes):
+    """Starts the nodes if they are stopped. Once it has reached those of `swoosh up`, it starts none: a command that
+    follows the log must not undo `swoosh stop`."""
+
+    def __init__(self, nodes: NodesOnDemand, token: str | None, *, may_start: bool) -> None:
+        super().__init__(nodes.home, nodes.endpoints, LocalReads(), token)
+        self._nodes, self._may_start = nodes, may_start
+
+    def endpoints(self) -> Sequence[str]:
+        if usual := super().endpoints():
+            self._may_start = False
+        return self._nodes.start() if self._may_start else usual

@@ -1,0 +1,93 @@
+"""After `swoosh stop`, commands start the repository's nodes for as long as they need them."""
+
+import json
+import signal
+
+import pytest
+
+from chaos.live import free_port
+from chaos.live.programs import answers, free_ports
+from cluster.agents.connecting import is_stopped
+from cluster.agents.home import Home
+from cluster.agents.names import is_held
+from tests.helpers.gits import Repository
+from tests.helpers.machines import machine, until
+
+__all__ = ["machine"]
+pytestmark = pytest.mark.timeout(400)
+ASKS = "echo 'QUESTION: In which language?'"
+
+
+@pytest.fixture
+def ada(machine):
+    made = machine("ada", work=ASKS)
+    Repository(made.top).commit({"PLAN.md": "- [ ] Describe it {#docs}\n"})
+    made.port = free_port()
+    made.up = f"swoosh up --port {made.port} --tasks PLAN.md"
+    return made
+
+
+def home(top):
+    return Home(top, top / ".git" / "swoosh")
+
+
+def runs_nodes(top):
+    return is_held(home(top).temporary_lock) or not is_stopped(home(top))
+
+
+def tasks(ada, top=None):
+    return set(json.loads(ada.sh("swoosh tasks -o json", top))["tasks"])
+
+
+def test_the_command_in_the_report_works_and_the_next_report_knows_it(ada):
+    ada.tries(f"{ada.up} --agent claude --count 1 --approvals 0 --sandbox off --until-done")
+    (need,) = json.loads(ada.sh("swoosh report -o json"))["needs_you"]
+    answered = ada.tries(need["commands"][0])
+    assert answered.returncode == 0 and "go on when you start it" in answered.stderr, answered.stderr
+    assert not runs_nodes(ada.top) and ada.states() == {"docs": "OPEN"}
+    report = json.loads(ada.sh("swoosh report -o json"))
+    assert not report["needs_you"] and report["start_first"].startswith("swoosh up")
+
+
+def test_commands_share_the_nodes_and_go_on_when_up_starts_on_another_port(ada):
+    ada.sh(f"{ada.up} --detach && swoosh stop")
+    follower, *adding = map(ada.starts, ("swoosh log --follow", "swoosh task add One", "swoosh task add Two"))
+    follower.until_said("(?s)one.*two|two.*one")
+    assert [each.wait() for each in adding] == [0, 0]
+    assert runs_nodes(ada.top) and not answers(("127.0.0.1", ada.port)), "waiting agents must not find these nodes"
+    ada.sh(f"swoosh up --port {free_port()} --listen 127.0.0.1 --detach && swoosh task add Three")
+    follower.until_said("three")
+    ada.sh("swoosh stop")
+    assert not runs_nodes(ada.top) and follower.exit_code is None
+
+    killed = ada.starts("swoosh log --follow")
+    killed.until_said("three")
+    killed.end(signal.SIGKILL)
+    until("the nodes end", lambda: not runs_nodes(ada.top), ada)
+
+
+def test_a_copy_has_a_board_of_its_own_and_a_damaged_one_says_why(ada):
+    ada.sh(f"{ada.up} --detach && swoosh stop && cp -a . ../copy && swoosh up --detach")
+    copy = ada.top.with_name("copy")
+    agent = ada.starts("swoosh agent --once -- touch new", copy)
+    ada.sh("swoosh task add Copied", copy)
+    assert agent.wait() and "start it with `swoosh up`" in agent.said()
+    assert tasks(ada, copy) == {"docs", "copied"} and ada.states() == {"docs": "OPEN"}
+    (home(copy).nodes_folder / "genesis.json").unlink()
+    failed = ada.tries("swoosh tasks", copy)
+    assert failed.returncode == 1 and "cannot be opened" in failed.stderr and "genesis" in failed.stderr
+    assert not runs_nodes(copy)
+
+
+@pytest.mark.extended
+def test_three_nodes_keep_their_board_on_other_ports(ada):
+    ada.sh(f"swoosh up --nodes 3 --port {free_ports(3)[0]} --detach && swoosh stop && swoosh task add One")
+    ada.sh(f"swoosh up --port {free_ports(3)[0]} --detach")
+    assert tasks(ada) == {"one"}
+
+
+def test_a_node_that_a_person_has_started_is_used(ada):
+    ada.sh(f"{ada.up} --detach && swoosh stop")
+    ada.starts("swoosh serve --config .git/swoosh/cluster/node-1/swoosh.toml").until_said("ready")
+    assert tasks(ada) == {"docs"}
+    assert "is running already; stop the `swoosh serve`" in ada.tries("swoosh up").stderr
