@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from cluster.node.indexes import TasksByStatus
+from cluster.providers.whoosh_settings import Whoosh
 from swoosh import limits
 from swoosh.hashing import digest
 from tests.helpers.desk import Desk
@@ -17,7 +18,7 @@ SECRET = "ghp_" + "aB3dE5fG7hJ9kL1mN2pQ4rS6tU8vW0xYz1A3"
 
 @pytest.fixture
 def desk():
-    desk = Desk(whoosh=WHOOSH, settings={"window_source": "always_open"})
+    desk = Desk(whoosh=Whoosh(access=WHOOSH.access, rate_per_minute=0), settings={"window_source": "always_open"})
     desk.begins("atlas", REPOSITORY)
     return desk
 
