@@ -253,7 +253,7 @@ def up(
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
-    from cluster.agents.policy.goals import NewGoal
+    from cluster.cli import acting
     from cluster.config.values import is_host_name
 
     context = click.get_current_context()
@@ -285,7 +285,7 @@ def up(
                 tuple(map(address, join.replace(",", " ").split())), key, token_file, project, context.meta[KEY_FILE]
             )
         agents = None if agent is None else Agents(agent, reviewer or agent, count, timeout, until_done, labels)
-        new_goal = None if goal is None else NewGoal.of(goal, auto_accept=yes)
+        new_goal = None if goal is None else acting.new_goal(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:
         fail(str(error))
     at_forge = ForgeOptions(forge, forge_token_file, forge_api)

@@ -10,7 +10,6 @@ from __future__ import annotations
 from itertools import count
 
 from cluster.agents.policy.forge.issue_tasks import undated
-from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board
 from swoosh.state import BoardTask, SteeringAction
@@ -47,8 +46,7 @@ class CommentClaims:
         outcome = await self._board.steer(name, SteeringAction.NOTHING.value, "", by=self._by, events=events)
         if isinstance(outcome, Accepted):
             self._own.add((name, _event(comment, number)))
-            return True
-        return is_chart_too_old(outcome)  # such a cluster keeps no claims
+        return isinstance(outcome, Accepted)
 
 
 def _event(comment: str, number: int) -> str:

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
+from cluster.agents.actions.base import AtForge
+from cluster.agents.actions.relaying import relay, relay_steering
+from cluster.agents.actions.verdicts import Reject
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.merging.log import OVERTAKEN, NotRecorded
 from cluster.agents.policy.forge.comments import person
@@ -80,12 +83,14 @@ class PullLog:
             case Reopen(reason):
                 return _taken(await with_text(partial(board.reopen, name, commit=task.commit, failed=True), reason))
             case RequestChanges(by, said):
-                send = partial(self._request_changes, name, task, person(forge, by), said.events, said.comments)
+                send = partial(
+                    self._request_changes, name, AtForge(person(forge, by), said.events, task), said.comments
+                )
             case Decline(said):
                 assert task.pull_request, "only a recorded request is followed"
                 send = partial(board.declined, name, task.pull_request.number, events=said.events)
             case Steer(action, by, said):
-                send = partial(board.steer, name, action, by=person(forge, by), events=said.events, state=task.state)
+                send = partial(relay_steering, board, AtForge(person(forge, by), said.events, task), name, action)
         return _taken(await with_text(send, step.said.text))
 
     async def claim_comment(self, name: str, task: BoardTask, marker: str) -> bool:
@@ -93,10 +98,10 @@ class PullLog:
         return await self._claims.claim(name, task, marker)
 
     async def _request_changes(
-        self, name: str, task: BoardTask, by: str, events: dict[str, int], comments: Sequence[LineComment], text: str
+        self, name: str, at_forge: AtForge, comments: Sequence[LineComment], text: str
     ) -> Outcome:
         allowed = () if text is FORBIDDEN else comments  # the forbidden text may be in one of them
-        return await self._board.request_changes(name, task.commit, text, by=by, events=events, comments=allowed)
+        return await relay(self._board, at_forge, Reject.of(name, at_forge.task.commit, text, allowed))
 
 
 def _taken(outcome: Outcome) -> bool:

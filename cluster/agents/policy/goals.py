@@ -38,7 +38,7 @@ class NewGoal:
         """The goal for a text. Its first line is the title.
 
         Raises:
-            ValueError: the text is empty or too long, or has a secret.
+            ValueError: the text is empty or too long.
         """
         whole = for_the_board(written)
         if not whole:
@@ -48,8 +48,6 @@ class NewGoal:
                 f"the goal has {len(whole):,} characters, and may have {limits.BRIEF_CHARS_MAX:,}; commit the text as "
                 "a file, and name that file in the goal"
             )
-        if has_secret(whole):
-            raise ValueError("the goal seems to contain a secret, and the log would keep it for good; leave it out")
         first, _, rest = whole.partition("\n")
         title = one_line(re.sub(r"\A#+ +", "", first))
         if len(title) > _TITLE_CHARS:
