@@ -165,6 +165,20 @@ def test_another_id_has_finished_work_done_again(desk):
     assert desk.sync(item("Update", id="again")).changes[Change.ADDED] == ["again"]
 
 
+@pytest.mark.parametrize(
+    ("edited", "is_named"),
+    [
+        (["Use"], True),
+        ([item("Parser", state=ItemState.CANCELLED), item("Use", "parser")], True),
+        ([item("Parser", state=DONE), item("Use", "parser")], False),
+        (["Walrus", item("Use", "walrus")], False),
+    ],
+)
+def test_a_task_that_goes_on_without_the_work_of_a_dropped_one_is_named(desk, edited, is_named):
+    desk.sync("Parser", item("Use", "parser"))
+    assert ("The tasks after parser go on" in str(desk.sync(*edited).remarks)) == is_named
+
+
 def test_begun_work_follows_when_it_is_open_again(desk):
     desk.sync(item("Paint it red", id="paint"), "Walrus", "Stay")
     assert desk.claim("paint") and desk.claim("walrus")

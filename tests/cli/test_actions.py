@@ -293,8 +293,9 @@ async def test_the_person_decides_about_the_tasks_after_a_dropped_one(chain, way
 
 @pytest.mark.parametrize(("way", "words"), [("command", ("task", "drop", TASK)), ("issue", ("close",))])
 async def test_where_nobody_can_be_asked_they_are_named_and_go_on(chain, way, words):
-    assert "go on without its work: user, docs." in await getattr(chain, way)(*words)
+    assert "go on without that work: user, docs." in await getattr(chain, way)(*words)
     assert states(chain) == "DROPPED OPEN OPEN OPEN"
+    assert way != "issue" or "work: user." in chain.forge.comments(1)[0][1]
 
 
 async def test_going_back_or_a_refusal_drops_nothing(chain):

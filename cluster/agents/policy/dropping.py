@@ -26,6 +26,6 @@ def all_waiting_for(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
     return [other for other in TopologicalSorter(graph).static_order() if other in graph]
 
 
-def drop_warning(name: str, waiting: Sequence[str]) -> str:
+def drop_warning(dropped: str, waiting: Sequence[str]) -> str:
     """What to tell a person who has dropped a task for which others were waiting."""
-    return f"The tasks after {name} go on without its work: {listed(waiting)}."
+    return f"The tasks after {dropped} go on without that work: {listed(waiting)}."

@@ -18,6 +18,7 @@ from enum import StrEnum
 
 from msgspec.structs import astuple
 
+from cluster.agents.policy.dropping import drop_warning
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.plan import ItemState, Plan, PlanError, PlanItem
 from cluster.agents.policy.plan_validation import validate
@@ -187,6 +188,7 @@ class _Follower:
         if additions or self.revisions:
             sync.steps = in_steps(additions, [{"id": name} | each for name, each in self.revisions.items()], graph)
         self._remark(new)
+        self._warn_of_drops()
         return sync
 
     def _hashes(self, item: PlanItem) -> tuple[str, ...]:
@@ -343,6 +345,20 @@ class _Follower:
                 if name not in spared:
                     self.sync.waiting.append(name)
                     self._tell_of_begun(name, why, "drop")
+
+    def _warn_of_drops(self) -> None:
+        """Name the tasks that lose a dependency whose work is not done, unless a new task takes its place."""
+        dropped = set(self.sync.changes[Change.DROPPED])
+        undone = {name for name in dropped if name not in self.items or self.items[name].state != ItemState.DONE}
+        freed = [
+            name
+            for name, task in (self.board.items() if undone else ())
+            if task.state in _UNBEGUN and name not in dropped and not undone.isdisjoint(task.after)
+            if all(each in self.board for each in self.revisions.get(name, {}).get("after", ()))
+        ]
+        if freed:
+            lost = undone.intersection(each for name in freed for each in self.board[name].after)
+            self.sync.remarks.append(f"{drop_warning(listed(sorted(lost)), freed)} `swoosh task stop` holds one back.")
 
     def _maybe_cut_off(self, removed: Sequence[str]) -> set[str]:
         """The removed items that were the last ones of an unconfirmed file, if they are several.

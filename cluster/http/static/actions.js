@@ -175,10 +175,10 @@ function dependencies(project) {
   return [field("Depends on", input), offers];
 }
 
-/** A dialog about a task, with a sentence and one field, whose text is sent as `member`. */
-function askText(name, project, task, { title, about, label, member = "reason", submit, isDanger = false }) {
+/** A dialog about a task, with a sentence and one field, whose text is sent as `member`. `more` follows it. */
+function askText(name, project, task, { title, about, label, more, member = "reason", submit, isDanger = false }) {
   const input = element("textarea", { name: member, rows: 3, required: member === "text" });
-  const body = [element("p", { class: "muted" }, about), field(label, input)];
+  const body = [element("p", { class: "muted" }, about), field(label, input), more];
   formDialog({
     title,
     draft: new Draft(project, task, name),
@@ -216,12 +216,23 @@ function retry(project, task) {
   });
 }
 
-function drop(project, task) {
-  const about = "It leaves the board, and the tasks that depend on it go on without it. A retry brings it back.";
+async function drop(project, task) {
+  const view = await get("view/task", { project, task });
+  const waiting = view.dependents.filter(({ state }) => state === "OPEN" || state === "STUCK").map(({ id }) => id);
+  if (view.dependents_total > view.dependents.length) waiting.push("…");
+  const option = (value, text) => element("option", { value }, text);
+  const choices = element(
+    "select",
+    { name: "dependents" },
+    option("stop", "Stop them until I retry them"),
+    option("drop", "Drop them, and all tasks after them"),
+    option("continue", "Let them continue without its work"),
+  );
   askText("drop", project, task, {
     title: `Drop ${task}?`,
-    about,
+    about: "It leaves the board. A retry brings it back.",
     label: "Reason (optional)",
+    more: waiting.length > 0 && field("Tasks that wait for it", choices, waiting.join(", ")),
     submit: "Drop task",
     isDanger: true,
   });

@@ -63,6 +63,17 @@ async def test_markdown_is_drawn_and_hostile_text_stays_inert(up, page):
     assert await page.evaluate(draw, forged) == "onetwo"
 
 
+async def test_dropping_a_task_asks_about_those_after_it(up, page):
+    await up.add("producer")
+    await up.add("consumer", after=["producer"])
+    await visit(page, up, "/tasks/producer")
+    await page.get_by_role("button", name="Drop", exact=True).click()
+    await expect(page.get_by_role("dialog")).to_contain_text("consumer")
+    await page.get_by_label("Tasks that wait for it").select_option("drop")
+    await submit_dialog(page, "Drop task")
+    assert [(await up.task(name)).state for name in ("producer", "consumer")] == ["DROPPED", "DROPPED"]
+
+
 async def test_a_task_is_added_edited_stopped_retried_and_dropped(up, page):
     await up.add("grammar", "Write the grammar")
     await visit(page, up, "/tasks/grammar")

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cluster.agents.policy import status
+from cluster.agents.policy.dropping import drop_warning
 from cluster.agents.policy.forge import issues
 from cluster.agents.policy.forge.comments import marked
 from cluster.agents.policy.forge.issue_tasks import is_merged_at_forge, takes_new_text
@@ -39,7 +40,7 @@ from cluster.agents.policy.task_status import (
     waits_for_person,
 )
 from cluster.agents.policy.text import SHORT, one_line, short_line
-from swoosh.state import BoardTask, WaitCause
+from swoosh.state import BoardTask, TaskState, WaitCause
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import Seen
@@ -115,6 +116,10 @@ def _status(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal]
         yield from _question(task)
     elif detail := _detail(found):
         yield block_quote(detail)
+    if task.state == TaskState.DROPPED:
+        dependents = [each for each in board.unfinished if name in board.tasks[each].after]
+        if dependents:
+            yield block_quote(drop_warning(name, dependents))
     if task.pull_request:
         yield f"Pull request ({_line(task.pull_request.state)}): {_line(task.pull_request.url)}"
     yield from map(_refused, refusals)
