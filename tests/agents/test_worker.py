@@ -243,7 +243,7 @@ async def test_agents_wait_out_a_limit_and_go_on_by_themselves(story, tmp_path):
 
 async def test_agents_that_work_until_done_end_if_nobody_logs_in(story, monkeypatch):
     monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 60_000)
-    monkeypatch.setitem(availability.PAUSES_UNTIL_HOPELESS, "login", 1)
+    monkeypatch.setitem(availability.COOLDOWNS_UNTIL_HOPELESS, "login", 1)
     await story.add("parser")
     assert not await story.run(
         "alice", "echo 'Invalid API key · Please run /login'; exit 1", once=False, until_done=True
@@ -383,10 +383,11 @@ async def test_agents_work_with_a_cluster_that_still_has_statechart_4(tmp_path, 
     assert (task.state, task.failures) == ("ACCEPTED", 2) and "swoosh upgrade activate" in task.reasons[-1]
 
 
-async def test_an_agent_whose_claims_are_refused_does_not_try_for_ever(story):
+async def test_an_agent_whose_claims_are_refused_does_not_try_for_ever(story, monkeypatch):
     async def refuse(*_, **__):
         return next(refusals)
 
+    monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 600_000)
     refusals = iter([Refused(Code.NOT_AUTHORISED, ("the key is revoked",))])
     await story.add("parser")
     async with story.agent("alice", "true", once=True) as alice:

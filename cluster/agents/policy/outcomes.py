@@ -32,7 +32,6 @@ from swoosh.state import AttemptCause, AttemptOutcome
 
 AT_ONCE_SECONDS = 10.0
 """A command that fails sooner than this has hardly begun."""
-LAST_OUTPUT = "the last output was: "
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +162,7 @@ def _error(run: Run) -> str:
 
 def _last_output(run: Run) -> str:
     last = text.tail(run.reply, 3)
-    return f"{LAST_OUTPUT}{last}" if last else f"it {_said_nothing(run)}"
+    return f"the last output was: {last}" if last else f"it {_said_nothing(run)}"
 
 
 def _said_nothing(run: Run) -> str:
