@@ -27,9 +27,20 @@ from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.client.tasks import FinishedCheck
 from swoosh.hashing import digest
 from swoosh.proposal import CLUSTER
-from swoosh.state import AnsweredQuestion, Budget, Choice, Delivery, Identity, LineComment, ProposedTask, Usage
+from swoosh.state import (
+    AnsweredQuestion,
+    Budget,
+    Choice,
+    ConflictSource,
+    Delivery,
+    Identity,
+    LineComment,
+    MergeWarning,
+    ProposedTask,
+    Usage,
+)
 
-FORMAT = 3
+FORMAT = 4
 WORK, MERGED, TREE, FOREIGN = (digit * 40 for digit in "1234")
 TARGET = "swoosh/merged"
 
@@ -154,6 +165,20 @@ async def fill_forge(board: Board) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def fill_causes(board: Board) -> None:
+    """An issue's details, a conflict and a delay with their causes, and a warning."""
+    issue = {"labels": ["Bug"], "priority": "high"}
+    steps = [await board.add([{"id": "issue-1", "title": "A task from an issue", "issue": issue}])]
+    steps.append(await board.claim("issue-1", agent="ada", seconds=3600))
+    steps.append(await board.done("issue-1", commit=WORK))
+    steps.append(await board.judge("issue-1", WORK, "approve"))
+    source = ConflictSource("files", FOREIGN)
+    steps.append(await board.reopen("issue-1", "it conflicts", commit=WORK, conflict=True, source=source))
+    steps.append(await board.delay("accepted", WORK, "the remote refuses the push", cause="push"))
+    steps.append(await board.warn(MergeWarning("left_out", "Your commit fails the check.", commit=FOREIGN)))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def add_follow_up(admin: Client, endpoints: list[str]) -> None:
     """A task that an agent has added."""
     key = Key.generate()
@@ -191,6 +216,7 @@ async def main(target: Path) -> None:
             await fill_attempts(Board(client, "atlas"))
             await fill_queue(Board(client, "atlas"))
             await fill_plans(Board(client, "atlas"))
+            await fill_causes(Board(client, "atlas"))
             await add_follow_up(client, cluster.endpoints)
             await invite(client, cluster.endpoints)
             await fill_forge(Board(client, "atlas"))

@@ -408,7 +408,7 @@ class _Follower:
         changes = self.sync.changes
         _refuse_secrets([*new, *(self.items[name] for name in self.revisions if name in self.plan_of)])
         more = [*new, *(self.items[name] for name in changes[Change.REOPENED])]
-        if changes[Change.REOPENED] and _unfinished(self.board) + len(more) > limits.TASKS_MAX:
+        if changes[Change.REOPENED] and _count_against_limit(self.board) + len(more) > limits.TASKS_MAX:
             cause = f"a board may have {limits.TASKS_MAX:,} unfinished tasks; open {more[-1].id} when tasks are merged"
             raise PlanError(more[-1].file, more[-1].line, cause)
 
@@ -436,11 +436,11 @@ class _Follower:
 
 
 def _validated(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[PlanItem]:
-    return validate(plans, board, _unfinished(board))
+    return validate(plans, board, _count_against_limit(board))
 
 
-def _unfinished(board: Mapping[str, BoardTask]) -> int:
-    return sum(not task.is_finished for task in board.values())
+def _count_against_limit(board: Mapping[str, BoardTask]) -> int:
+    return sum(task.counts_against_limit for task in board.values())
 
 
 def _refuse_secrets(items: Sequence[PlanItem]) -> None:

@@ -77,7 +77,7 @@ async def get_task(request: web.Request) -> web.Response:
 def view(project_id: str, regions: ProjectRegions, name: str, task: AnyTask) -> dict[str, Any]:
     """A task in WHOOSH's format."""
     status, result = STATUS[task.state], task.note if isinstance(task, BoardTask) else task.result
-    shown = {
+    shown: dict[str, Any] = {
         "id": f"{project_id}.{name}",
         "title": task.title,
         "description": task.title,
