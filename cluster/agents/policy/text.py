@@ -52,6 +52,8 @@ def head(text: str, chars: int = CHARS) -> str:
 
 def one_line(text: str) -> str:
     """The text without line ends and control characters, so that it cannot pass for a line of ours."""
+    if text.isprintable():  # nearly all text is, and a large board has thousands of lines
+        return " ".join(text.split())
     return legible(" ".join(_ESCAPES.sub("", text).split()))
 
 

@@ -56,14 +56,20 @@ class Agent(msgspec.Struct, frozen=True, kw_only=True):
     local: bool
 
 
-def agents_of(source: Source) -> list[Agent]:
-    """The agents by name, with numbers in their natural order. One with several claims is listed once for each."""
+def agents_of(source: Source, limit: int) -> tuple[list[Agent], int]:
+    """The first agents by name, and how many there are. One with several claims is listed once for each."""
     claims, local = source.in_state(TaskState.CLAIMED), {agent.name: agent for agent in source.agents}
-    rows = [_claimant(name, task, local.get(task.agent), source) for name, task in claims.items()]
     claimants = {task.agent for task in claims.values()}
-    rows += [_without_claim(agent, source) for agent in source.agents if agent.name not in claimants]
+    rows = [_without_claim(agent, source) for agent in source.agents if agent.name not in claimants]
     rows += _other_pools(claimants - local.keys(), source)
-    return sorted(rows, key=lambda row: (row.name.rstrip("0123456789"), len(row.name), row.name))
+    total = len(rows) + len(claims)
+    first = sorted(claims.items(), key=lambda claim: _natural_order(claim[1].agent))[:limit]
+    rows[:0] = [_claimant(name, task, local.get(task.agent), source) for name, task in first]
+    return sorted(rows, key=lambda row: _natural_order(row.name))[:limit], total
+
+
+def _natural_order(name: str) -> tuple[str, int, str]:
+    return name.rstrip("0123456789"), len(name), name
 
 
 def _claimant(name: str, task: BoardTask, local: LocalAgent | None, source: Source) -> Agent:

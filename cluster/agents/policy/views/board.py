@@ -129,7 +129,8 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
             yield
     needs = yield from needs_of(source)
     yield
-    agents, (used_today, day_budget) = agents_of(source), today(source)
+    agents, agents_total = agents_of(source, AGENTS_SHOWN)
+    used_today, day_budget = today(source)
     return BoardView(
         project=source.project,
         now_ms=source.now_ms,
@@ -138,8 +139,8 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
         all_done=all_done(source),
         columns=columns,
         progress=Progress(len(board.tasks), board.totals.finished, {each: board.count_in(each) for each in _TITLES}),
-        agents=agents[:AGENTS_SHOWN],
-        agents_total=len(agents),
+        agents=agents,
+        agents_total=agents_total,
         queue=queue_view(source),
         today=used_today,
         day_budget=day_budget,
