@@ -11,7 +11,7 @@ import msgspec
 
 from cluster.agents.policy.goals import planned_goals
 from cluster.agents.policy.merge_problems import EVENTS
-from cluster.agents.policy.notices import Notice
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.routing import Workers, worker_pool
@@ -222,10 +222,14 @@ def report_of(
 
 
 def _warnings(source: Source, started_ms: int) -> Iterator[str]:
-    """The notices that are no needs, without the events of earlier runs."""
+    """The notices that are no needs, without the events of earlier runs.
+
+    A plan that was not followed at the end is a warning as well as a need, since programs for 0.7.0 look for it here.
+    """
     for notice in source.all_notices:
         is_past = notice.kind in EVENTS and (notice.since_ms or 0) < started_ms
-        if notice.kind not in NOTICE_HEADINGS and not is_past:
+        is_plan = source.has_ended and notice.kind == NoticeKind.PLAN_FILE and not notice.task
+        if is_plan or (notice.kind not in NOTICE_HEADINGS and not is_past):
             yield "\n".join(filter(None, (one_line(notice.text), notice.detail)))
 
 
