@@ -4,6 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.notices import GRACE_MS, Notice, NoticeKind
 from cluster.agents.policy.views import graph
 from cluster.agents.policy.views.needs import Needs, all_done
@@ -24,6 +25,7 @@ from swoosh.state import (
     Choice,
     LineComment,
     MergeQueue,
+    MergeWarning,
     PastVerdict,
     ProjectUsage,
     PullRequest,
@@ -154,6 +156,24 @@ def test_a_delay_needs_a_person_once_it_lasts_and_a_broken_target_is_told_once()
     assert kinds(source(delayed, now_ms=NOW - 1)) == []
     assert [need.title for need in Needs(source(delayed))] == ["2 tasks cannot be merged"]
     assert kinds(source(delayed, queue=MergeQueue(target_failure="1 failed"))) == ["target"]
+
+
+def test_delays_are_grouped_by_their_code_and_left_out_if_a_warning_explains_them():
+    delayed = {name: task("ACCEPTED", delay=f"{name} waits", delay_cause=Problem.REPOSITORY_ERROR) for name in "ab"}
+    assert [need.tasks for need in Needs(source(delayed))] == [["a", "b"]]
+    assert kinds(source(delayed, queue=MergeQueue(target_failure="1 failed"))) == ["target", "merge"]
+    warned = MergeQueue(warnings=(MergeWarning(Problem.REPOSITORY_ERROR, "the disk is full"),))
+    assert kinds(source(delayed, queue=warned)) == ["repository_error"]
+
+
+def test_outcomes_that_cost_no_try_reach_a_person_in_the_end():
+    def limited(times):
+        return task(wait=Wait("unavailable", "429"), attempts=(attempt("unavailable", cause="limit"),) * times)
+
+    assert kinds(source({"a": limited(1)})) == []
+    stuck, outage = Needs(source({"a": limited(10), "b": task("STUCK", wait=Wait("no_progress", "it conflicts"))}))
+    assert stuck.sentence == "Too many attempts have made no progress. The last one: It conflicts."
+    assert (outage.kind, outage.command) == ("outage", "swoosh task show a")
 
 
 def test_a_local_agent_knows_better_than_the_board_whether_it_is_logged_in():
