@@ -33,6 +33,7 @@ from cluster.http import (
     windows,
 )
 from cluster.http.board_metrics import board_gauges
+from cluster.http.fast_path import HAS_PLUGIN_MIDDLEWARE
 from cluster.http.listener import guarded_connection
 from cluster.http.rate import RATE_LIMITS, Buckets, RateLimits, RefusalDelay
 from cluster.http.read_throttle import ReadThrottle
@@ -102,8 +103,10 @@ def public_app(
     for module in MODULES:
         app.router.add_routes(module.routes)
     app.router.add_routes([*routes, *whoosh.routes()])
+    own_middlewares = len(app.middlewares)
     for plugin in node.plugins:
         plugin.add_to(app)
+    app[HAS_PLUGIN_MIDDLEWARE] = len(app.middlewares) > own_middlewares
     return app
 
 

@@ -1,9 +1,9 @@
 """The fast path: the most frequent requests reach their handlers with less work by aiohttp.
 
-A complete request to one of `ROUTES` is given to the application's own middleware and handler, so its answer, limits
-and checks are those of any other request. Three things differ: parsed heads are cached, the handler starts at once
-instead of in a new task (cluster/runtime/eager.py), and a plain response is written directly. Every other request goes
-through aiohttp as usual.
+A complete request to one of `ROUTES` or to WHOOSH's task routes is given to the application's own middleware and
+handler, so its answer, limits and checks are those of any other request. Three things differ: parsed heads are cached,
+the handler starts at once instead of in a new task (cluster/runtime/eager.py), and a plain response is written
+directly. Every other request goes through aiohttp as usual.
 
 Why there are two paths: through aiohttp, the same handler takes almost twice the processor time for a read of a state,
 and half as much again for a proposal, not counting signatures, system calls and consensus. Even an empty handler there
@@ -11,7 +11,8 @@ costs two thirds of a whole read here. Also, request_admission.py can limit the 
 starts when the request is admitted.
 
 The middleware of plugins and that of shared_answers.py do not run here, so `ROUTES` must have no route that a plugin
-handles. tests/http/test_both_paths.py checks that both paths give the same answers.
+handles. The task routes are left to aiohttp while a plugin has middleware, as during the migration from WHOOSH.
+tests/http/test_both_paths.py checks that both paths give the same answers.
 """
 
 from __future__ import annotations
@@ -36,11 +37,14 @@ from cluster.http.request import BODY, NODE
 from swoosh import limits
 
 ROUTES = frozenset({("POST", "/transition"), ("GET", "/state"), ("GET", "/board"), ("GET", "/board/excerpt")})
+TASK_ROUTES = (b"GET /api/v1/tasks", b"POST /api/v1/tasks/")
+"""How the requests to WHOOSH's task routes begin."""
+HAS_PLUGIN_MIDDLEWARE = web.AppKey("has_plugin_middleware", bool)
 HEAD_BYTES_MAX = 4_096
 HEADERS_MAX = 48
 """Both are below the listener's limits. The first also bounds the memory of the cache."""
 
-_PREFIXES = tuple(f"{method} {path}{end}".encode() for method, path in ROUTES for end in " ?")
+_PREFIXES = TASK_ROUTES + tuple(f"{method} {path}{end}".encode() for method, path in ROUTES for end in " ?")
 _REQUEST_ID = re.compile(rb"\r\n[Xx]-[Rr]equest-[Ii][Dd]: ([!-~]++)(?=\r\n)")
 _LEFT_TO_AIOHTTP = ("Transfer-Encoding", "Expect", "Upgrade", "Cache-Control")
 """The last is read by the middleware of shared_answers.py."""
@@ -96,22 +100,29 @@ class FastPath:
     """The fast path of one listener."""
 
     def __init__(self, app: web.Application) -> None:
-        self._loop, self._clock = asyncio.get_running_loop(), app[NODE].clock
+        self._app, self._loop, self._clock = app, asyncio.get_running_loop(), app[NODE].clock
         self._routes: dict[tuple[str, str], web.UrlMappingMatchInfo] = {}
         for route in app.router.routes():
             if route.resource is not None and (key := (route.method, route.resource.canonical)) in ROUTES:
                 self._routes[key] = web.UrlMappingMatchInfo({}, route)
                 self._routes[key].add_app(app)
 
+    def is_open_to(self, data: bytes) -> bool:
+        """False for a request that the middleware of a plugin must see."""
+        return not (data.startswith(TASK_ROUTES) and self._app[HAS_PLUGIN_MIDDLEWARE])
+
     async def answer(self, connection: Handler, head: Head, data: bytes) -> bool:
         """Handle a complete request and write its response. Returns whether the connection stays open."""
         message, loop = head.message, self._loop
-        route, writer = self._routes[message.method, message.url.raw_path], StreamWriter(connection, loop)
+        writer = StreamWriter(connection, loop)
         request = web.Request(message, EMPTY_PAYLOAD, connection, writer, _NO_TASK, loop)
-        request._match_info = route  # what aiohttp's router would do
         if message.method == "POST":
             request[BODY] = data[head.body_start :]
         try:
+            if (route := self._routes.get((message.method, message.url.raw_path))) is None:
+                route = await self._app.router.resolve(request)
+                route.add_app(self._app)
+            request._match_info = route  # what aiohttp's application would do
             response = await check_and_handle(request, route.handler)
             body = response.body if isinstance(response, web.Response) else None
             if isinstance(body, bytes) and response.keep_alive is None and not message.should_close:

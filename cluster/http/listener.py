@@ -183,7 +183,7 @@ class GuardedConnection(asyncio.Protocol):
     def _begin_request(self, data: bytes) -> None:
         self._unused_timer = _cancel(self._unused_timer)
         self._idle_since, self._holds_request = None, True
-        head = parse_head(data)
+        head = parse_head(data) if self._fast_path.is_open_to(data) else None
         if head is not None and len(data) < head.body_end:
             timer = self._clock.call_later(BODY_WAIT_SECONDS, self._stop_waiting_for_body)
             self._incomplete = _Incomplete(head, bytearray(data), timer)

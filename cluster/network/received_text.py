@@ -14,6 +14,8 @@ _STRAY = re.compile(rf"(?<![^\x00-\x7f])[{JOINERS}]+(?![^\x00-\x7f])")
 
 def clean(value: str) -> str:
     """Normalise a text to NFC, and remove control characters except line breaks, tabs and the joiners of letters."""
+    if value.isascii() and value.isprintable():  # most names and addresses
+        return value.strip()
     whole = value.strip().encode("utf-8", "replace").decode()  # lone surrogates become question marks
     if any(map(unicodedata.combining, set(whole))):
         whole = "".join(_stream_safe(whole))

@@ -44,8 +44,11 @@ class Admission:
         self._insecure = insecure
         self.earlier = tuple(earlier)
 
-    def proposal(self, document: Any) -> ProposalItem | Refused:
-        """Check one proposal, as parsed by ``canonical.parse``. A signature from a header is in ``signature``."""
+    def proposal(self, document: Any, *, signed_here: bool = False) -> ProposalItem | Refused:
+        """Check one proposal, as parsed by ``canonical.parse``. A signature from a header is in ``signature``.
+
+        ``signed_here``: this node has just signed it, so the signature is not verified. The key's rights still are.
+        """
         try:
             sent, proposal, form = self._read(document)
         except Malformed as error:
@@ -58,7 +61,7 @@ class Admission:
         if refused is not None:
             return refused
         trusted = proposal.signature is None
-        if not trusted:
+        if not trusted and not signed_here:
             covered = partial(signing.proposal_preimage, document)
             fault = self._signature_fault(form.signer, covered, proposal.signature or "", "this object")
             if fault is not None:

@@ -9,14 +9,16 @@ import re
 from dataclasses import dataclass
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from chaos.simulation.http import Connection
 from cluster.http import listener
 from cluster.http.rate import Buckets
 from cluster.http.request import Limits
+from cluster.providers.whoosh_settings import CLOSED, Whoosh
 from cluster.runtime.clock import ManualClock
+from cluster.security.bearer_tokens import Access
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical
 from swoosh.outcome import Code, not_admitted
@@ -24,6 +26,7 @@ from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
 from tests.helpers.terminal import port_of
 
+OPEN = Whoosh(access=Access(anonymous=frozenset({"service", "agent"})))
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 BODIES = {
     "new": lambda desk: canonical.encode(desk.created(f"p{desk.machine.position.index}")),
@@ -33,10 +36,15 @@ BODIES = {
     "stranger": lambda desk: canonical.encode(desk.created("gemini", by="stranger")),
     "no right": lambda desk: canonical.encode(desk.created("gemini", by="admin")),
     "no proposal": lambda _: b'{"project": "apollo"}',
+    "issue": lambda _: b'{"project_id": "apollo", "number": 1, "title": "Land", "agent_id": "ada"}',
     "no object": lambda _: b"[1]",
     "no JSON": lambda _: b'{"a": \xff',
     "empty": lambda _: b"",
 }
+TASK_ROUTES = [
+    *(b"POST /api/v1/tasks/" + rest for rest in (b"ingest", b"apollo.issue-1/claim", b"apollo%2Eissue-1/complete")),
+    *(b"GET /api/v1/tasks" + rest for rest in (b"", b"/apollo.issue-1", b"/%ff", b"/a/claim", b"et", b"/../projects")),
+]
 PARAMETERS = b"""project=apollo project=unknown project=%40cluster project=%ff project= consistency=local
     consistency=linearizable consistency=soon projection=Tasks%2CBoot projection=Nothing min_index=2 min_index=-1
     max_staleness=0 dry_run=true dry_run=1 since= tasks=a,b each=1 limit=1 misspelled=1 _=7 a+b #x""".split()
@@ -112,10 +120,11 @@ requests = st.builds(
     Request,
     route=st.sampled_from(
         [b"POST /transition", b"POST /transition", b"GET /state", b"GET /board", b"GET /board/excerpt"]
-    ),
+    )
+    | st.sampled_from(TASK_ROUTES),
     query=st.lists(st.sampled_from(PARAMETERS), max_size=2),
     headers=headers(),
-    body=st.sampled_from(["new", "repeated", *BODIES]),
+    body=st.sampled_from(["new", "repeated", "issue", *BODIES]),
     odd_headers=rarely(st.lists(st.sampled_from(ODD_HEADERS), min_size=1, max_size=2), []),
     damage=rarely(st.tuples(st.integers(0, 300), st.integers(0, 255)), None),
     cut=rarely(st.integers(0, 1_000), None),
@@ -124,6 +133,7 @@ requests = st.builds(
 nodes = st.fixed_dictionaries(
     {
         "read_tokens": st.sampled_from([(), ("sesame",)]),
+        "whoosh": rarely(st.just(CLOSED), OPEN),
         "hosts": st.sampled_from([frozenset(), frozenset({"localhost"})]),
         "trusted_proxies": st.sampled_from([("192.0.2.0/24",), ()]),
         "rate_per_ip": st.sampled_from([0, 2]),
@@ -189,6 +199,7 @@ async def observe(node, sent, *, has_fast_path):
 
 
 @settings(max_examples=30, deadline=None)
+@example({"whoosh": OPEN}, [Request(each, [], [b"Host: a"], "issue", [], None, None, True) for each in TASK_ROUTES])
 @given(nodes, st.lists(requests, min_size=4, max_size=12))
 def test_both_paths_give_the_same_answers_and_charge_the_same(node, sent):
     fast, slow = (asyncio.run(observe(node, sent, has_fast_path=each)) for each in (True, False))
