@@ -254,3 +254,52 @@ async def test_a_reader_that_hangs_up_leaves_the_index_whole(desk):
     desk.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
     await index.refresh()
     assert (len(index.all), len(index.by_status["open"])) == (200, 199)
+
+
+# --- a node that lags behind ------------------------------------------------------------------------------------------
+
+
+def lag(desk, old, monkeypatch):
+    """Let the routes see an old state of the project until their next linearizable read. The leader is current."""
+    current, judge, reads = desk.machine.project, desk._judge, []
+
+    async def read(*asked, **_):
+        reads.append(asked)
+
+    def as_leader(*item):
+        with monkeypatch.context() as patch:
+            patch.setattr(desk.machine, "project", current)
+            return judge(*item)
+
+    monkeypatch.setattr(desk.machine, "project", lambda name: old if name == old.id and not reads else current(name))
+    monkeypatch.setattr(desk, "read", read)
+    monkeypatch.setattr(desk, "_judge", as_leader)
+    return reads
+
+
+async def test_the_usual_step_of_a_known_agent_needs_no_linearizable_read(desk, ask, claimed, monkeypatch):
+    reads = lag(desk, desk.machine.project("atlas"), monkeypatch)
+    assert (await step(ask, "complete")).status == 200
+    assert reads == []
+
+
+@pytest.mark.parametrize("said", [{}, {"try": 2}], ids=["the same body", "another body"])
+async def test_a_lagging_node_does_not_confirm_a_claim_that_is_over(desk, ask, monkeypatch, said):
+    await ingest(ask)
+    old = desk.machine.project("atlas")
+    await step(ask, "claim")
+    await step(ask, "complete", status="released")
+    await step(ask, "claim", "bo")
+    lag(desk, old, monkeypatch)
+    assert (await step(ask, "claim", **said)).status == 409
+
+
+async def test_a_lagging_node_does_not_take_a_new_release_for_a_repeat(desk, ask, claimed, monkeypatch):
+    await step(ask, "complete", status="released")
+    await step(ask, "claim", "bo")
+    old = desk.machine.project("atlas")
+    await step(ask, "complete", "bo", status="released")
+    await step(ask, "claim")
+    lag(desk, old, monkeypatch)
+    await step(ask, "complete", status="released")
+    assert (await shown(ask))["status"] == "open"

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -133,24 +134,37 @@ def speaks_for(caller: Caller, agent: str) -> str:
 
 
 async def propose(
-    request: web.Request, call: Call, project_id: str, intent_for: IntentFor, *, is_current: bool = False
+    request: web.Request,
+    call: Call,
+    project_id: str,
+    intent_for: IntentFor,
+    *,
+    is_current: bool = False,
+    optimistic: bool = False,
 ) -> web.Response:
     """Propose the transition of a request once, and answer. If the project has changed meanwhile, work it out again.
 
     ``is_current``: the caller has just done a linearizable read, so the first attempt needs none.
+    ``optimistic``: the first attempt uses this node's state without such a read. That is only for a transition that
+    names the hash of all it was worked out from, which the leader refuses if it is stale. What the leader has not
+    judged, such as a repeat, is worked out again after a read.
     """
     node = request.app[NODE]
     context_of(request).project = project_id
     attempts = Attempts()
     refused_inputs = None
     for attempt in range(TRIES):
-        missing = None if is_current and not attempt else await node.reader.read("linearizable", deadline(request))
-        if missing is not None:
+        needs_read, may_be_stale = attempt or not (is_current or optimistic), optimistic and not attempt
+        if needs_read and (missing := await node.reader.read("linearizable", deadline(request))) is not None:
             return responses.respond(missing)
         intent = intent_for(node.machine.project(project_id) or state.absent(project_id))
         if isinstance(intent, web.Response):
+            if may_be_stale:
+                continue
             return intent
         answer = await _propose_once(request, call, project_id, intent, in_log_time=attempts.in_log_time)
+        if may_be_stale and isinstance(answer, Accepted) and answer.duplicate:
+            continue
         if isinstance(answer, Refused) and answer.code is Code.NOT_LICENSED and await _has_booted(request, project_id):
             continue
         is_rejected = isinstance(answer, Refused) and answer.code is Code.GUARD_REJECTED
@@ -196,8 +210,9 @@ async def _propose_once(
     key = _key(request, call, project_id, intent, intent.generation)
     # A caller may use its own key for two requests by mistake. The reducer notices, unless the inputs vary.
     is_known_by_key = intent.asked is not None or _said(request, "idem_key") is None
-    for generation in (*intent.repeats, intent.generation) if is_known_by_key else ():
-        first = transition.recorded(node, project_id, _key(request, call, project_id, intent, generation))
+    earlier = [_key(request, call, project_id, intent, generation) for generation in intent.repeats]
+    for each in (*earlier, key) if is_known_by_key else ():
+        first = transition.recorded(node, project_id, each)
         if first is not None:
             return first
     if intent.late:
@@ -211,7 +226,7 @@ async def _propose_once(
         behalf=call.principal,
         in_log_time=in_log_time,
     )
-    admitted = await checks.admit(request, node.admission.proposal, [document])
+    admitted = await checks.admit(request, partial(node.admission.proposal, signed_here=True), [document])
     [answer] = await transition.submit(request, admitted)
     if isinstance(answer, Refused) and answer.code is Code.IDEM_KEY_REUSED and is_known_by_key:
         # Only this request has this key: another node received it too, and read the project at another moment.

@@ -78,6 +78,12 @@ async def note_request(request: web.Request, call: Call) -> web.Response | None:
     return responses.for_whoosh(answer, {}, created=False) if isinstance(answer, Unavailable) else None
 
 
+def is_noted(node: Node, call: Call) -> bool:
+    """Whether this node's state shows that `note_request` has nothing to record."""
+    held = _fact(node, call.principal)
+    return held is not None and _is_recent(node, held) and _named_endpoint(node, call).items() <= held.body.items()
+
+
 def _named_endpoint(node: Node, call: Call) -> dict[str, str]:
     """The `endpoint` in a request, where agents are discovered. It tells the leader whose health it can check there.
 
@@ -87,6 +93,11 @@ def _named_endpoint(node: Node, call: Call) -> dict[str, str]:
     if base is None or len(base) > limits.ADDRESS_CHARS_MAX or node.secret_check.scanner.scan(base):
         return {}
     return {"endpoint": base}
+
+
+def _is_recent(node: Node, held: Known) -> bool:
+    """Whether a fact about an agent needs no renewal yet."""
+    return node.signer.now_ms < held.expires_at - node.config.whoosh.agent_seconds * 1000 * 2 // 3
 
 
 async def _report(
@@ -103,7 +114,7 @@ async def _report(
         return None, missing
     held, life_ms = _fact(node, call.principal), node.config.whoosh.agent_seconds * 1000
     body = content_of(held)
-    if held is not None and held.body == body and node.signer.now_ms < held.expires_at - life_ms * 2 // 3:
+    if held is not None and held.body == body and _is_recent(node, held):
         return held, None
     item = node.signer.fact(KIND, call.principal, body, lives_ms=life_ms)
     [admitted] = await checks.admit(request, node.admission.fact, [msgspec.json.decode(item.sent)])

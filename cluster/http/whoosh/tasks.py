@@ -140,13 +140,13 @@ def unknown(named: str) -> web.Response:
 async def post_claim(request: web.Request) -> web.Response:
     """TASK_CLAIMED or EXECUTION_TASK_CLAIMED: 200 also if the agent already has the task, 409 if another has it, 404 if
     unknown."""
-    return await _of_task(request, _claim)
+    return await _of_task(request, _claim, usual_state="OPEN")
 
 
 async def post_complete(request: web.Request) -> web.Response:
     """TASK_DONE or EXECUTION_TASK_COMPLETED, or their forms for a late result. If the agent says that it has failed or
     gives the task back, TASK_RETURNED or EXECUTION_TASK_RELEASED."""
-    return await _of_task(request, partial(_ended, request.app[NODE]))
+    return await _of_task(request, partial(_ended, request.app[NODE]), usual_state="CLAIMED")
 
 
 async def post_review(request: web.Request) -> web.Response:
@@ -154,15 +154,21 @@ async def post_review(request: web.Request) -> web.Response:
 
     WHOOSH had no such route. Without it, a council of agents without keys could never leave REVIEW.
     """
-    return await _of_task(request, _review)
+    return await _of_task(request, _review, usual_state="DONE")
 
 
-async def _of_task(request: web.Request, intent: IntentForTask) -> web.Response:
+async def _of_task(request: web.Request, intent: IntentForTask, *, usual_state: str) -> web.Response:
+    """A step for a task of a board names the task's hash. So if this node has the task in the state in which such a
+    request usually finds it, the step is proposed without a linearizable read, which saves a round trip."""
     call = await adapter.read_for_agent(request)
-    if (failed := await agents.note_request(request, call)) is not None:
-        return failed
-    named = request.match_info["id"]
-    found = find(request.app[NODE], named)
+    node, named = request.app[NODE], request.match_info["id"]
+    found = find(node, named)
+    seen = found and _task(found.regions, found.name)
+    is_usual = isinstance(seen, BoardTask) and seen.state == usual_state and agents.is_noted(node, call)
+    if not is_usual:
+        if (failed := await agents.note_request(request, call)) is not None:
+            return failed
+        found = find(node, named)
     if found is None:
         return unknown(named)
 
@@ -171,7 +177,7 @@ async def _of_task(request: web.Request, intent: IntentForTask) -> web.Response:
         task = _task(project.regions, found.name)
         return unknown(named) if task is None else intent(call, project, found, task)
 
-    return await adapter.propose(request, call, found.project, of, is_current=True)
+    return await adapter.propose(request, call, found.project, of, is_current=not is_usual, optimistic=is_usual)
 
 
 def _claim(call: Call, project: Project, found: Found, task: AnyTask) -> Intent | web.Response:
