@@ -240,7 +240,7 @@ chaos: $(STAMP) ## Run the fault plan PLAN= on real nodes and judge the result; 
 
 .PHONY: format
 format: $(STAMP) ## Format the code as `make check` requires
-	@$(BIN)/ruff check --fix --quiet
+	@$(BIN)/ruff check --fix-only --quiet
 	@$(BIN)/ruff format --quiet
 
 .PHONY: scenarios

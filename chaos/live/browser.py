@@ -9,6 +9,8 @@ if TYPE_CHECKING:
     from playwright.async_api import Browser, Playwright
 
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
+HEADLESS_SHELL = shutil.which("chromium-headless-shell")
+"""The same engine without the browser around it. It takes less CPU time, but cannot show notifications."""
 _UNUSED_FEATURES = (
     # Each new window would load the address bar's own pages, which takes as long as loading ours.
     *("WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "PreloadTopChromeWebUI", "InitialWebUI"),
@@ -25,6 +27,6 @@ _OPTIONS = (
 )
 
 
-async def launch(playwright: Playwright) -> Browser:
+async def launch(playwright: Playwright, program: str | None = CHROMIUM) -> Browser:
     """A browser without a window, which reaches only this machine."""
-    return await playwright.chromium.launch(executable_path=CHROMIUM, args=_OPTIONS)
+    return await playwright.chromium.launch(executable_path=program, args=_OPTIONS)

@@ -29,7 +29,7 @@ def promtool(*arguments: str | Path) -> None:
 
 
 @needs("promtool")
-@pytest.mark.system
+@pytest.mark.extended
 def test_each_alert_fires_for_its_fault_only() -> None:
     promtool("check", "config", ALERTS.with_name("prometheus.yml"))
     files = [Path(__file__).with_name(name) for name in ("alerts.yml", "promises.yml")]

@@ -135,7 +135,7 @@ RUNS = [
 
 @pytest.mark.parametrize(
     ("seed", "nodes", "trouble", "least"),
-    [pytest.param(*run, marks=pytest.mark.system if run[0] % 4 else ()) for run in RUNS],
+    [pytest.param(*run, marks=pytest.mark.extended if run[0] % 4 else ()) for run in RUNS],
 )
 def test_every_acknowledged_proposal_is_kept(seed: int, nodes: int, trouble: str, least: float) -> None:
     with Cluster(seed, nodes=nodes) as group:

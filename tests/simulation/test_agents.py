@@ -17,7 +17,7 @@ def test_agents_keep_the_guarantees_under_faults(seed):
     assert result.told["task MERGED"] and result.faults
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_a_seed_gives_the_same_run_with_another_hash_seed():
     first, second = (simulate("--agents", "again", "37", hash_seed=each) for each in ("1", "2"))
     assert first.returncode == second.returncode == 0, first.stdout + first.stderr

@@ -42,7 +42,7 @@ def trace_of(output: str) -> str:
     return line.split(",")[0]
 
 
-@pytest.mark.parametrize("seed", [1, pytest.param(7, marks=pytest.mark.system)])
+@pytest.mark.parametrize("seed", [1, pytest.param(7, marks=pytest.mark.extended)])
 def test_a_seed_gives_the_same_run_with_another_hash_seed(seed: int) -> None:
     first, second = (simulate("again", str(seed), hash_seed=each) for each in ("1", "2"))
     assert first.returncode == second.returncode == 0, first.stdout + first.stderr
@@ -63,7 +63,7 @@ def test_earlier_failures_stay_fixed(path: Path) -> None:
     assert result.violation is None, "\n".join([*result.events, f"{path.name}: {result.violation}"])
 
 
-@pytest.mark.system
+@pytest.mark.extended
 @pytest.mark.parametrize("mutant", ["skip-the-barrier", "forget-keys"])
 def test_a_planted_bug_is_found(mutant: str) -> None:
     done = simulate("mutants", mutant, "--seeds", "10", "--jobs", "1")
@@ -71,7 +71,7 @@ def test_a_planted_bug_is_found(mutant: str) -> None:
     assert "seed" in done.stdout
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_a_planted_bug_is_found_by_its_directed_test() -> None:
     done = simulate("mutants", "believe-an-earlier-connection", "--seeds", "0", "--jobs", "1")
     assert done.returncode == 0, done.stdout + done.stderr

@@ -30,6 +30,7 @@ async def tunnel(to):
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
 
+@pytest.mark.extended
 async def test_a_colleague_is_told_the_option_and_gets_in_with_it(tmp_path):
     for name in ("pat", "sam"):
         (tmp_path / name).mkdir()

@@ -55,6 +55,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("SWOOSH_TRUST", raising=False)
 
 
+@pytest.mark.extended
 def test_a_clone_verifies_what_swoosh_up_has_merged(start: Start, tmp_path: Path) -> None:
     atlas = Repository(tmp_path / "atlas")
     base = atlas.commit({"PLAN.md": "- [ ] One {#one}\n- [ ] Two {#two}\n- [ ] Three {#three}\n"})

@@ -15,6 +15,8 @@ from chaos.bench.load import Unavailable
 from chaos.bench.nodes import Nodes
 from tests.helpers.needs import needs
 
+pytestmark = pytest.mark.extended
+
 needs_restate = pytest.mark.skipif(bool(restate.missing()), reason=restate.missing())
 
 

@@ -1,8 +1,12 @@
 """Each measurement of `make bench-agents` still runs on real programs, and counts what it says."""
 
+import pytest
+
 from chaos.bench import agents_measurements as measure
 from chaos.bench.agents_measurements import Pace
 from chaos.bench.agents_project import SERIAL
+
+pytestmark = pytest.mark.extended
 
 
 async def test_the_check_runs_of_a_bisection_are_counted(tmp_path):

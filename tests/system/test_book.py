@@ -12,6 +12,7 @@ from chaos.demo.book import CHAPTERS, COVER, Book, play
 pytestmark = pytest.mark.timeout(400)
 
 
+@pytest.mark.extended
 async def test_agents_write_a_book_while_much_goes_wrong(tmp_path: Path) -> None:
     told: list[str] = []
     book = Book(tmp_path, told.append)

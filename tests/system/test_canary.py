@@ -6,6 +6,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from chaos.live import LiveCluster
 from cluster.storage.kv import Family, RocksKeyValue
 from swoosh.client import Accepted, Client, Refused
@@ -44,6 +46,7 @@ async def refused(client: Client, transition: str, inputs: dict[str, Any]) -> Re
     return outcome
 
 
+@pytest.mark.extended
 async def test_a_secret_reaches_no_disk_and_its_project_waits_for_a_person(
     cluster: LiveCluster, tmp_path: Path
 ) -> None:

@@ -1,6 +1,6 @@
 """Plans from an empty directory to their verdict: real nodes, callers, faults, and the page.
 
-`SEED=7 make test-system` makes other choices; without it they are the same at every run.
+`SEED=7 make test-extended` makes other choices; without it they are the same at every run.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ SEED = int(os.environ.get("SEED", "640715"))
 HASH_SEEDS = ("0", "1", "1234567", "4294967295")
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     ("name", "proxies"),

@@ -29,6 +29,7 @@ async def create_through(cluster: LiveCluster, node: str, project: str) -> None:
         assert isinstance(await client.propose("PROJECT_CREATED", inputs={"brief": "b"}, project=project), Accepted)
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_elections_leave_no_files_or_threads_behind(tmp_path: Path) -> None:
     """Each new leader connects to the outside systems, and its followers forward proposals to it."""

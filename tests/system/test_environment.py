@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from chaos.live import Program, free_port
 from chaos.live.programs import SWOOSH
 from chaos.live.scripted import CONTENT, PROJECT, ScriptedProject, boot, ingest
@@ -15,6 +17,7 @@ from tests.system.conftest import Found, Start
 ASSETS = ("db", "vm-1", "vm-2")
 
 
+@pytest.mark.extended
 async def test_an_environment_is_built_and_taken_down(found: Found, start: Start, tmp_path: Path) -> None:
     cluster, port, root = found("--windows", "always_open"), free_port(), tmp_path / "receiver"
     address = f"127.0.0.1:{port}"

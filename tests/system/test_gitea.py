@@ -67,6 +67,7 @@ def kill_leader(ada, port):
     return name
 
 
+@pytest.mark.extended
 def test_each_issue_ends_with_one_merged_pull_request_whatever_is_killed(machine, tmp_path):
     gitea, shared, port = shared_gitea(), tmp_path / "shared", free_base_port(3) + 1
     atlas, token = gitea.new_repository(private=True), gitea.new_token("ada")
@@ -141,6 +142,7 @@ def commands_below(heading):
     return [block.strip() for block in re.findall(r"(?s)```sh\n(.*?)```", section)]
 
 
+@pytest.mark.extended
 def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_token(machine, tmp_path):
     gitea, seen = shared_gitea(), tmp_path / "seen"
     atlas, token = gitea.new_repository("atlas", private=True), gitea.new_token("ada")

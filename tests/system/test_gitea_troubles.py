@@ -63,6 +63,7 @@ def revoke(gitea, user, token):
     gitea.request("DELETE", f"{tokens}/{found['id']}", login, {})
 
 
+@pytest.mark.extended
 def test_a_first_start_that_cannot_work_says_why_and_makes_nothing(machine, relay):
     gitea = shared_gitea()
     atlas, good = gitea.new_repository(), gitea.new_token("ada")
@@ -93,6 +94,7 @@ def test_a_first_start_that_cannot_work_says_why_and_makes_nothing(machine, rela
     assert {each.name for each in (ada.top / ".git/swoosh").iterdir()} <= {"lock", "up.log"}
 
 
+@pytest.mark.extended
 def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, relay):
     gitea = shared_gitea()
     atlas, token = gitea.new_repository(private=True), gitea.new_token("ada")

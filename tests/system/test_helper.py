@@ -79,6 +79,7 @@ def all_are(state: str, *boards: Board) -> Callable[[], Awaitable[dict[str, Boar
     return look
 
 
+@pytest.mark.extended
 async def test_several_helpers_merge_for_all_projects_and_may_be_killed(place: Place) -> None:
     log, wait = place.folder / "checks", place.folder / "wait"
     wait.touch()

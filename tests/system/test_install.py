@@ -34,6 +34,7 @@ async def left_behind(cluster: LiveCluster) -> str:
     return follower
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(300)
 async def test_a_follower_behind_the_cut_installs_a_snapshot(found: Found) -> None:
     cluster = found("--windows", "always_open")
@@ -57,6 +58,7 @@ async def test_a_follower_behind_the_cut_installs_a_snapshot(found: Found) -> No
     await cluster.agreed()
 
 
+@pytest.mark.extended
 async def test_an_operator_takes_a_snapshot_and_sees_it(found: Found) -> None:
     cluster = found(nodes=1)
     cluster.start()

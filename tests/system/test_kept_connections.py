@@ -26,6 +26,7 @@ pytestmark = needs("haproxy")
 WAVES = 10
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("make", "path", "callers"),
     [

@@ -50,6 +50,7 @@ async def outbound(cluster: LiveCluster) -> set[str]:
     return {report["outbound"] for report in (await cluster.survey()).reports.values()}
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(180)
 async def test_a_denial_blocks_projects_until_it_ends_and_a_silent_authority_does_not(
     found: Found, authority: str, tmp_path: Path

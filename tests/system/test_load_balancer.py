@@ -52,6 +52,7 @@ def balancer(cluster: LiveCluster, start: Start, tmp_path: Path) -> Haproxy:
     return start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("kind", "fault", "times"),
@@ -86,6 +87,7 @@ async def post(
         return reply.status, await reply.json(), reply.headers
 
 
+@pytest.mark.extended
 async def test_the_leader_is_asked_first_if_configured(
     cluster: LiveCluster, balancer: Haproxy, session: aiohttp.ClientSession
 ) -> None:
@@ -118,6 +120,7 @@ async def test_requests_get_an_id_and_may_exceed_the_retry_buffer(
         assert (refused.status, (await refused.json())["code"]) == (400, "MALFORMED")
 
 
+@pytest.mark.extended
 async def test_without_a_majority_or_any_node_the_answer_is_correct(
     cluster: LiveCluster, balancer: Haproxy, session: aiohttp.ClientSession
 ) -> None:
@@ -144,6 +147,7 @@ async def test_without_a_majority_or_any_node_the_answer_is_correct(
     await cluster.wait_for("the balancer to find the nodes again", granted)
 
 
+@pytest.mark.extended
 async def test_an_idle_event_stream_stays_open_through_the_load_balancer(
     balancer: Haproxy, session: aiohttp.ClientSession
 ) -> None:
@@ -242,6 +246,7 @@ async def statuses(url: str, address: str, count: int, method: str = "GET", head
     return Counter(answer.status for answer in answers)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("method", "headers"),
     [("GET", ""), ("POST", "Prefer: wait=0\r\n"), ("GET", "X-Forwarded-For: 127.0.0.3\r\n")],
@@ -265,11 +270,13 @@ async def test_an_address_that_floods_gets_its_share_and_others_keep_theirs(
     assert seconds > 0.9, "refusals are held back"
 
 
+@pytest.mark.extended
 async def test_no_address_is_limited_by_default(start: Start, tmp_path: Path) -> None:
     async with Nodes(SERVED) as urls:
         assert await statuses(start(Haproxy.of_nodes(tmp_path, urls)).url, "127.0.0.2", FLOOD) == {200: FLOOD}
 
 
+@pytest.mark.extended
 async def test_the_sdk_waits_for_its_share(cluster: LiveCluster, start: Start, tmp_path: Path) -> None:
     balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints, SWOOSH_LB_RATE_PER_IP=str(LIMIT)))
     brief = {"brief": "x", "repository": "", "planned_roles": []}

@@ -190,6 +190,7 @@ async def run(*command: str, cwd: Path, environment: Mapping[str, str] | None = 
     return output.decode()
 
 
+@pytest.mark.extended
 async def test_the_inspector_lists_and_calls_the_tools(atlas: Atlas) -> None:
     inspect = (tool("mcp-inspector"), "--cli", SWOOSH, "mcp", "--name", "inspector")
     listed = json.loads(await run(*inspect, "--method", "tools/list", cwd=atlas.path))
@@ -226,6 +227,7 @@ def talking_to(model: Model, codex: Path) -> dict[str, str]:
     return {"CODEX_HOME": str(codex), "NO_PROXY": "127.0.0.1", **proxies}
 
 
+@pytest.mark.extended
 async def test_a_coding_agent_does_a_task_through_the_tools(atlas: Atlas, codex: Path) -> None:
     await atlas.add("viewer")
     calls = (
@@ -240,6 +242,7 @@ async def test_a_coding_agent_does_a_task_through_the_tools(atlas: Atlas, codex:
     assert model.strays == []
 
 
+@pytest.mark.extended
 async def test_a_coding_agent_does_a_task_as_a_command(atlas: Atlas, codex: Path) -> None:
     await atlas.add("editor")
     async with serving(Call("exec_command", {"cmd": "echo edit > editor.py"})) as model:

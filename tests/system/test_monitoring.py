@@ -49,6 +49,7 @@ async def use_a_board(cluster: LiveCluster) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+@pytest.mark.extended
 async def test_every_panel_has_data_and_lost_nodes_alarm(cluster: LiveCluster, start: Start, tmp_path: Path) -> None:
     prometheus, empty = start(Prometheus(tmp_path, cluster.endpoints)), expressions()
 
@@ -84,6 +85,7 @@ async def test_every_panel_has_data_and_lost_nodes_alarm(cluster: LiveCluster, s
     await until(outage_is_timed)
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_faults_that_leave_the_cluster_running_alarm(start: Start, tmp_path: Path) -> None:
     """All on one cluster: a wrong clock, an old certificate, a secret, no license, and many leaders."""

@@ -20,6 +20,7 @@ def work(machine, task):
     machine.does(f"until swoosh task show {task} | grep -q MERGED; do sleep 0.3; done")
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(400)
 def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path, start):
     pat, grace = (Machine(tmp_path / name, start) for name in ("pat", "grace"))

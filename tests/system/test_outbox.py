@@ -9,6 +9,7 @@ import asyncio
 import json
 from typing import Any
 
+import pytest
 from aiohttp import web
 
 from chaos.live import LiveCluster
@@ -56,6 +57,7 @@ async def work(client: Client) -> None:
             assert isinstance(outcome, Accepted), outcome
 
 
+@pytest.mark.extended
 async def test_records_arrive_once_in_order_and_an_admin_skips_one_that_is_refused(found: Found) -> None:
     cluster, sink, app = found("--windows", "always_open"), Sink("gemini"), web.Application()
     app.router.add_post("/decisions", sink.take)

@@ -70,6 +70,7 @@ def test_the_page_shows_the_real_output_of_its_commands() -> None:
     assert len(found) >= 4 and sum(bool(step.shown) for step in found) == len(found), "each command has its output"
 
 
+@pytest.mark.extended
 @needs("curl")
 @pytest.mark.timeout(DEADLINE + 60)
 def test_the_commands_of_the_page_work(tmp_path: Path) -> None:

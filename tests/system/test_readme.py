@@ -97,7 +97,11 @@ def install_from_a_wheel(folder: Path) -> None:
 
 @needs("make")
 @pytest.mark.timeout(4 * DEADLINE)
-@pytest.mark.parametrize("install", [install_from_a_clone, install_from_a_wheel], ids=["clone", "wheel"])
+@pytest.mark.parametrize(
+    "install",
+    [install_from_a_clone, pytest.param(install_from_a_wheel, marks=pytest.mark.extended)],
+    ids=["clone", "wheel"],
+)
 def test_the_commands_lead_to_merged_work_and_a_cluster(
     install: Callable[[Path], None], home: Path, terminal: Terminal
 ) -> None:

@@ -87,6 +87,7 @@ async def region(cluster: LiveCluster, name: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.extended
 @needs("git")
 @pytest.mark.timeout(600)
 async def test_an_issue_becomes_a_submission(found: Found, start: Start, tmp_path: Path) -> None:

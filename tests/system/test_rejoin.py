@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe
 from tests.system.conftest import Found
@@ -24,6 +26,7 @@ async def replaced(cluster: LiveCluster, node: str) -> None:
     await cluster.agreed()
 
 
+@pytest.mark.extended
 async def test_a_healthy_store_is_not_replaced_without_an_order(cluster: LiveCluster) -> None:
     cluster.stop(VICTIM)
     cluster.start(VICTIM, options=REJOIN)
@@ -34,6 +37,7 @@ async def test_a_healthy_store_is_not_replaced_without_an_order(cluster: LiveClu
     assert done.returncode == 1 and "serve --rejoin" in done.stderr
 
 
+@pytest.mark.extended
 async def test_the_first_store_of_a_node_is_made_once_and_only_before_the_cluster_starts(found: Found) -> None:
     made = found("--windows", "always_open")
 

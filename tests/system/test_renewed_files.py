@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 
+import pytest
 from aiohttp import web
 
 from chaos.live import LiveCluster
@@ -40,6 +41,7 @@ async def says(cluster: LiveCluster, text: str) -> None:
     await cluster.wait_for(f"the node to say {text!r}", lambda: text in cluster.log("node-1").read_text())
 
 
+@pytest.mark.extended
 async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
     cluster = found(nodes=1)
     home, key = cluster.home("node-1"), Key.generate()
@@ -78,6 +80,7 @@ async def test_what_is_renewed_needs_no_restart(found: Found) -> None:
     assert await cluster.wait_for("the node to boot the project", booted) == {key.principal}
 
 
+@pytest.mark.extended
 async def test_what_changes_while_a_node_starts_is_taken_up(found: Found) -> None:
     """The node reads its signing key after its configuration and certificate. A pipe in its place holds it there."""
     cluster = found(nodes=1)

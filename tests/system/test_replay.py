@@ -26,6 +26,7 @@ def history(tmp_path):
     return repository
 
 
+@pytest.mark.extended
 async def test_agents_rebuild_a_history_from_shuffled_tasks(history, tmp_path):
     (scratch := tmp_path / "scratch").mkdir()
     refs = history.git("for-each-ref")

@@ -58,6 +58,7 @@ def at_one_moment(cluster: LiveCluster, target: Path) -> Path:
         cluster.resume(SURVIVOR)
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_a_cluster_that_lost_two_disks_is_restored(cluster: LiveCluster, found: Found, tmp_path: Path) -> None:
     backups, key = tmp_path / "backups", cluster.key("proposer")
@@ -90,6 +91,7 @@ async def test_a_cluster_that_lost_two_disks_is_restored(cluster: LiveCluster, f
     await goes_on(left, key, known, known[AFTER[-1]].index)
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_a_node_of_a_restored_cluster_can_be_replaced(found: Found, tmp_path: Path) -> None:
     """Its new store begins with the genesis, which does not hold the restored state, so it installs that of a peer."""

@@ -21,6 +21,8 @@ from chaos.live.plan import Do, File, Plan, Step, To
 from chaos.live.run import world
 from tests.docs.pages import section
 
+pytestmark = pytest.mark.extended
+
 
 class Runbook:
     """One section of a page."""

@@ -53,6 +53,7 @@ async def until(read: Callable[[], Awaitable[Any]], holds: Callable[[Any], bool]
     raise AssertionError(f"never came: {found}")
 
 
+@pytest.mark.extended
 async def test_copies_are_compared_and_callers_of_whoosh_never_notice(cluster: LiveCluster, legacy: Legacy) -> None:
     cluster.start()
     await cluster.ready()

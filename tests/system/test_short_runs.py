@@ -16,6 +16,8 @@ from chaos.output import Ending
 from chaos.power import scenario as power
 from tests.helpers.needs import needs
 
+pytestmark = pytest.mark.extended
+
 
 @needs("nats-server")
 @pytest.mark.timeout(600)

@@ -37,6 +37,7 @@ def test_the_page_installs_as_the_readme_does() -> None:
     assert f"```sh\n{INSTALL}" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 
+@pytest.mark.extended
 @needs("make")
 @pytest.mark.timeout(DEADLINE + 120)
 def test_the_page_leads_to_merged_work(tmp_path: Path) -> None:

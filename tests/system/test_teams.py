@@ -99,6 +99,7 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
     assert not [path for path in files if path.is_file() and secret in path.read_bytes()]
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(300)
 async def test_a_colleague_merges_alone_on_servers_whose_reads_need_a_token(found, start, tmp_path):
     cluster, atlas, grace = found(nodes=1), Repository(tmp_path / "atlas"), Machine(tmp_path / "grace", start)

@@ -17,6 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TOKEN = "open sesame"
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(300)
 async def test_a_council_is_ready_while_its_tools_match_their_pins(found: Found, start: Start, tmp_path: Path) -> None:
     cluster, port = found("--windows", "always_open"), free_port()

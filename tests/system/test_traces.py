@@ -62,6 +62,7 @@ class Traced(HttpTransport):
         return await super().request(method, url, headers=headers, body=body, timeout=timeout)
 
 
+@pytest.mark.extended
 async def test_a_transition_through_any_node_is_one_span_of_its_callers_trace(
     found: Found, collector: Collector
 ) -> None:
@@ -85,6 +86,7 @@ async def test_a_transition_through_any_node_is_one_span_of_its_callers_trace(
     assert own and len(own) == len(set(own)), "what the nodes propose themselves is reported once, too"
 
 
+@pytest.mark.extended
 async def test_a_collector_that_hangs_delays_nothing(found: Found, collector: Collector) -> None:
     """Not even the end of the node."""
     cluster = found("--windows", "always_open", nodes=1)

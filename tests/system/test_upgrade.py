@@ -88,6 +88,7 @@ async def share_a_project(cluster: LiveCluster, node: str) -> list[Outcome]:
     return [outcome for each in await asyncio.gather(*map(work, range(CLIENTS))) for outcome in each]
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, new: Path, tmp_path: Path) -> None:
     cluster = found("--windows", "always_open", version=old)

@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 from playwright.async_api import async_playwright, expect
 
-from chaos.live.browser import CHROMIUM, launch
+from chaos.live.browser import CHROMIUM, HEADLESS_SHELL, launch
 from tests.helpers.page import SECONDS, Up, Watch
 
 expect.set_options(timeout=SECONDS * 1000)
@@ -35,12 +35,18 @@ def own_up(tmp_path):
     made.stop()
 
 
+@pytest.fixture(scope="module")
+def chromium():
+    """The program to start. A module that needs the whole browser overrides this."""
+    return HEADLESS_SHELL or CHROMIUM
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def browser():
-    if CHROMIUM is None:
+async def browser(chromium):
+    if chromium is None:
         pytest.skip("chromium is not installed")
     async with async_playwright() as playwright:
-        started = await launch(playwright)
+        started = await launch(playwright, chromium)
         yield started
         await started.close()
 

@@ -6,6 +6,7 @@ import re
 import pytest
 from playwright.async_api import expect
 
+from chaos.live.browser import CHROMIUM
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Choice
 from tests.helpers.node_page import SET_HIDDEN
@@ -20,6 +21,12 @@ RECORD_NOTIFICATIONS = """window.Notification = class extends Notification {
     notified(title);
   }
 };"""
+
+
+@pytest.fixture(scope="module")
+def chromium():
+    """Notifications need the whole browser."""
+    return CHROMIUM
 
 
 async def ask(up, task, question):
@@ -80,6 +87,7 @@ async def test_without_its_token_the_page_says_how_to_get_it(up, page, context, 
     assert [tab.url for tab in context.pages] == [f"{up.url}#/atlas"] * 2
 
 
+@pytest.mark.extended
 async def test_each_event_is_notified_once_across_tabs_reloads_and_a_restart(up, page, context, watch):
     watch.expect("ERR_CONNECTION", "ERR_INCOMPLETE_CHUNKED", "ERR_EMPTY_RESPONSE", "status of 50")
     titles = asyncio.Queue()

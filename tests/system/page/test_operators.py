@@ -26,6 +26,7 @@ async def go(page, fragment):
     await page.evaluate("(fragment) => { location.hash = fragment; }", fragment)
 
 
+@pytest.mark.extended
 async def test_the_page_of_a_real_cluster(found, page, watch):
     cluster = found("--windows", "always_open")
     cluster.start()
@@ -269,6 +270,7 @@ async def test_a_project_is_not_shown_below_the_name_of_another(page, context, w
         assert (len(tasks), tasks[0]["id"]) == (40, "t98"), "an earlier list of tasks is as short as the present one"
 
 
+@pytest.mark.extended
 async def test_thousands_of_projects_scroll(page, context):
     """The list is read on while somebody scrolls, down to the last project."""
     desk = Desk()
