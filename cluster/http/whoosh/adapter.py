@@ -163,7 +163,7 @@ async def propose(
                 continue
             return intent
         answer = await _propose_once(request, call, project_id, intent, in_log_time=attempts.in_log_time)
-        if may_be_stale and isinstance(answer, Accepted) and answer.duplicate:
+        if may_be_stale and _rests_on_key(answer):
             continue
         if isinstance(answer, Refused) and answer.code is Code.NOT_LICENSED and await _has_booted(request, project_id):
             continue
@@ -175,6 +175,13 @@ async def propose(
             return responses.for_whoosh(answer, intent.says, created=intent.created)
     crowded = not_admitted(Code.OVERLOADED, f"{project_id} changes faster than this request can follow")
     return responses.respond(crowded)
+
+
+def _rests_on_key(answer: Answer) -> bool:
+    """Whether the idempotency key has decided an answer, so that nobody has looked at the hash of the state."""
+    if isinstance(answer, Refused):
+        return answer.code is Code.IDEM_KEY_REUSED
+    return isinstance(answer, Accepted) and answer.duplicate
 
 
 async def _has_booted(request: web.Request, project_id: str) -> bool:
