@@ -1,5 +1,8 @@
 """The driver that follows plan files: real files and git, and the real statechart without a network."""
 
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
 import pytest
 
 from chaos.workload.solo import Solo
@@ -93,7 +96,7 @@ async def test_a_broken_file_changes_nothing_and_is_reported_once(run, content, 
     assert "dropped walrus" in await run.look() and not run.plans.notices
 
 
-async def test_a_plan_that_changes_while_it_is_read_is_not_followed(run, monkeypatch):
+def save_during_the_next_read(monkeypatch):
     def read_while_an_editor_saves(checkout, path):
         monkeypatch.undo()
         path.write_text(SHORTER)
@@ -101,8 +104,19 @@ async def test_a_plan_that_changes_while_it_is_read_is_not_followed(run, monkeyp
         path.write_text(f"{PLAN}- [ ] Otter\n")
         return half_saved
 
-    run.file.write_text(f"{PLAN}\n")
     monkeypatch.setattr(PlanCheckout, "read", read_while_an_editor_saves)
+
+
+async def test_a_plan_that_changes_while_the_start_reads_it_is_read_again(run, monkeypatch):
+    save_during_the_next_read(monkeypatch)
+    run.clock = SimpleNamespace(sleep=AsyncMock())
+    await run.start()
+    assert await run.unfinished() == [*ALL, "otter"]
+
+
+async def test_a_plan_that_changes_while_it_is_read_is_not_followed(run, monkeypatch):
+    run.file.write_text(f"{PLAN}\n")
+    save_during_the_next_read(monkeypatch)
     assert not await run.look() and await run.unfinished() == ALL
     assert await run.look() == "The board follows PLAN.md: added otter."
 

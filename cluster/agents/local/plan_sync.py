@@ -32,6 +32,7 @@ from swoosh.state import BoardTask, TaskState, WaitCause
 LOOK_SECONDS = 1.0
 RETRY_SECONDS = 15.0
 """How soon a plan that was refused is tried again although it is the same. The cause may have been on the board."""
+_READS = 10
 _TRIES = 5
 """How often a sync begins anew after a refusal. An agent may have claimed a task since the board was read."""
 _OUTDATED = "the plan has changed this task, and the attempt had begun with its old version"
@@ -87,13 +88,12 @@ class PlanSync:
         If the user has named the branch that is checked out as ``base``, the plans are followed there from now on.
 
         Raises:
-            PlanError: a plan is not valid.
+            PlanError: a plan is not valid, or keeps changing.
         """
         sync = cls(checkout, list(dict.fromkeys(path.absolute() for path in paths)), clock)
         with suppress(OSError, *UNREADABLE):  # without it, only a little caution is lost
             sync._followed = msgspec.json.decode(checkout.load(), type=dict[str, _Followed])
-        sync._latest_stamp = checkout.stamp(sync.paths)
-        sync._reading = await sync._read(base)
+        sync._reading = await sync._read_at_rest(base)
         plans = sync._reading.plans
         may_be_on_board = {name for plan in plans for item in plan.items for name in (item.id, *item.after)}
         validate(plans, may_be_on_board if checkout.has_board else ())
@@ -207,6 +207,16 @@ class PlanSync:
                 )
                 return _Reading(plans, copies, plan_notice(text, f"branch:{now.branch}"), only_adds=True)
         return _Reading(plans, copies)
+
+    async def _read_at_rest(self, base: str | None) -> _Reading:
+        """Read until no file has changed meanwhile. One that is being saved may be half written."""
+        for _ in range(_READS):
+            self._latest_stamp = self.checkout.stamp(self.paths)
+            reading = await self._read(base)
+            if self.checkout.stamp(self.paths) == self._latest_stamp:
+                return reading
+            await self.clock.sleep(LOOK_SECONDS)
+        raise PlanError("", None, "the plan keeps changing while it is read; start again when it is saved")
 
     async def _read_and_sync(self, board: Board, say: Callable[[str], None]) -> None:
         reading = await self._read()
