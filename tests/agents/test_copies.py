@@ -78,7 +78,7 @@ async def test_a_copy_gets_other_ports_although_the_original_is_stopped(home, ca
         assert not start(home)
     assert f"This is a copy of {home.git_folder}" in start(copy)
     assert not start(home) and not start(copy)
-    assert (port(home), port(copy)) == (8101, 8111)
+    assert (port(home), port(copy)) == (8101, 8111) and token_of(home) != token_of(copy)
 
 
 async def test_a_moved_folder_keeps_its_ports_from_later_repositories(home, tmp_path):

@@ -28,9 +28,12 @@ async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
     monkeypatch.setattr(nodes, "sys", SimpleNamespace(executable=str(tmp_path / "python")))
     monkeypatch.setattr(nodes, "PAUSE_SECONDS", 0.01)
     monkeypatch.setattr(nodes, "shortage", lambda _: looks.append(1) or (None if room.exists() else "the disk is full"))
-    running = asyncio.ensure_future(nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append).run())
+    local = nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append)
+    running = asyncio.ensure_future(local.run())
     await until(lambda: len(looks) > nodes.QUICK_ENDS_MAX or running.done())
+    assert [each.kind for each in local.notices.values()] == ["machine"]
     room.touch()
     await until(lambda: started.exists() or running.done())
     await end_all([running])
+    assert not local.notices
     assert started.exists() and said == ["node-1 has stopped, and starts again once there is room: the disk is full"]

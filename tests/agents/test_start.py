@@ -108,7 +108,7 @@ async def test_what_a_colleague_changes_during_the_trial_run_stays(boards):
 
 def test_a_machine_that_only_runs_agents_gives_a_new_board_neither_branches_nor_a_check():
     start = start_of(BoardOptions(), Rights.AGENTS)
-    assert start.tries_rules and not start.finds_check and not start.merges and len(start.remarks) == 1
+    assert start.tries_rules and not start.finds_check and not start.merges and not start.ignores_options
     assert not rule_steps(Rights.AGENTS, TaskRules(), wanted(TaskRules()), TaskRules())
 
 
@@ -116,10 +116,10 @@ def test_a_machine_that_only_runs_agents_gives_a_new_board_neither_branches_nor_
     "option",
     [{"forge": True}, {"forge": False}, {"has_plans": True}, {"goal": NewGoal.of("Add a search", auto_accept=False)}],
 )
-def test_options_that_a_key_may_not_use_are_ignored_with_a_remark(option):
+def test_options_that_a_key_may_not_use_are_ignored(option):
     colleague, agents = (start_of(BoardOptions(**option), rights) for rights in (Rights.COLLEAGUE, Rights.AGENTS))
-    assert colleague.options == BoardOptions(**option) and not colleague.remarks
-    assert agents.options == BoardOptions() and "are ignored" in agents.remarks[-1]
+    assert colleague.options == BoardOptions(**option) and not colleague.ignores_options
+    assert agents.options == BoardOptions() and agents.ignores_options
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.merger import Merger
 from cluster.agents.policy.forge.polling import poll_seconds
 from cluster.agents.policy.merge_problems import as_notice
-from cluster.agents.policy.notices import Notice
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import until_one_ends
@@ -47,20 +47,25 @@ class Deliverer:
         self._say, self._say_for_merger = say, say_for_merger
         self._merger: Merger | None = None
         self._issues: IssueSync | None = None
+        self._rule: Delivery | None = None
         self.has_compared = asyncio.Event()
         """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
 
     def notices(self) -> Iterator[Notice]:
-        """Those of the issue sync, and the merger's warnings that the cluster cannot record."""
+        """The merger's warnings that the cluster cannot record, and why the issues are not followed."""
         if self._merger:
             yield from map(as_notice, self._merger.unrecorded_warnings())
         if self._issues:
             yield from self._issues.notices()
+        home = self._use.home
+        should_follow = home.nodes_folder.exists() or not home.remote  # a colleague's machine needs no token
+        if should_follow and is_of_forge_option(self._rule) and (why := without_forge(self._use, self._rule)):
+            yield Notice(NoticeKind.ISSUES, why)
 
     async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
         """Work until this is cancelled. ``rule`` is the one that the user has been told of."""
         while True:
-            forge = self._forge(rule)
+            self._rule, forge = rule, self._forge(rule)
             merger = self._merger = Merger(
                 self._board, self._repository, self._clock, self._say_for_merger, forge=forge, tells_news=False
             )

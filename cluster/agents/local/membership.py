@@ -19,6 +19,7 @@ from cluster.agents.local.nodes import LocalNodes
 from cluster.agents.local.project import address_of, create_project
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import choose_address
+from cluster.agents.page.address import token_file as page_token_file
 from cluster.agents.policy.start import Rights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
@@ -187,6 +188,7 @@ def own_nodes(
     elif earlier.endpoints != nodes.endpoints:
         home.join(replace(earlier, endpoints=nodes.endpoints), person)
     if original:
+        page_token_file(home).unlink(missing_ok=True)  # an open tab of the original must not act here
         record_identity(home, is_new=True)
         say(f"This is a copy of {original}. It has a board of its own, with the tasks as they were when it was copied.")
         if home.remote:

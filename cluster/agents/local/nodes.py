@@ -13,6 +13,7 @@ from cluster.agents.connecting import RUNNING_LOCK
 from cluster.agents.forges.registry import TOKEN_VARIABLES
 from cluster.agents.local.sharing import Address, local_endpoint, node_variables
 from cluster.agents.names import wait_for_lock
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock, done_by
 from cluster.runtime.exits import ExitCode
@@ -49,6 +50,8 @@ class LocalNodes:
     ) -> None:
         self._folder, self._clock, self._say = summary.parent, clock, say
         self._waits_for_room = waits_for_room
+        self.notices: dict[str, Notice] = {}
+        """By node: why it is not running."""
         document = json.loads(summary.read_text())
         self.cluster_id: str = document["cluster_id"]
         nodes = document["nodes"]
@@ -85,9 +88,12 @@ class LocalNodes:
             if code == ExitCode.DISK and (why := shortage([self._folder])):
                 if not self._waits_for_room:
                     raise NodeFailed(why)
-                self._say(f"{node} has stopped, and starts again once there is room: {why}")
+                text = f"{node} has stopped, and starts again once there is room: {why}"
+                self.notices[node] = Notice(NoticeKind.MACHINE, text, about=node)
+                self._say(text)
                 while shortage([self._folder]):
                     await self._clock.sleep(PAUSE_SECONDS)
+                del self.notices[node]
                 continue
             quick = quick + 1 if self._clock.monotonic() - began < QUICK_SECONDS else 0
             if quick >= QUICK_ENDS_MAX:

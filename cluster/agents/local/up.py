@@ -43,7 +43,7 @@ from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
 from cluster.agents.plans.goals import add_goal
 from cluster.agents.policy.goals import NewGoal, standing
-from cluster.agents.policy.notices import Notice
+from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
 from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
@@ -109,16 +109,18 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
         request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, on_sandbox.append
     )
     with exclusively(home):
-        log, own = Log(home, display, clock), request.cluster
-        for text in (*plans.how_read(), *on_sandbox):
+        log, own = _StartLog(home, display, clock), request.cluster
+        for text in plans.how_read():
             log.say(text)
+        for text in on_sandbox:
+            log.warn(text)
         forge = ForgeUse(home, request.forge, clock)
         await forge.begin(request.rules.base or last_base(home) or base, log.say)
         home = forge.home
         if isinstance(own, Join):
             await join(home, own)
             own = OwnCluster()
-        nodes = own_nodes(home, own, server, clock, log.say)
+        nodes = own_nodes(home, own, server, clock, log.warn)
         if own.listen:
             home = forge.home = await share_branches(home, log.say)
         stopped = asyncio.ensure_future(stop_signal())
@@ -132,8 +134,10 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
                 serving(home, request.page_port, clock, log.say, log.write) as (page, port),
             ):
                 notifier = Notifier(request.notify, home, page.source, page_url(port), clock, log.say)
-                run = _Run(request, forge, client, server, sandbox, display, log, clock, page, port, notifier, plans)
-                preparing = asyncio.ensure_future(run.prepare(nodes, base, on_sandbox))
+                run = _Run(
+                    request, forge, client, server, sandbox, display, log, clock, page, port, notifier, plans, nodes
+                )
+                preparing = asyncio.ensure_future(run.prepare(base))
                 try:
                     await end_in_order(preparing, *map(asyncio.shield, running))
                 except (*EXPECTED_ERRORS, ClientError) as error:
@@ -148,6 +152,16 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     return await report_on(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
 
 
+class _StartLog(Log):
+    """Also keeps the warnings of the start, which the report repeats."""
+
+    warnings: tuple[str, ...] = ()
+
+    def warn(self, text: str) -> None:
+        self.say(text)
+        self.warnings += (text,)
+
+
 @dataclass(slots=True)
 class _Run:
     """A run whose cluster is starting or running."""
@@ -158,12 +172,14 @@ class _Run:
     server: Server
     sandbox: SandboxMode
     display: Display
-    log: Log
+    log: _StartLog
     clock: Clock
     page: Page
     page_port: int
     notifier: Notifier
     plans: PlanSync
+    nodes: LocalNodes | None
+    notices: dict[NoticeKind, Notice] = field(default_factory=dict)
     merger_has_spoken: bool = False
     start: Start = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
@@ -176,17 +192,16 @@ class _Run:
     def board(self) -> Board:
         return Board(self.client, self.home.membership().project)
 
-    async def prepare(self, nodes: LocalNodes | None, base: str, warnings: Sequence[str]) -> RunRecord:
-        """Make the project, store its rules and tasks, and tell the user what comes next. The report repeats
-        ``warnings``, and those of the trial run."""
+    async def prepare(self, base: str) -> RunRecord:
+        """Make the project, store its rules and tasks, and tell the user what comes next."""
         home, board, say = self.home, self.board, self.log.say
-        if nodes:
-            await project.activate_chart(self.client, self.server, nodes.names)
+        if self.nodes:
+            await project.activate_chart(self.client, self.server, self.nodes.names)
         start = self.start = await self._decide()
         if start.rights.may_merge:
             await project.create_project(self.client, home, board.project)
         options, agents = start.options.rules, self.request.agents
-        stored, warnings = await self._settle_delivery(warnings)
+        stored = await self._settle_delivery()
         home = self.page.home = self.home
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
         if tried.rules.base != stored.base and not stored.delivery:
@@ -195,7 +210,7 @@ class _Run:
             tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, start, say)
         await project.store_rules(board, start.rights, stored, tried.rules)
         if warning := cost_warning(options.task_budget, options.day_budget):
-            say(warning)
+            self.log.warn(warning)
         if options.check == "":
             no_check_file(home).touch()
         if start.rights.may_merge:  # before the merger starts, so that they share a batch
@@ -217,7 +232,7 @@ class _Run:
             tasks=seen.tasks,
             options=agents.options(self.request.sandbox) if agents else (),
             plans=last_run.plans if last_run else self.plans.names,
-            warnings=(*warnings, *tried.warnings),
+            warnings=(*self.log.warnings, *tried.warnings),
         )
 
     async def _decide(self) -> Start:
@@ -233,12 +248,14 @@ class _Run:
         self.forge.options = replace(self.forge.options, wanted=start.options.forge)
         if not start.options.has_plans:
             self.plans = PlanSync(self.plans.checkout, (), self.clock)
-        for remark in start.remarks:
-            self.log.say(remark)
+        if not start.rights.may_merge:
+            self.log.say("This machine may only run agents. Another one merges their work.")
+        if start.ignores_options:
+            self.log.warn("The options for tasks, rules and budgets are ignored here; the board's settings apply.")
         return start
 
-    async def _settle_delivery(self, warnings: Sequence[str]) -> tuple[TaskRules, Sequence[str]]:
-        """Record --forge or --no-forge, and obey the rule. Returns the rules, and ``warnings`` with those on the forge.
+    async def _settle_delivery(self) -> TaskRules:
+        """Record --forge or --no-forge, and obey the rule. Returns the rules.
 
         Raises:
             RepositoryError: the remote is down, and ``--until-done`` must not wait for it.
@@ -246,17 +263,16 @@ class _Run:
         say, must_end = self.log.say, bool(self.request.agents and self.request.agents.until_done)
         rules = await settle_rule(self.board, self.forge, say)
         if self.start.rights.may_merge and (warning := without_forge(self.forge, rules.delivery or None)):
-            say(warning)
-            warnings = (*warnings, warning)
+            self.log.warn(warning)
         if rules.delivery and (why := await why_away(self.home, self.clock)):
             if must_end:
                 raise RepositoryError(why)
             is_unsaid = self.forge.why_not and not self.start.rights.may_merge
             hint = f" Git may need a token, and {self.forge.why_not}." if is_unsaid else ""
-            say(f"{why}. The work goes on when that is over.{hint}")
+            self._notice(NoticeKind.REMOTE, f"{why}. The work goes on when that is over.{hint}")
         else:
             self.remote_is_usable.set()
-        return rules, warnings
+        return rules
 
     async def work(
         self, record: RunRecord, stopped: asyncio.Future[object], running: Sequence[asyncio.Future[object]]
@@ -288,7 +304,12 @@ class _Run:
         return await monitor.finish(RunState.STOPPED if stopped.done() else RunState.DONE, None)
 
     def _notices(self, deliverer: Deliverer) -> list[Notice]:
-        return [*deliverer.notices(), *self.plans.notices, *self.notifier.notices()]
+        own = [*self.notices.values(), *(self.nodes.notices.values() if self.nodes else ())]
+        return [*own, *deliverer.notices(), *self.plans.notices, *self.notifier.notices()]
+
+    def _notice(self, kind: NoticeKind, text: str) -> None:
+        self.notices[kind] = Notice(kind, text)
+        self.log.say(text)
 
     async def notify_of_end(self, error: str | None, stopped: asyncio.Future[object]) -> None:
         """Send the last notification, unless the user has stopped the run or does so meanwhile."""
@@ -308,13 +329,14 @@ class _Run:
         try:
             await self.notifier.run()
         except Exception as error:  # the agents matter more
-            self.log.say(f"Notifications have stopped: {self._explain(error)}")
+            self._notice(NoticeKind.NOTIFICATIONS, f"Notifications have stopped: {self._explain(error)}")
             await asyncio.Event().wait()
 
     async def _wait_for_remote(self) -> None:
         """Let the other parts begin once the remote can be used. Ends only if it is cancelled."""
         await wait_for_remote(self.forge, self.clock)
         self.log.say(f"The remote {self.home.remote} can be used again.")
+        del self.notices[NoticeKind.REMOTE]
         self.remote_is_usable.set()
         await asyncio.Event().wait()
 

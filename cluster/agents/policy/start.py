@@ -53,7 +53,7 @@ class Start:
         merges: whether it runs the merger, follows the plans and serves councils.
         tries_rules: whether setup and check run once before the agents start.
         finds_check: whether it then looks for the repository's usual check, if the board has none.
-        remarks: what the user is told about this.
+        ignores_options: whether the user has given some that the key may not use.
     """
 
     rights: Rights
@@ -61,7 +61,7 @@ class Start:
     merges: bool
     tries_rules: bool
     finds_check: bool
-    remarks: tuple[str, ...] = ()
+    ignores_options: bool = False
 
 
 def decide(options: BoardOptions, rights: Rights, *, has_agents: bool, only_plans: bool, wants_no_check: bool) -> Start:
@@ -70,10 +70,8 @@ def decide(options: BoardOptions, rights: Rights, *, has_agents: bool, only_plan
     start = Start(rights, options, not only_plans, has_agents and not only_plans, finds_check)
     if rights.may_merge:
         return start
-    remarks = ["This machine may only run agents. Another one merges their work."]
-    if options != BoardOptions():
-        remarks.append("So the options for tasks, rules and budgets are ignored; the board's settings apply.")
-    return replace(start, options=BoardOptions(), merges=False, finds_check=False, remarks=tuple(remarks))
+    none = BoardOptions()
+    return replace(start, options=none, merges=False, finds_check=False, ignores_options=options != none)
 
 
 @dataclass(frozen=True, slots=True)
