@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import LABEL, Connection, GitRemote
 from cluster.agents.forges.issue_sync import IssueSync
@@ -28,7 +29,7 @@ from cluster.network.repositories import repository_of
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import end_all, until_one_ends
 from cluster.worker.council import Council
-from swoosh.client import Accepted, Board, Client, Outcome, Unavailable
+from swoosh.client import Accepted, Client, Outcome, Unavailable
 from swoosh.client.client import AT_ONCE
 from swoosh.state import Delivery, ForgeKind
 
@@ -69,11 +70,11 @@ class Service(Enum):
     COUNCIL = "COUNCIL"
 
 
-class _SharedStreamBoard(Board):
+class _SharedStreamBoard(MergerBoard):
     """A board whose changes come from the helper's one stream. It also tells of merges and reopened tasks."""
 
-    def __init__(self, client: Client, project: str, say: Callable[[str], None]) -> None:
-        super().__init__(client, project)
+    def __init__(self, client: Client, project: str, clock: Clock, say: Callable[[str], None]) -> None:
+        super().__init__(client, project, clock)
         self._say = say
         self._listeners: dict[asyncio.Event, tuple[str, ...]] = {}
         """What wakes each caller of ``changes``, and the steps that it ignores."""
@@ -135,7 +136,7 @@ class Helper:
                     served = boards.setdefault(project, {})
                     for service in services:
                         if service not in served:
-                            served[service] = _SharedStreamBoard(self.client, project, self.say)
+                            served[service] = _SharedStreamBoard(self.client, project, self.clock, self.say)
                             serving.append(asyncio.ensure_future(self._keep_serving(served[service], service)))
                     for board in served.values():
                         board.notify(event.transition)

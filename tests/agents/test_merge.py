@@ -15,8 +15,9 @@ from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
 from cluster.agents.merging.repository import RECORDED, GitMergeRepository
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.target import TARGET
+from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.merging import Story, sure
-from tests.helpers.worker_world import Killed
+from tests.helpers.worker_world import PROJECT, Killed
 
 
 @pytest.fixture
@@ -419,6 +420,16 @@ async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
 
 
 # --- as a service -----------------------------------------------------------------------------------------------------
+
+
+async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: Story) -> None:
+    await story.rules()
+    for name in ("first", "second"):
+        await story.work(name, {"readme": name})
+    board = _SharedStreamBoard(story.board("pam").client, PROJECT, story.clock, story.say)
+    await Merger(board, GitMergeRepository(await home_of(story.atlas.path), story.clock), story.clock, print).catch_up()
+    merged, sent_back = story.said
+    assert "first is merged as" in merged and "second is open again: the work conflicts" in sent_back
 
 
 async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) -> None:

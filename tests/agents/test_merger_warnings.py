@@ -97,9 +97,11 @@ async def test_errors_of_a_forge_are_warnings_until_it_answers_again(team):
 def test_statechart_5_leaves_a_warning_with_its_merger_until_the_upgrade():
     async def run(team):
         merger = (await break_main(team)).merger
+        assert merger.is_held_up
         assert [each.code for each in merger.unrecorded_warnings()] == [Problem.COMMITS_LEFT_OUT]
         team.push("main", {"state": "mended\n"})
         await team.until(lambda: not merger.unrecorded_warnings())
+        assert not merger.is_held_up
         team.push("main", {"state": "broken\n"})
         await team.until(merger.unrecorded_warnings)
         team.upgrade()

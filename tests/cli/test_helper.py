@@ -45,5 +45,5 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
     asked = client(Script(), clock=clock)
     helper = Helper(asked, projects_of, Settings(), clock, print)
     with pytest.raises(asyncio.CancelledError):
-        await helper._keep_serving(_SharedStreamBoard(asked, "p", print), Service.MERGING)
+        await helper._keep_serving(_SharedStreamBoard(asked, "p", helper.clock, print), Service.MERGING)
     assert capsys.readouterr().out.splitlines() == ["p: first", "p: RuntimeError()", "p: RuntimeError()"]

@@ -9,13 +9,14 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from chaos.workload import steer
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.target import TARGET
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Accepted, Board, Client, Outcome
+from swoosh.client import Accepted, Client, Outcome
 from swoosh.client.transport import SystemEntropy
 from swoosh.state import BoardTask, MergeQueue, TaskRules
 from tests.helpers.gits import Repository
@@ -31,11 +32,11 @@ class Later(SystemClock):
         return super().monotonic() + self.ahead
 
 
-class Told(Board):
+class Told(MergerBoard):
     """A board whose news come from the test."""
 
     def __init__(self, client: Client) -> None:
-        super().__init__(client, PROJECT)
+        super().__init__(client, PROJECT, SystemClock())
         self.news: asyncio.Queue[None] = asyncio.Queue()
 
     async def changes(self, *but: str) -> AsyncIterator[None]:

@@ -15,6 +15,7 @@ from chaos.simulation.agents.repository import Clone
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from chaos.workload import steer
 from chaos.workload.solo import Solo
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.git.branches import rework_branch, task_branch
@@ -130,7 +131,9 @@ class Helper:
             return CheckResult(CheckStatus.FAILED, "a test fails") if fails else CheckResult()
 
         forge = forge_of(address_of(server.kind, server.remote, server.api), token, team.clock, send)
-        board, repository = _Board(team.world, "pam", self._call), FakeMergeRepository(clone, self._call, check)
+        plain = _Board(team.world, "pam", self._call)
+        board = MergerBoard(plain.client, PROJECT, team.clock)
+        board.changes, repository = plain.changes, FakeMergeRepository(clone, self._call, check)
         how = {"forge": forge, "delivery": delivery} if has_token else {}
         self.merger = Merger(board, repository, team.clock, self.said.append, **how)
         self.task = asyncio.ensure_future(self.merger.run())

@@ -12,10 +12,10 @@ from chaos.simulation.agents.merge_checks import MergeChecks
 from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.truth import PROJECT, CheckRun
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.interfaces import RemoteAway
 from cluster.agents.merging.interfaces import CheckResult, CheckStatus
 from cluster.agents.merging.merger import Merger
-from swoosh.client import Board
 from swoosh.hashing import digest
 from swoosh.state import TaskRules
 
@@ -49,7 +49,7 @@ class MergerProcess(Process):
         """The next call to git is carried out, and then fails."""
 
     async def _run(self) -> None:
-        board = Board(self._client(self.terminal.name), PROJECT)
+        board = MergerBoard(self._client(self.terminal.name), PROJECT, self.clock)
         await Merger(board, self._repository, self.clock, partial(self._world.note, self.terminal.name)).run()
 
     def _release(self) -> None:

@@ -8,7 +8,6 @@ So a merger works as usual, but no other process sees these things, and a restar
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
 from typing import Any
 
 import msgspec
@@ -17,7 +16,7 @@ from msgspec.structs import replace
 from cluster.agents.compatibility.board import FALLBACKS, CompatibleBoard, Inputs, as_failure, without
 from cluster.agents.policy.refusals import is_chart_too_old
 from cluster.runtime.clock import Clock
-from swoosh.client import Accepted, Board, Outcome, Refused
+from swoosh.client import Accepted, Client, Outcome, Refused
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.merkle import MerkleMap
 from swoosh.regions.merges import CheckReport, with_check
@@ -42,11 +41,11 @@ _RECORDING_STEPS = ("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_DEL
 
 
 class MergerBoard(CompatibleBoard):
-    """Wraps the board of one merger."""
+    """The board of one merger."""
 
-    def __init__(self, board: Board, clock: Clock) -> None:
-        super().__init__(board.client, board.project, board._view)
-        self._board, self._clock = board, clock
+    def __init__(self, client: Client, project: str, clock: Clock) -> None:
+        super().__init__(client, project)
+        self._clock = clock
         self._fallbacks = {**FALLBACKS, "TASK_REOPENED": [self._bounded_conflict, as_failure]}
         self._latest = Seen(TaskRules(), {})
         self._queue: MergeQueue | None = None
@@ -72,10 +71,6 @@ class MergerBoard(CompatibleBoard):
     def unrecorded_warnings(self) -> list[MergeWarning]:
         """The warnings that only this process knows."""
         return list(self._warnings.values())
-
-    def changes(self, *but: str) -> AsyncIterator[None]:
-        """The changes of the wrapped board."""
-        return self._board.changes(*but)
 
     async def snapshot(self) -> Snapshot:
         """The board, with what is kept in memory."""
@@ -124,12 +119,7 @@ class MergerBoard(CompatibleBoard):
             case "CHECK_STARTED":
                 self._queue = queue
             case "CHECK_FINISHED":
-                report = msgspec.convert(inputs, CheckReport)
-                checked = MerkleMap({each.task: self._task(each.task) for each in report.submissions})
-                after = with_check(
-                    Tasks("OPEN", TaskRules(check=report.command, setup=report.setup), checked, queue), report, now_ms
-                )
-                self._queue, self._accepted = after.queue, self._accepted | dict(after.entries.entries())
+                self._keep_check(msgspec.convert(inputs, CheckReport), queue, now_ms)
             case "TARGET_MOVED":
                 self._queue = replace(queue, branch=inputs["branch"], commit=inputs["commit"])
             case "TASK_DELIVERY_SET" if inputs.get("reopens"):  # otherwise a closed request needs TASK_DECLINED
@@ -144,6 +134,13 @@ class MergerBoard(CompatibleBoard):
             case _:
                 return None
         return self._unrecorded(transition)
+
+    def _keep_check(self, report: CheckReport, queue: MergeQueue, now_ms: int) -> None:
+        rules = TaskRules(check=report.command, setup=report.setup)
+        checked = MerkleMap({each.task: self._task(each.task) for each in report.submissions})
+        after = with_check(Tasks("OPEN", rules, checked, queue), report, now_ms)
+        self._queue = after.queue or queue
+        self._accepted.update(after.entries.entries())
 
     def _task(self, name: str) -> BoardTask:
         return self._accepted.get(name) or self._latest.tasks[name]

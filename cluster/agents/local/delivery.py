@@ -12,6 +12,7 @@ from contextlib import suppress
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.discovery import LABEL, find_remote
 from cluster.agents.forges.interface import Forge
 from cluster.agents.forges.issue_sync import IssueSync
@@ -43,7 +44,8 @@ class Deliverer:
         say: Callable[[str], None],
         say_for_merger: Callable[[str], None],
     ) -> None:
-        self._board, self._repository, self._use, self._clock = board, repository, use, clock
+        self._board = MergerBoard(board.client, board.project, clock)
+        self._repository, self._use, self._clock = repository, use, clock
         self._say, self._say_for_merger = say, say_for_merger
         self._merger: Merger | None = None
         self._issues: IssueSync | None = None

@@ -29,7 +29,7 @@ from cluster.agents.merging.batches import Batches, Passed
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
-from cluster.agents.merging.notes import Notes
+from cluster.agents.merging.notes import BLOCKING, Notes
 from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.pull_requests import Deliveries
 from cluster.agents.merging.pull_watcher import PullWatcher
@@ -42,7 +42,7 @@ from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.target import Target, is_merge_of, landed
 from cluster.runtime.clock import Bell, Clock
 from cluster.runtime.together import end_all
-from swoosh.client import Board, Unavailable
+from swoosh.client import Unavailable
 from swoosh.client.tasks import QUIET
 from swoosh.state import Delivery, MergeWarning, TaskRules, TaskState
 
@@ -71,6 +71,10 @@ class _Role(Enum):
     STANDS_BY = auto()
 
 
+_KEEP_COMMITS_OUT = (
+    *(Problem.COMMITS_LEFT_OUT, Problem.BASE_MISSING),
+    *(Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING),
+)
 _OF_OTHER_ROLE = {
     _Role.MERGES: (Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR),
     _Role.DELIVERS: (Problem.COMMITS_LEFT_OUT, Problem.BASE_MISSING, Problem.BASE_REWRITTEN),
@@ -92,7 +96,7 @@ class Merger:
 
     def __init__(
         self,
-        board: Board,
+        board: MergerBoard,
         repository: MergeRepository,
         clock: Clock,
         say: Callable[[str], None],
@@ -102,8 +106,7 @@ class Merger:
         delivery: Delivery | None = None,
         tells_news: bool = True,
     ) -> None:
-        board = self._board = MergerBoard(board, clock)
-        self._repository, self._clock, self._warnings = repository, clock, Warnings(board, say)
+        self._board, self._repository, self._clock, self._warnings = board, repository, clock, Warnings(board, say)
         self._notes, self._messages = Notes(self._warnings, say, tells_news=tells_news), Messages(board, self._warnings)
         self._log = QueueLog(board, self._notes, repository.machine)
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
@@ -124,6 +127,12 @@ class Merger:
         self._why_standing_by: str | None = None
         self._undelivered: dict[tuple[str, str], float] = {}
         """While it stands by: when to say on the board why each task and submission waits."""
+
+    @property
+    def is_held_up(self) -> bool:
+        """Whether something keeps the user's newest commits from the target, so that waiting for them is of no use."""
+        warned = (self._warnings.has(code) for code in _KEEP_COMMITS_OUT)
+        return self._notes.delay_of_all is not None or self._why_standing_by is not None or any(warned)
 
     def unrecorded_warnings(self) -> list[MergeWarning]:
         """The warnings that hold now, and that the cluster cannot record. All others are on the board."""

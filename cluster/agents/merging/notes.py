@@ -8,7 +8,7 @@ from cluster.agents.merging.warnings import Warnings
 from cluster.agents.policy.merge_problems import Problem, full_text
 from swoosh.state import MergeWarning
 
-_BLOCKING = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)
+BLOCKING = (Problem.TARGET_CHECKED_OUT, Problem.TARGET_DIVERGED, Problem.REPOSITORY_ERROR)
 """The delays that matter also while no task waits, since the user's commits do not reach the target either."""
 
 
@@ -37,12 +37,17 @@ class Notes:
 
     def delay_of(self, task: str) -> MergeWarning | None:
         """Why a task waits, if anything is in its way."""
-        return self._delays.get(task) or self._delays.get("")
+        return self._delays.get(task) or self.delay_of_all
+
+    @property
+    def delay_of_all(self) -> MergeWarning | None:
+        """Why nothing can be merged, if that is so."""
+        return self._delays.get("")
 
     def warn_if_blocked(self) -> None:
         """Make a warning of what has blocked this pass, and clear those of earlier passes."""
         found = {each.code: each for each in self._delays.values()}
-        for code in _BLOCKING:
+        for code in BLOCKING:
             if code in found:
                 self.warnings.warn(found[code], quietly=True)
             else:

@@ -29,7 +29,6 @@ class Warnings:
         self._board, self._say = board, say
         self._present: dict[_Key, Hashable] = {}
         """What identifies the occurrence of each warning that holds now."""
-        self._texts: dict[_Key, MergeWarning] = {}
         self._to_raise: dict[_Key, MergeWarning] = {}
         self._to_clear: set[_Key] = set()
         self._sent: set[_Key] = set()
@@ -40,7 +39,7 @@ class Warnings:
         """Warn, unless that was done for the same code, task, commit and ``about``. The words play no part."""
         if self._present.get(warning.key) != (warning.commit, about):
             self._present[warning.key] = warning.commit, about
-            self._to_raise[warning.key] = self._texts[warning.key] = warning
+            self._to_raise[warning.key] = warning
             self._to_clear.discard(warning.key)
             if not quietly:
                 self._say(full_text(warning))
@@ -56,10 +55,9 @@ class Warnings:
         self._to_clear.add((code, task))
         return self._present.pop((code, task), None) is not None
 
-    @property
-    def present(self) -> list[MergeWarning]:
-        """The warnings that hold now."""
-        return [self._texts[key] for key in self._present]
+    def has(self, code: Problem) -> bool:
+        """Whether this merger warns of that now."""
+        return any(each == code for each, _ in self._present)
 
     @property
     def are_recorded(self) -> bool:
