@@ -1,6 +1,6 @@
 """``python -m chaos.simulation``: run many seeds, or one again, or make one small.
 
-    seeds --from 0 --seeds 300 [--nodes 3]              what CI does; a violation is one line, with how to repeat it
+    seeds --from 0 --seeds 300 [--nodes 3]              `make sim`; a violation is one line, with how to repeat it
     again SEED|PLAN.yaml [--nodes 3]                    one run, with the last events of the nodes
     shrink SEED [--nodes 3]                             the smallest plan that shows the same violation
     plan SEED [--nodes 3]                               what a seed stands for
