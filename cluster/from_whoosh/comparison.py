@@ -11,22 +11,24 @@ time, with the record of the one before.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.from_whoosh import legacy
-from cluster.from_whoosh.event import Event, judge
+from cluster.from_whoosh.event import Event, Judged, judge, with_board
 from cluster.from_whoosh.fields import differences
 from cluster.from_whoosh.legacy import Read, Unread, pages
 from cluster.from_whoosh.record import Record
 from cluster.providers import lenient
 from cluster.runtime.clock import Clock
 from swoosh.chart import Chart
-from swoosh.state import ProjectRegions, Task
+from swoosh.merkle import MerkleMap
+from swoosh.state import BoardTask, ProjectRegions
 
 TOGETHER_MS = 500
 """Requests that arrived within this time may have taken effect in either order."""
@@ -35,7 +37,7 @@ SWEEP_MS = 5_000
 """How often WHOOSH is read while nobody changes anything."""
 OUTAGE_MS = 15_000
 """After this long without an answer from WHOOSH, the comparison has a gap."""
-AGREED = (False, 0)
+AGREED = (False, False, 0)
 """No distance (`_distance`)."""
 READ_PER_ROUND = 50
 REFUSALS_KEPT = 3
@@ -104,6 +106,7 @@ class Listed(NamedTuple):
 class Comparison:
     """The shadow projects, and the record of what was found.
 
+    ``chart`` is the newest statechart of this build, since older ones lack steps for issues.
     ``from_nothing`` compares all that WHOOSH holds, instead of taking over the projects that it has at the start.
     """
 
@@ -202,9 +205,13 @@ class Comparison:
     async def _compare(self, name: str, there: ProjectRegions, now_ms: int) -> None:
         shadow = self._shadows[name]
         here = there if shadow.regions is None else _with_tasks(shadow.regions, there)
-        explained = await self._explain(name, here, shadow.waiting, there, now_ms)
+        here, events = here if shadow.seen else _without_details(here), _with_task_names(shadow.waiting, there)
+        explained = await self._in_order(name, here, events)
+        if differences(name, explained.regions, there):
+            explained = await self._explain(name, here, events, there, now_ms)
         self.record = self.record.compared(event.part for event in explained.included)
-        found = differences(name, explained.regions, there)
+        changing = {event.task_name for event in explained.waiting if event.task}  # these are compared afterwards
+        found = [each for each in differences(name, explained.regions, there) if each.item not in changing]
         waiting = (*explained.waiting, *self._shadows[name].waiting[len(shadow.waiting) :])
         refusals = (*shadow.refusals, *explained.refusals)[-REFUSALS_KEPT:]
         seen = {(each.field, each.item): shadow.seen.get((each.field, each.item), now_ms) for each in found}
@@ -216,6 +223,13 @@ class Comparison:
         else:
             self._shadows[name] = Shadow(explained.regions, waiting, seen, refusals if found else ())
 
+    async def _in_order(self, name: str, here: ProjectRegions, events: Sequence[Event]) -> Explained:
+        """Apply all events as they arrived. That usually explains what WHOOSH holds, and is cheaper than a search."""
+        for event in events:
+            await self._clock.sleep(0)
+            here = judge(self._chart, name, here, event).regions
+        return Explained(here, tuple(events), (), (), is_overdue=False)
+
     async def _explain(
         self, name: str, here: ProjectRegions, events: Sequence[Event], there: ProjectRegions, now_ms: int
     ) -> Explained:
@@ -223,17 +237,14 @@ class Comparison:
         waiting, included, refusals, is_overdue = list(events), list[Event](), list[str](), False
         while waiting:
             await self._clock.sleep(0)
-            distance = _distance(name, here, there)
             together = [event for event in waiting if event.at_ms <= waiting[0].at_ms + TOGETHER_MS]
-            judged = (judge(self._chart, name, here, event) for event in (together if distance > AGREED else ()))
-            closer = ((at, each) for at, each in enumerate(judged) if _distance(name, each.regions, there) < distance)
-            chosen, after = next(closer, (0, None))
+            chosen, after = next(self._closer(name, here, together, there), (0, None))
             if after is None:
                 after = judge(self._chart, name, here, waiting[0])
                 is_young = now_ms - waiting[0].at_ms < self._patience_ms
-                if after.refusal and distance > AGREED and is_young:
+                if after.refusal and is_young and differences(name, here, there):
                     break  # the request before it may come from another node a moment later
-                if differences(name, here, after.regions):  # it leads away from what WHOOSH holds
+                if _distance(waiting[0], here, after.regions) > AGREED:  # it leads away from what WHOOSH holds
                     if is_young:
                         break  # WHOOSH may still be at it
                     is_overdue = True
@@ -242,14 +253,43 @@ class Comparison:
             refusals += [f"SWOOSH refuses {included[-1].request}: {after.refusal}"] if after.refusal else []
         return Explained(here, tuple(included), tuple(waiting), tuple(refusals), is_overdue)
 
+    def _closer(
+        self, name: str, here: ProjectRegions, events: Sequence[Event], there: ProjectRegions
+    ) -> Iterator[tuple[int, Judged]]:
+        """The position and the result of each event that leads closer to what WHOOSH holds."""
+        for position, event in enumerate(events):
+            if (distance := _distance(event, here, there)) > AGREED:
+                after = judge(self._chart, name, here, event)
+                if _distance(event, after.regions, there) < distance:
+                    yield position, after
 
-def _distance(name: str, here: ProjectRegions, there: ProjectRegions) -> tuple[bool, int]:
-    """How far two states are apart. One that lacks the project is further off than any that has it."""
-    return here.meta.phase != there.meta.phase, len(differences(name, here, there))
+
+def _distance(event: Event, here: ProjectRegions, there: ProjectRegions) -> tuple[bool, bool, int]:
+    """How far two states are apart, without the tasks that an event cannot change. One that lacks the project, or the
+    event's task, is further off than any that has it."""
+    name = event.task_name
+    ours, theirs = ({name: each.tasks.entries[name]} if name in each.tasks.entries else {} for each in (here, there))
+    found = differences("", with_board(here, MerkleMap(ours)), with_board(there, MerkleMap(theirs)))
+    return here.meta.phase != there.meta.phase, ours.keys() != theirs.keys(), len(found)
 
 
 def _with_tasks(here: ProjectRegions, there: ProjectRegions) -> ProjectRegions:
-    """Add the tasks that only WHOOSH has, as open ones: a shadow project has no plan of its own."""
-    tasks, listed = here.execution.tasks, there.execution.tasks
-    new = [(name, Task(task.title)) for name, task in listed.items() if name not in tasks]
-    return replace(here, execution=replace(here.execution, tasks=tasks.update(new))) if new else here
+    """Add WHOOSH's new tasks without an issue's address, as open ones: no request can be matched with them."""
+    listed, held = there.tasks.entries.entries(), here.tasks.entries
+    return _updated(here, [(name, BoardTask(task.title)) for name, task in listed if not (task.source or name in held)])
+
+
+def _without_details(here: ProjectRegions) -> ProjectRegions:
+    """Forget labels and priorities once they have been compared. People change them later, at the forge."""
+    held = here.tasks.entries.entries()
+    return _updated(here, [(name, replace(task, issue=UNSET)) for name, task in held if task.issue])
+
+
+def _updated(here: ProjectRegions, tasks: Iterable[tuple[str, BoardTask]]) -> ProjectRegions:
+    return with_board(here, here.tasks.entries.update(tasks))
+
+
+def _with_task_names(events: Sequence[Event], there: ProjectRegions) -> list[Event]:
+    """Name the task that WHOOSH has made of each issue, since agents will claim it under that name."""
+    names = {task.source: name for name, task in there.tasks.entries.entries() if task.source}
+    return [replace(event, task=names.get(event.address, event.task)) for event in events]

@@ -18,7 +18,8 @@ from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import Event
 from cluster.from_whoosh.parts import PARTS, PartName
 from cluster.http import responses
-from cluster.http.whoosh import briefs, councils, ingest, issues, results, teams, webhooks
+from cluster.http.whoosh import briefs, councils, issues, results, teams, webhooks
+from cluster.http.whoosh.results import Ending
 from cluster.http.whoosh.unserved import ROUTES
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX, Whoosh
@@ -89,8 +90,11 @@ def _claim(_: Whoosh, __: int, task: str, said: _Said) -> Event:
 
 
 def _complete(_: Whoosh, __: int, task: str, said: _Said) -> Event:
-    inputs = {"task": legacy.task_name(task), "evidence": results.evidence(said)}
-    return Event("EXECUTION_TASK_COMPLETED", inputs, PREFIX + _agent(said), task=task)
+    inputs, principal, ending = {"task": legacy.task_name(task)}, PREFIX + _agent(said), results.ending(said)
+    if ending is not Ending.COMPLETED:
+        return Event("EXECUTION_TASK_RELEASED", inputs, principal, task=task, failed=ending is Ending.FAILED)
+    inputs["evidence"], result = results.evidence(said), legacy.result_hash(lenient.text(said, "result"))
+    return Event("EXECUTION_TASK_COMPLETED", inputs, principal, task=task, result=result)
 
 
 def _submit(_: Whoosh, __: int, team: str, said: _Said) -> Event:
@@ -99,12 +103,15 @@ def _submit(_: Whoosh, __: int, team: str, said: _Said) -> Event:
 
 
 def _ingest(_: Whoosh, __: int, ___: str, said: _Said) -> Event:
-    where = issues.repositories(said)
+    """Only the issue is compared, since WHOOSH lists no other sources."""
     issue = issues.read(said)
-    named_sources = ingest.listed_sources(said) or (ingest.as_sources(issue) if issue else ())
-    sources = [source for source in named_sources if source not in where]
-    named = lenient.text(said, "project_id", "council_id", "project")
-    return Event("INGESTION_SOURCES_RESOLVED", {"sources": sources}, project=named, repositories=where)
+    return Event(
+        "INGESTION_SOURCES_RESOLVED",
+        {"sources": [issue.address] if issue and issue.address else []},
+        project=lenient.text(said, "project_id", "council_id", "project"),
+        repositories=issues.repositories(said),
+        issue=legacy.compared_details(issue.labels, issue.priority) if issue else None,
+    )
 
 
 def _webhook(whoosh: Whoosh, now_ms: int, _: str, said: _Said) -> Event | None:

@@ -12,7 +12,9 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from cluster.from_whoosh.legacy import issue_key, task_name
 from cluster.from_whoosh.parts import PartName
+from cluster.http.whoosh.tasks import LEASE_MS
 from cluster.providers.whoosh_settings import PREFIX
 from swoosh import state
 from swoosh.catalog import Registry
@@ -27,12 +29,14 @@ from swoosh.outcome import Accepted, Refused
 from swoosh.proposal import Normal, inputs_hash
 from swoosh.reducer import Place, reduce
 from swoosh.state import (
+    BoardTask,
     Boot,
     ClusterMember,
     ClusterRegions,
     HlcLast,
     Identities,
     Identity,
+    IssueDetails,
     License,
     Lifecycle,
     Member,
@@ -44,6 +48,8 @@ from swoosh.state import (
 )
 
 _NODE, _WINDOW = "shadow-node", "shadow"
+_TASK = "shadow-task"
+"""The id of an event's task while the event is judged. WHOOSH's ids are not valid on a board."""
 _REGISTRY = Registry(
     "shadow",
     FactBoard(),
@@ -58,12 +64,18 @@ _REGISTRY = Registry(
 class Event(msgspec.Struct, frozen=True):
     """What a mirrored request asks for.
 
+    Nodes of different releases exchange events. So an event about an issue or a task names the transition of WHOOSH's
+    part, ingestion or execution, and `judge` takes the corresponding step on the board.
+
     Attributes:
         principal: for whom it was made.
         project, task, repositories: which project it concerns; one of them is enough.
         part: the part of WHOOSH that makes such a change.
         at_ms: when it arrived, in milliseconds since 1970.
         request: method and path, for people.
+        issue: the labels and the priority of an issue.
+        result: the hash of the text with which a task was completed.
+        failed: whether a task is given back because its agent has failed.
     """
 
     transition: str
@@ -75,6 +87,19 @@ class Event(msgspec.Struct, frozen=True):
     part: PartName = "council"
     at_ms: int = 0
     request: str = ""
+    issue: IssueDetails | None = None
+    result: str = ""
+    failed: bool = False
+
+    @property
+    def address(self) -> str:
+        """The address of the issue that it brings, if any."""
+        return issue_key(next(iter(self.inputs.get("sources", ())), ""))
+
+    @property
+    def task_name(self) -> str:
+        """The name of its task in a shadow project, if any. An issue goes by its address until WHOOSH lists it."""
+        return task_name(self.task or self.address)
 
     @property
     def creates(self) -> bool:
@@ -99,11 +124,13 @@ def judge(chart: Chart, name: str, regions: ProjectRegions, event: Event) -> Jud
             return Judged(regions, "")  # a repeated request opens no new election
         roles = {"roles": inputs["planned_roles"], "formation": inputs["formation"]}
         inputs = {**roles, "electorate": [_NODE], "threshold": 1}
-    elif transition == "INGESTION_SOURCES_RESOLVED":  # each issue adds to the sources that WHOOSH lists
-        inputs = {"sources": sorted({*regions.ingestion.source_set, *inputs["sources"]})}
-        if tuple(inputs["sources"]) == regions.ingestion.source_set:
+    elif transition == "INGESTION_SOURCES_RESOLVED":
+        if not event.address or event.task_name in regions.tasks.entries:
             return Judged(regions, "")
-    project = state.new_project(name, _ready_for(transition, regions))
+        transition, inputs = "TASKS_ADDED", {"tasks": [_addition(event)]}
+    elif transition.startswith("EXECUTION_TASK_"):
+        transition, inputs = _on_board(regions, event)
+    project = state.new_project(name, _ready_for(transition, _renamed(regions, event.task_name, _TASK)))
     proposal = Normal(
         project=name,
         transition=transition,
@@ -124,7 +151,35 @@ def judge(chart: Chart, name: str, regions: ProjectRegions, event: Event) -> Jud
     if isinstance(outcome, Refused):
         return Judged(regions, "; ".join(outcome.reasons))
     assert not isinstance(outcome, Accepted), "a shadow project remembers no keys"
-    return Judged(state.as_project(outcome.project.regions), "")
+    return Judged(_renamed(state.as_project(outcome.project.regions), _TASK, event.task_name), "")
+
+
+def _renamed(regions: ProjectRegions, old: str, new: str) -> ProjectRegions:
+    entries = regions.tasks.entries
+    return with_board(regions, entries.without(old).set(new, entries[old])) if old in entries else regions
+
+
+def with_board(regions: ProjectRegions, entries: MerkleMap[BoardTask]) -> ProjectRegions:
+    """The project with these tasks on its board."""
+    return replace(regions, tasks=replace(regions.tasks, entries=entries))
+
+
+def _addition(event: Event) -> dict[str, Any]:
+    """The task for an issue."""
+    details = event.issue or IssueDetails(0)
+    issue = {"labels": list(details.labels), "priority": details.priority}
+    return {"id": _TASK, "title": "issue", "source": event.address, "issue": issue}
+
+
+def _on_board(regions: ProjectRegions, event: Event) -> tuple[str, dict[str, Any]]:
+    """The transition and inputs for an agent's request about a task."""
+    if event.transition == "EXECUTION_TASK_CLAIMED":
+        return "TASK_CLAIMED", {"task": _TASK, "agent": event.principal.removeprefix(PREFIX), "lease_ms": LEASE_MS}
+    if event.transition == "EXECUTION_TASK_RELEASED":
+        return "TASK_RETURNED", {"task": _TASK, "reason": "given back", "failed": event.failed}
+    task = regions.tasks.entries.get(event.task_name)
+    is_late = task is not None and task.state == "OPEN"
+    return "TASK_DONE_LATE" if is_late else "TASK_DONE", {**event.inputs, "task": _TASK, "note": event.result}
 
 
 class _SingleProjectView:
@@ -161,14 +216,12 @@ def _ready_for(transition: str, regions: ProjectRegions) -> ProjectRegions:
         environment_hash=regions.environment.environment_hash,
         window_id=_WINDOW,
     )
-    phase = "REVERB" if transition == "EXECUTION_SUBMITTED" else "WORK"
     return replace(
         regions,
         lifecycle=Lifecycle("EXECUTION"),
         boot=Boot("LICENSED", licensed=True),
         license=License("ACTIVE"),
-        ingestion=replace(regions.ingestion, phase="DISCOVER"),
         council=council,
-        execution=replace(execution, phase=phase, plan=plan, active_window_id=_WINDOW),
+        execution=replace(execution, phase="REVERB", plan=plan, active_window_id=_WINDOW),
         hlc_last=HlcLast(),
     )

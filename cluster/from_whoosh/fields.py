@@ -7,9 +7,11 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from cluster.from_whoosh.legacy import STATES
 from cluster.from_whoosh.parts import PartName
+from cluster.node.indexes import STATUS
 from swoosh.hashing import digest
-from swoosh.state import ProjectRegions, Task
+from swoosh.state import BoardTask, ProjectRegions
 
 
 class Field(NamedTuple):
@@ -19,19 +21,39 @@ class Field(NamedTuple):
         part: the part of WHOOSH that decides it.
         words: what people call it.
         read: {entry: value}; the entry of a single value is an empty text.
+        needs_both: an entry is compared only if both sides have it.
     """
 
     part: PartName
     words: str
     read: Callable[[ProjectRegions], Mapping[str, str]]
+    needs_both: bool = False
 
 
 def _listed(values: Iterable[str]) -> dict[str, str]:
     return {value: value for value in values}
 
 
-def _of_tasks(read: Callable[[Task], str]) -> Callable[[ProjectRegions], dict[str, str]]:
-    return lambda project: {name: read(task) for name, task in project.execution.tasks.entries()}
+def _of_tasks(part: PartName, words: str, read: Callable[[BoardTask], str | None]) -> Field:
+    """A value of each task that both sides have. ``read`` returns None if a side does not say."""
+
+    def values(project: ProjectRegions) -> dict[str, str]:
+        return {name: value for name, task in project.tasks.entries.entries() if (value := read(task)) is not None}
+
+    return Field(part, words, values, needs_both=True)
+
+
+def _issues(project: ProjectRegions) -> dict[str, str]:
+    return _listed(task.source or name for name, task in project.tasks.entries.entries())
+
+
+def _labels(task: BoardTask) -> str | None:
+    return ", ".join(task.issue.labels) if task.issue and task.issue.labels else None
+
+
+def _state(task: BoardTask) -> str:
+    """The state as it would be read from WHOOSH, which has fewer."""
+    return STATES.get(STATUS[task.state], "OPEN")
 
 
 COMPARED = {
@@ -48,10 +70,15 @@ COMPARED = {
         "holder of role",
         lambda project: {role: claim.agent for role, claim in project.council.claims.items()},
     ),
-    "Ingestion.SourceSet": Field("ingestion", "source", lambda project: _listed(project.ingestion.source_set)),
-    "Execution.Tasks.State": Field("execution", "state of task", _of_tasks(lambda task: task.state)),
-    "Execution.Tasks.Owner": Field("execution", "agent of task", _of_tasks(lambda task: task.owner)),
-    "Execution.Tasks.Evidence": Field("execution", "result of task", _of_tasks(lambda task: task.evidence)),
+    "Tasks.Source": Field("ingestion", "issue", _issues),
+    "Tasks.Issue.Labels": _of_tasks("ingestion", "labels of task", _labels),
+    "Tasks.Issue.Priority": _of_tasks(
+        "ingestion", "priority of task", lambda task: task.issue.priority if task.issue else None
+    ),
+    "Execution.Tasks.State": _of_tasks("execution", "state of task", _state),
+    "Execution.Tasks.Owner": _of_tasks("execution", "agent of task", lambda task: task.owner),
+    "Execution.Tasks.Evidence": _of_tasks("execution", "result of task", lambda task: task.evidence),
+    "Execution.Tasks.Result": _of_tasks("execution", "result text of task", lambda task: task.note or None),
     "Execution.Submissions.Artifacts": Field(
         "execution",
         "submitted result",
@@ -86,17 +113,15 @@ def differences(project: str, here: ProjectRegions, there: ProjectRegions) -> li
     if any(absent):
         whole_project: Kind = "missing_here" if absent[0] else "missing_there"
         return [] if all(absent) else [Difference(project, "council", "Meta", "", whole_project)]
-    found, whole = [], set[tuple[str, str]]()
+    found = []
     for name, field in sorted(COMPARED.items()):
         ours, theirs = field.read(here), field.read(there)
-        for item in sorted({*ours, *theirs}) if ours != theirs else ():
-            mine, other = ours.get(item, ""), theirs.get(item, "")
-            entry = (name.rpartition(".")[0], item)
-            # A result without a reference is kept by its hash.
-            if mine == other or mine == digest("legacy-result", other) or entry in whole:
+        for item in sorted({item for item, _ in ours.items() ^ theirs.items()}):
+            if field.needs_both and not (item in ours and item in theirs):
                 continue
-            if item and (item in ours) != (item in theirs):
-                whole.add(entry)
+            mine, other = ours.get(item, ""), theirs.get(item, "")
+            if mine == digest("legacy-result", other):  # a result without a reference is kept by its hash
+                continue
             kind: Kind = "other_value" if mine and other else "missing_there" if mine else "missing_here"
             found.append(Difference(project, field.part, name, item, kind, mine, other))
     return found

@@ -6,7 +6,7 @@ The comparison and the import read WHOOSH's answers only through this module.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 import msgspec
@@ -18,8 +18,20 @@ from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX
 from swoosh import limits
 from swoosh.errors import UNREADABLE
+from swoosh.hashing import digest
 from swoosh.merkle import MerkleMap
-from swoosh.state import Claim, Council, Execution, Formation, Ingestion, Meta, ProjectRegions, Submission, Task
+from swoosh.state import (
+    BoardTask,
+    Claim,
+    Council,
+    Execution,
+    Formation,
+    IssueDetails,
+    Meta,
+    ProjectRegions,
+    Submission,
+    Tasks,
+)
 
 PAGE = 500
 Read = Callable[[str], Awaitable[Any]]
@@ -98,7 +110,7 @@ def regions(
     """A project as SWOOSH would hold it, from WHOOSH's answers about its council, tasks and artifacts."""
     core, optional = _roles(council, "core_roles"), _roles(council, "optional_roles")
     brief = lenient.text(council, "project_brief", "brief")
-    sources = (lenient.text(task, "issue_url") for task in tasks)
+    board = {task_name(lenient.text(task, "id")): _on_board(listed_task(task)) for task in tasks}
     submitted = [lenient.text(made, "reference", "hash") for made in artifacts if made.get("kind") == "submission"]
     return ProjectRegions(
         meta=Meta(
@@ -109,9 +121,8 @@ def regions(
             formation=Formation(tuple(sorted(optional)), lenient.moment_ms(council, "formation_deadline")),
         ),
         council=Council(claims={role: Claim(agent, PREFIX + agent) for role, agent in _holders(council)}),
-        ingestion=Ingestion(source_set=tuple(sorted({source for source in sources if source}))),
+        tasks=Tasks(entries=MerkleMap(board)),
         execution=Execution(
-            tasks=MerkleMap({task_name(lenient.text(task, "id")): task_of(task) for task in tasks}),
             submissions=(Submission("", "", tuple(sorted(map(lenient.artifact_hash, submitted))), ""),),
         ),
     )
@@ -137,12 +148,104 @@ def _holders(council: Mapping[str, Any]) -> list[tuple[str, str]]:
     return [(role, agent) for role, agent in held if role and agent]
 
 
-def task_of(task: Mapping[str, Any]) -> Task:
-    """A task as SWOOSH would hold it."""
-    agent = lenient.text(task, "claimed_by")
-    return Task(
-        title=lenient.text(task, "title", "description") or "task",
-        state=STATES.get(lenient.text(task, "status").lower(), "OPEN"),
-        owner=PREFIX + agent if agent else "",
-        evidence=lenient.text(task, "evidence"),
+# --- tasks ------------------------------------------------------------------------------------------------------------
+
+
+class ListedTask(NamedTuple):
+    """A row of `GET /api/v1/tasks`. ``name`` is its id without the project's, and ``address`` that of its issue."""
+
+    id: str
+    name: str
+    title: str
+    address: str = ""
+    text: str = ""
+    repository: str = ""
+    labels: tuple[str, ...] = ()
+    priority: str = ""
+    status: str = "open"
+    agent: str = ""
+    evidence: str = ""
+    result: str = ""
+
+    @property
+    def state(self) -> str:
+        """OPEN, CLAIMED or DONE."""
+        return STATES.get(self.status, "OPEN")
+
+    @property
+    def number(self) -> str:
+        """The number of its issue, from the address or else from the name."""
+        last = self.issue_key.rpartition("/")[2]
+        return last if last.isdecimal() else self.name.removeprefix("issue-")
+
+    @property
+    def issue_key(self) -> str:
+        """See `issue_key`."""
+        return issue_key(self.address)
+
+
+def issue_key(address: str) -> str:
+    """What is equal in all addresses of an issue. Gitea's webhooks have one for its page and one for its API."""
+    return address.replace("/api/v1/repos/", "/", 1).rstrip("/")
+
+
+def listed_task(row: Mapping[str, Any], project: str = "") -> ListedTask:
+    """Read a task of the project with this id."""
+    named = (lenient.text(label, "name") for label in lenient.objects(row, "labels"))
+    title, text = lenient.text(row, "title", "description") or "task", lenient.text(row, "description")
+    result = row.get("result")
+    return ListedTask(
+        id=written_id(row, "id"),
+        name=written_id(row, "id").removeprefix(f"{project}."),
+        title=title,
+        address=lenient.text(row, "issue_url"),
+        text="" if text == title else text,
+        repository=lenient.text(row, "repository"),
+        labels=tuple(filter(None, (*lenient.texts(row, "labels"), *named))),
+        priority=lenient.text(row, "priority"),
+        status=lenient.text(row, "status").lower(),
+        agent=lenient.text(row, "claimed_by"),
+        evidence=lenient.text(row, "evidence"),
+        result=msgspec.json.encode(result).decode() if isinstance(result, dict | list) else lenient.text(row, "result"),
+    )
+
+
+def tasks_by_project(
+    projects: Sequence[Mapping[str, Any]], tasks: Sequence[dict[str, Any]]
+) -> dict[str, list[ListedTask]]:
+    """The tasks of each project, by its id as written. A task that names no project belongs to that of its
+    repository."""
+    owners = {lenient.text(each, "repository"): written_id(each, *PROJECT_IDS) for each in reversed(projects)}
+    owners.pop("", None)
+    found: dict[str, list[ListedTask]] = {}
+    for row in tasks:
+        project = written_id(row, "project_id", "council_id") or owners.get(lenient.text(row, "repository"), "")
+        found.setdefault(project, []).append(listed_task(row, project))
+    return found
+
+
+def compared_details(labels: Sequence[str], priority: str) -> IssueDetails:
+    """An issue's labels and priority, as far as a task has room for them."""
+    fitting = sorted({each for each in labels if len(each) <= limits.NAME_CHARS_MAX})
+    return IssueDetails(0, tuple(fitting[: limits.ISSUE_LABELS_MAX]), priority[: limits.NAME_CHARS_MAX] or None)
+
+
+def result_hash(text: str) -> str:
+    """Results are compared by hash, since they may be long or contain a secret. Empty if there is no result."""
+    return text and digest("legacy-result", text)
+
+
+def _on_board(task: ListedTask) -> BoardTask:
+    agent = "" if task.state == "OPEN" else task.agent
+    return BoardTask(
+        title=task.title,
+        source=task.issue_key,
+        issue=compared_details(task.labels, task.priority),
+        state=task.state,
+        agent=agent,
+        owner=agent and PREFIX + agent,
+        claims=int(bool(agent)),
+        expires_ms=limits.HLC_MS_MAX,
+        evidence=task.evidence,
+        note=result_hash(task.result),
     )

@@ -128,7 +128,7 @@ class Mirror:
     def take(self, heard: Received) -> None:
         """Add to the comparison what this node or another one received."""
         if self._comparison is None:
-            self._comparison = Comparison(self._node.chart, self.record, self._node.clock)
+            self._comparison = Comparison(self._node.machine.build, self.record, self._node.clock)
         comparison = self._comparison
         if heard.record is not None and heard.record.total > comparison.record.total:
             comparison.record = heard.record

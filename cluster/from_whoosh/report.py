@@ -67,7 +67,7 @@ def _time(ms: int) -> str:
 
 def _words(field: str) -> str:
     """What people call a field, or a project as a whole."""
-    return COMPARED[field].words if field in COMPARED else "project"
+    return COMPARED[field].words if field in COMPARED else {"Meta": "project"}.get(field, field)
 
 
 def _part(name: str, part: Part) -> tuple[str, ...]:

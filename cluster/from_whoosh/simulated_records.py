@@ -21,6 +21,8 @@ CREATE TABLE IF NOT EXISTS projects(
 CREATE TABLE IF NOT EXISTS claims(project TEXT, role TEXT, agent TEXT, PRIMARY KEY(project, role));
 CREATE TABLE IF NOT EXISTS tasks(
     id TEXT PRIMARY KEY, project TEXT, title TEXT, issue_url TEXT, status TEXT, agent TEXT, evidence TEXT);
+CREATE TABLE IF NOT EXISTS issues(task TEXT PRIMARY KEY, body TEXT, labels TEXT, priority TEXT);
+CREATE TABLE IF NOT EXISTS results(task TEXT PRIMARY KEY, result TEXT);
 CREATE TABLE IF NOT EXISTS submissions(project TEXT, agent TEXT, artifact TEXT, PRIMARY KEY(project, artifact));
 CREATE TABLE IF NOT EXISTS agents(id TEXT PRIMARY KEY, said TEXT, seen TEXT);
 """
@@ -94,8 +96,8 @@ class Records:
         wanted = {
             "brief": text(said, "project_brief", "brief", "description", "project_name", "name"),
             "repository": text(said, "repository", "repository_url", "repo_url"),
-            "core_roles": json.dumps(role_names(said.get("core_roles") or said.get("roles")) or self._roles),
-            "optional_roles": json.dumps(role_names(said.get("optional_roles"))),
+            "core_roles": json.dumps(names_in(said.get("core_roles") or said.get("roles")) or self._roles),
+            "optional_roles": json.dumps(names_in(said.get("optional_roles"))),
         }
         held = self._row("SELECT * FROM projects WHERE id = ?", name)
         if held is not None and any(held[key] != value for key, value in wanted.items()):
@@ -149,6 +151,8 @@ class Records:
             [count] = self.rows("SELECT count(*) AS tasks FROM tasks WHERE project = ?", project["id"])
             name = f"{project['id']}.{text(issue, 'number') or count['tasks'] + 1}"
             self._put("tasks", id=name, project=project["id"], title=title, issue_url=url, status="open", agent="")
+            labels, body = json.dumps(names_in(issue.get("labels"))), text(issue, "body", "description")
+            self._put("issues", task=name, body=body, labels=labels, priority=text({**said, **issue}, "priority"))
             held = {"id": name}
         return Answer(200, {"project_id": project["id"], "task_id": held["id"], "sources": [url or where]})
 
@@ -164,13 +168,17 @@ class Records:
         return self._task_answer(subject)
 
     def complete(self, subject: str, said: Mapping[str, Any], _: str) -> Answer:
-        """The agent that claimed a task completes it."""
+        """The agent that claimed a task completes it, or gives it back."""
         task, agent = self._row("SELECT * FROM tasks WHERE id = ?", subject), agent_of(said)
         if task is None:
             return refused(404, f"there is no task {subject}")
         if task["agent"] != agent:
             return refused(409, f"task {subject} is not claimed by {agent}")
+        if task["status"] == "claimed" and said.get("status") in ("failed", "released"):
+            self._put("tasks", **{**task, "status": "open", "agent": ""})
+            return self._task_answer(subject)
         made = artifacts(said) or [text(said, "result")]
+        self._put("results", task=subject, result=text(said, "result"))
         self._put("tasks", **{**task, "status": "completed", "evidence": made[0]})
         return self._task_answer(subject)
 
@@ -248,7 +256,11 @@ class Records:
         return self._tasks("? IN ('', status) AND ? IN ('', project)", status, project)
 
     def _tasks(self, condition: str, *values: str) -> list[dict[str, Any]]:
-        joined = "SELECT tasks.*, repository FROM tasks JOIN projects ON projects.id = project"
+        joined = (
+            "SELECT tasks.*, repository, body, labels, priority, result FROM tasks "
+            "JOIN projects ON projects.id = project "
+            "LEFT JOIN issues ON issues.task = tasks.id LEFT JOIN results ON results.task = tasks.id"
+        )
         return [_task(row) for row in self.rows(f"{joined} WHERE {condition} ORDER BY tasks.id", *values)]
 
 
@@ -268,12 +280,13 @@ def _task(held: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "id": held["id"],
         "title": held["title"],
-        "description": held["title"],
+        "description": held["body"] or held["title"],
         "status": held["status"],
-        "priority": "normal",
+        "priority": held["priority"] or "normal",
         "repository": held["repository"],
         "project_id": held["project"],
-        "labels": [],
+        "labels": json.loads(held["labels"] or "[]"),
+        "result": held["result"] or None,
         "claimed_by": held["agent"] or None,
         "evidence": held["evidence"] or None,
         "issue_url": held["issue_url"] or None,
@@ -294,8 +307,8 @@ def agent_of(said: Mapping[str, Any]) -> str:
     return text(said, "agent_id", "agent", "id", "agent_name")
 
 
-def role_names(listed: Any) -> tuple[str, ...]:
-    """The names in a list of roles, which are texts or objects."""
+def names_in(listed: Any) -> tuple[str, ...]:
+    """The names in a list of roles or labels, which are texts or objects."""
     found = listed if isinstance(listed, list) else []
     return tuple(text(each, "role_name", "name") if isinstance(each, dict) else str(each) for each in found)
 

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from cluster.from_whoosh.calls import Calls
 from cluster.from_whoosh.legacy import Read
-from cluster.from_whoosh.names import LegacyNames
+from cluster.from_whoosh.names import LegacyNames, LegacyTasks
 from cluster.from_whoosh.parts import part_of, route_of
 from cluster.http import responses
 from cluster.http.access import is_of_whoosh
@@ -59,7 +59,7 @@ class ToWhoosh:
     Args:
         http: sends the requests.
         offer: takes a copy of each request (method, path, body) that is to be compared.
-        read: reads a path of WHOOSH, to learn what it calls its projects.
+        read: reads a path of WHOOSH, to learn what it calls its projects and tasks.
 
     Attributes:
         calls: WHOOSH's callers on this node, since its start.
@@ -70,6 +70,7 @@ class ToWhoosh:
         self._url = node.config.whoosh.legacy_url
         self.calls = Calls(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
         self._names = LegacyNames(lambda name: node.machine.project(name) is not None, read, node.clock)
+        self._tasks = LegacyTasks(node, read)
 
     def add_middleware(self, app: web.Application) -> None:
         """Route each request before any other middleware sees it, except the one for the connection's limits."""
@@ -114,7 +115,7 @@ class ToWhoosh:
         request[PASSED_ON] = True
         if request.headers.get("Upgrade", "").lower() == "websocket":
             return await self._connect(request)
-        path, body = await self._names.translated(request.rel_url.raw_path_qs, body)
+        path, body = await self._translated(request, body)
         answer = await self._open(request, path, body, compared=by != "legacy" and changes)
         if by == "swoosh" and answer.status != HTTPStatus.NOT_FOUND:
             self.calls = replace(self.calls, left_to_whoosh=self.calls.left_to_whoosh + 1)
@@ -124,6 +125,11 @@ class ToWhoosh:
             return await pass_on(request, answer)
         finally:
             ending.cancel()
+
+    async def _translated(self, request: web.Request, body: bytes) -> tuple[str, bytes]:
+        """A request's path and body with WHOOSH's ids."""
+        path, body = await self._names.translated(request.rel_url.raw_path_qs, body)
+        return await self._tasks.translated(request.rel_url.raw_path_qs) or path, body
 
     async def _open(self, request: web.Request, path: str, body: bytes, *, compared: bool) -> aiohttp.ClientResponse:
         """WHOOSH's answer to a request; its body is not read yet.
@@ -158,7 +164,7 @@ class ToWhoosh:
 
         The change was made here, so it is compared in any case: if WHOOSH does not make it, that is a difference.
         """
-        path, body = await self._names.translated(request.rel_url.raw_path_qs, body)
+        path, body = await self._translated(request, body)
         self._offer(request.method, path, body)
         try:
             answer = await within(self._node.clock, TELL_SECONDS, self._repeat_while_busy(request, path, body))
@@ -188,7 +194,7 @@ class ToWhoosh:
         here = web.WebSocketResponse()
         if not here.can_prepare(request):
             raise Malformed("Upgrade: this is no complete request for a WebSocket")
-        path, _ = await self._names.translated(request.rel_url.raw_path_qs, b"")
+        path, _ = await self._translated(request, b"")
         url, headers = self._destination(request, path)
         there = await self._http.watch(url, [pair for pair in headers if not pair[0].lower().startswith("sec-")])
         try:

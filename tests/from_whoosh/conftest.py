@@ -32,6 +32,18 @@ ATLAS: dict[str, Any] = {
 }
 
 
+def issue(number: int) -> dict[str, Any]:
+    """An issue of ATLAS, as Gitea sends it."""
+    return {
+        "number": number,
+        "title": f"Index shelf {number % 7}",
+        "body": f"Box {number} & all <maps> in it.",
+        "html_url": f"{ATLAS['repository']}/issues/{number}",
+        "labels": [{"name": "bzzz-task"}, {"name": f"Area/Shelf {number % 7}"}],
+        "priority": ("low", "high")[number % 2],
+    }
+
+
 class Pair:
     """Sends each request to WHOOSH, and a copy of it to the comparison."""
 

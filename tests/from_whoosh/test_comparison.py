@@ -7,10 +7,11 @@ from typing import Any
 import pytest
 
 from cluster.from_whoosh.comparison import Listed
+from cluster.from_whoosh.event import Event
 from cluster.from_whoosh.fields import Difference
 from cluster.from_whoosh.legacy import Unread
 from cluster.from_whoosh.simulated import Behaviour, Fault
-from tests.from_whoosh.conftest import ATLAS, Pair
+from tests.from_whoosh.conftest import ATLAS, Pair, issue
 
 PROJECTS, CLAIMS, INGEST = "/api/v1/projects", "/api/v1/councils/atlas/claims", "/api/v1/tasks/ingest"
 ISSUE = {"number": 7, "title": "Write it", "url": "https://git.example/atlas/issues/7"}
@@ -76,7 +77,7 @@ async def test_long_names_of_projects_and_tasks_are_compared_whole(pair: Pair) -
 CLAIM = (CLAIMS, claim("bob", "builder"))
 TASK = ("/api/v1/tasks/atlas.7/claim", {"agent_id": "ada"})
 SOURCE = (INGEST, {"project_id": "atlas", "issue": {"number": 8, "url": "https://git.example/8"}})
-HOLDER, OWNER, SOURCES = "Council.Claims.Agent", "Execution.Tasks.Owner", "Ingestion.SourceSet"
+HOLDER, OWNER, SOURCES = "Council.Claims.Agent", "Execution.Tasks.Owner", "Tasks.Source"
 
 
 @pytest.mark.parametrize(
@@ -143,9 +144,76 @@ async def test_the_order_matters_only_for_requests_that_did_not_overlap(pair: Pa
 
 async def test_what_only_swoosh_refuses_is_a_difference_with_its_reason(pair: Pair) -> None:
     await begin(pair)
-    assert pair.post("/api/v1/tasks/atlas.7/claim", {"agent_id": "eve"}) == 200, "WHOOSH asks for no role"
-    found = await pair.rounds()
-    assert found[0].field == OWNER and "whoosh:eve is not a member of the council" in found[0].cause
+    assert pair.post(CLAIMS, claim("ada", "builder")) == 201, "WHOOSH lets an agent hold two roles"
+    [found] = await pair.rounds()
+    assert found.field == HOLDER and found.cause.startswith(f"SWOOSH refuses POST {CLAIMS}: ")
+
+
+async def test_300_issues_are_compared_with_their_labels_priorities_and_results(pair: Pair) -> None:
+    pair.post(PROJECTS, ATLAS)
+    for number in range(300):
+        pair.post(INGEST, {"project_id": "atlas", "issue": issue(number)}, seconds=0.01)
+    for number in range(0, 300, 10):  # by an agent without a role, which is enough for an issue
+        pair.post(f"/api/v1/tasks/atlas.{number}/claim", {"agent_id": "eve"})
+        pair.post(f"/api/v1/tasks/atlas.{number}/complete", {"agent_id": "eve", "result": f"Did {number}."})
+    assert await pair.rounds() == []
+    assert [pair.record.summary[part].compared for part in ("ingestion", "execution")] == [300, 60]
+
+    pair.post(INGEST, {"project_id": "atlas", "issue": issue(300)}, copied=False)
+    pair.copy(INGEST, {"project_id": "atlas", "issue": issue(300) | {"labels": ["ux"], "priority": "urgent"}})
+    pair.post(*TASK)
+    done = {"agent_id": "ada", "artifacts": ["ucxl://a:b@c:d/*^/"]}
+    pair.post("/api/v1/tasks/atlas.7/complete", done | {"result": "Yes."}, copied=False)
+    pair.copy("/api/v1/tasks/atlas.7/complete", done | {"result": "No."})
+    assert seen(await pair.rounds()) == [
+        ("Execution.Tasks.Result", "atlas.7", "other_value"),
+        ("Tasks.Issue.Labels", "atlas.300", "other_value"),
+        ("Tasks.Issue.Priority", "atlas.300", "other_value"),
+    ]
+
+
+async def test_one_issue_that_whoosh_loses_in_a_burst_is_the_only_difference(pair: Pair) -> None:
+    pair.post(PROJECTS, ATLAS)
+    for number in range(100):
+        pair.whoosh.behaviour = Behaviour(("lost",) if number == 70 else ())
+        pair.post(INGEST, {"project_id": "atlas", "issue": issue(number)}, seconds=0)
+    assert seen(await pair.rounds()) == [(SOURCES, issue(70)["html_url"], "missing_there")]
+
+
+async def test_labels_that_change_later_are_no_difference(pair: Pair) -> None:
+    pair.post(PROJECTS, ATLAS)
+    pair.post(INGEST, {"project_id": "atlas", "issue": issue(1)})
+    await pair.rounds(1)
+    pair.whoosh.records.database.execute("""UPDATE issues SET labels = '["later"]'""")
+    assert await pair.rounds(15) == []
+
+
+async def test_a_task_that_fails_and_is_done_by_another_agent_is_no_difference(pair: Pair) -> None:
+    await begin(pair)
+    pair.post(*TASK, seconds=2)
+    for step, agent, status in (("complete", "ada", "failed"), ("claim", "bob", ""), ("complete", "bob", "")):
+        assert pair.post(f"/api/v1/tasks/atlas.7/{step}", {"agent_id": agent, "status": status}, seconds=0) == 200
+    pair.copy(*SOURCE)  # WHOOSH has not applied it when it is read
+    await pair.rounds(1)
+    pair.post(*SOURCE, copied=False)
+    assert await pair.rounds() == [] and pair.record.summary["execution"].compared == 4
+
+
+async def test_a_claim_that_was_taken_over_can_be_completed(pair: Pair) -> None:
+    await begin(pair)
+    pair.post(*TASK)
+    pair.begin_anew()
+    await pair.rounds(1)
+    pair.post("/api/v1/tasks/atlas.7/complete", {"agent_id": "ada", "result": "x" * 5000})
+    assert await pair.rounds() == [] and pair.record.summary["execution"].compared == 1
+
+
+async def test_an_issue_that_a_node_of_an_earlier_release_reports_is_no_difference(pair: Pair) -> None:
+    pair.post(PROJECTS, ATLAS)
+    pair.post(INGEST, {"project_id": "atlas", "issue": issue(1)}, copied=False)
+    inputs = {"sources": [issue(1)["html_url"]]}
+    pair.comparison.take([Event("INGESTION_SOURCES_RESOLVED", inputs, project="atlas", at_ms=pair.now_ms)])
+    assert await pair.rounds() == []
 
 
 async def test_projects_that_were_there_before_are_taken_over(pair: Pair) -> None:

@@ -24,6 +24,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import Access
 from cluster.worker.brief import plan_of
 from swoosh import limits
+from tests.from_whoosh.conftest import ATLAS, issue
 from tests.helpers import web as helper
 from tests.helpers.desk import Desk
 from tests.helpers.terminal import listening
@@ -135,7 +136,7 @@ async def test_what_whoosh_holds_is_imported_once_and_handed_back(legacy: Legacy
         assert (await legacy.run(*back)).exit_code == 0
         for name in ("atlas.1", "atlas.2"):
             ours, theirs = (side.whoosh.records.read_task(name).document for side in (legacy, other))
-            assert {**theirs, "issue_url": ours["issue_url"]} == ours
+            assert theirs == ours
         assert "nothing is missing" in (await legacy.run(*back)).stderr
 
 
@@ -213,34 +214,97 @@ def limiting(count: int, *, wait: str) -> Any:
 @asynccontextmanager
 async def node() -> AsyncIterator[tuple[str, Desk]]:
     """A node that lets everybody use WHOOSH's routes."""
-    desk = Desk(whoosh=Settings(access=Access(anonymous=frozenset({"service", "agent", "developer"}))))
+    desk = Desk(
+        whoosh=Settings(rate_per_minute=0, access=Access(anonymous=frozenset({"service", "agent", "developer"})))
+    )
     async with listening(desk) as url:
         yield url, desk
 
 
-async def test_issues_that_only_the_cluster_ingests_become_tasks_once(legacy: Legacy) -> None:
-    name, where = "Acme/New", "https://git.example/new"
-    issues = [f"{where}/issues/7", "https://git.example/other/issues/7"]
+@asynccontextmanager
+async def node_with_atlas(**said: Any) -> AsyncIterator[tuple[str, Desk, aiohttp.ClientSession]]:
     async with node() as (url, desk), aiohttp.ClientSession(f"{url}/api/v1/", raise_for_status=True) as session:
-        await session.post("projects", json={"project_id": name, "project_brief": "b", "core_roles": ["lead"]})
-        desk.license(lenient.project_id(name))
-        for issue in issues:
-            said = {
-                "project_id": name,
-                "repository": f"{where}.git",
-                "issue": {"number": 7, "title": "t", "url": issue},
-            }
-            await session.post("tasks/ingest", json=said)
-        back = ("whoosh", "hand-back", legacy.url, "--endpoint", url)
-        done = await legacy.run(*back)
+        await session.post("projects", json=ATLAS | said)
+        desk.license("atlas")
+        yield url, desk, session
+
+
+def contents(tasks: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
+    fields = ("issue_url", "title", "description", "labels", "priority", "status", "claimed_by", "result")
+    return sorted((tuple(task[field] for field in fields) for task in tasks), key=str)
+
+
+async def listed(session: aiohttp.ClientSession) -> Any:
+    return (await (await session.get("tasks?limit=500")).json())["tasks"]
+
+
+@pytest.mark.system
+async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp_path: Path) -> None:
+    for number in range(300):
+        legacy.whoosh.change(Event("ingest", "atlas", {"issue": issue(number)}))
+    for number in range(0, 300, 30):
+        legacy.whoosh.change(Event("claim", f"atlas.{number}", {"agent_id": "ada"}))
+    for number in range(0, 300, 60):
+        legacy.whoosh.change(Event("complete", f"atlas.{number}", {"agent_id": "ada", "result": f"Did {number}."}))
+    async with node_with_atlas() as (url, _, session), served() as empty:
+        await session.post("tasks/ingest", json={"project_id": "atlas", "issue": issue(60)})
+        command = ("whoosh", "import", legacy.url, "--endpoint", url)
+        done = await legacy.run(*command)
         assert done.exit_code == 0, done.output
-        assert sorted(task["issue_url"] for task in legacy.whoosh.records.read_tasks("")) == issues
-        assert f"{lenient.project_id(name)}.7" in legacy.tasks
-        for task, about in (("issue-8", {"number": 8, "url": f"{where}/issues/8"}), ("write-it", {})):
-            said = {"project_id": name, "repository": f"{where}.git", "issue": {"title": "Write it", **about}}
-            await session.post("tasks/ingest", json=said)
-            desk.does(lenient.project_id(name), "TASK_DROPPED", {"task": task, "reason": "nobody needs it"})
+        assert contents(await listed(session)) == contents(legacy.whoosh.records.read_tasks(""))
+        assert "nothing is missing" in (await legacy.run(*command, "--briefs", tmp_path)).stderr
+        assert not list(tmp_path.iterdir()), "a task on the board is not planned as well"
+
+        await session.post("tasks/ingest", json={"project_id": "atlas", "issue": issue(300)})
+        for number in (30, 299, 300):
+            for step in ("claim", "complete"):
+                await session.post(f"tasks/atlas.issue-{number}/{step}", json={"agent_id": "ada", "result": "Later."})
+        ours = contents(await listed(session))
+        assert len(ours) == 301
+        for whoosh in (legacy, empty):
+            back = ("whoosh", "hand-back", whoosh.url, "--endpoint", url)
+            assert (await legacy.run(*back)).exit_code == 0
+            assert contents(whoosh.whoosh.records.read_tasks("")) == ours
+            assert "nothing is missing" in (await legacy.run(*back)).stderr
+
+
+async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legacy: Legacy) -> None:
+    issues = [issue(7), {"url": "https://git.example/other/issues/7"}, {}, {}]
+    for number, each in zip("abcd", issues, strict=True):
+        legacy.whoosh.change(Event("ingest", "atlas", {"issue": each | {"number": number, "title": "Update"}}))
+    legacy.whoosh.records.database.execute("UPDATE tasks SET status = 'completed' WHERE id = 'atlas.d'")
+    async with node_with_atlas() as (url, _, session):
+        assert (await legacy.run("whoosh", "import", legacy.url, "--endpoint", url)).exit_code == 0
+        assert sorted(task["status"] for task in await listed(session)) == ["completed", "open", "open", "open"]
+        for command in ("import", "hand-back"):
+            assert "task" not in (await legacy.run("whoosh", command, legacy.url, "--endpoint", url)).stdout
+
+
+async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_once(legacy: Legacy) -> None:
+    only_source, with_task, dropped, at_whoosh = (issue(number)["html_url"] for number in (1, 2, 3, 4))
+    foreign = "https://git.example/api-2/issues/1"
+    no_issues = [ATLAS["repository"], "https://git.example/api-2", "https://docs.example/guide"]
+    legacy.whoosh.change(Event("ingest", "atlas", {"issue": issue(4)}))
+    async with node_with_atlas() as (url, desk, session):
+        sources = [only_source, with_task, dropped, at_whoosh, foreign, *no_issues]
+        for said in ({"sources": sources}, {"issue": issue(2)}, {"issue": issue(3)}):
+            await session.post("tasks/ingest", json={"project_id": "atlas", **said})
+        desk.does("atlas", "TASK_DROPPED", {"task": "issue-3", "reason": "nobody needs it"})
+        back = ("whoosh", "hand-back", legacy.url, "--endpoint", url)
+        assert (await legacy.run(*back)).exit_code == 0
+        theirs = [task["issue_url"] for task in legacy.whoosh.records.read_tasks("")]
+        assert theirs == [only_source, with_task, at_whoosh, foreign]
+        assert (await legacy.run("whoosh", "import", legacy.url, "--endpoint", url)).exit_code == 0
+        assert sorted(task["issue_url"] for task in await listed(session)) == sorted([*theirs, dropped])
         assert "nothing is missing" in (await legacy.run(*back)).stderr
+
+
+async def test_a_project_keeps_its_name_and_the_skills_of_its_roles(legacy: Legacy) -> None:
+    described = {"project_name": "Atlas Three", "core_roles": [{"role_name": "lead", "required_skills": ["gis"]}]}
+    async with node_with_atlas(**described) as (source, _, _), node() as (url, desk):
+        assert (await legacy.run("whoosh", "import", source, "--endpoint", url)).exit_code == 0
+    formation = desk.machine.project("atlas").regions.meta.formation
+    assert (formation.project_name, formation.descriptions[0].skills) == ("Atlas Three", ("gis",))
 
 
 async def test_a_move_waits_as_long_as_the_other_side_asks(legacy: Legacy) -> None:

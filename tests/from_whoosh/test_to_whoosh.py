@@ -20,9 +20,11 @@ from cluster.providers.whoosh_settings import Whoosh
 from cluster.security.bearer_tokens import Access
 from swoosh.machine import Position
 from swoosh.outcome import Code, not_admitted, unknown
+from tests.from_whoosh.conftest import issue
 from tests.helpers.desk import Desk
 from tests.helpers.issues import SECRET_KEYS, Issue, delivery
 from tests.helpers.web import served
+from tests.helpers.whoosh import whoosh
 from tests.http.conftest import Caller, Serve
 
 PROJECT = {"project_id": "atlas", "project_brief": "b", "core_roles": ["lead"]}
@@ -291,3 +293,17 @@ async def test_streams_end_with_the_license(legacy: Legacy, serve: Serve) -> Non
         assert (await socket.receive()).type is WSMsgType.CLOSE
         with pytest.raises(ClientPayloadError):
             await stream.read()
+
+
+async def test_whoosh_is_told_of_work_on_an_issue_under_its_own_id(serve: Serve) -> None:
+    async with whoosh() as theirs:
+        desk = replacing(theirs.url)
+        ask = await serve(desk)
+        await ask.post("/api/v1/projects", PROJECT)
+        desk.license("atlas")
+        for number in (7, 8):
+            added = await ask.post("/api/v1/tasks/ingest", {"project_id": "atlas", "issue": issue(number)})
+            for step in ("claim", "complete"):
+                await ask.post(f"/api/v1/tasks/{added.body['task_id']}/{step}", {"agent_id": "ada", "result": "Done."})
+        assert {name: task["result"] for name, task in theirs.tasks.items()} == {"atlas.7": "Done.", "atlas.8": "Done."}
+        assert (await ask.get("/rollout")).body["untold"] == 0

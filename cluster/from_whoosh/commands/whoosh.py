@@ -12,7 +12,7 @@ from cluster.cli.shared import Connection, connected, fail, in_one_line, print_j
 from cluster.from_whoosh.commands.golden import FILE, asked, reads_of
 
 if TYPE_CHECKING:
-    from cluster.from_whoosh.move import Results, Side
+    from cluster.from_whoosh.move import Destination, Results
 
 COLUMNS = ("PROJECT", "WHAT", "BECOMES", "RESULT")
 
@@ -24,7 +24,7 @@ _token = click.option(
 
 @click.group()
 def whoosh() -> None:
-    """Move projects, councils and open tasks from a WHOOSH, and back."""
+    """Move projects, councils and tasks from a WHOOSH, and back."""
 
 
 @whoosh.command("import", epilog="Example: swoosh whoosh import http://whoosh:8800 --briefs briefs --dry-run")
@@ -32,7 +32,8 @@ def whoosh() -> None:
 @click.option(
     "--briefs",
     type=click.Path(file_okay=False, path_type=Path),
-    help="Where to write a Design Brief with the open tasks of each project, for `swoosh worker run --brief-file`.",
+    help="Write each project's open tasks to a Design Brief in this folder, for `swoosh worker run --brief-file`, "
+    "instead of putting tasks on the board.",
 )
 @_dry_run
 @_token
@@ -40,17 +41,18 @@ def whoosh() -> None:
 def take(connection: Connection, url: str, briefs: Path | None, dry_run: bool, whoosh_token: Path | None) -> None:
     """Copy the data of the WHOOSH at URL into the cluster.
 
-    It copies projects, councils and open tasks. What the cluster already has is left as it is, so the command can be
+    It copies projects, councils and tasks. What the cluster already has is left as it is, so the command can be
     repeated. The token needs the role admin.
     """
     from cluster.from_whoosh import move
 
-    held, results = run(_moved(connection, url, whoosh_token, to_cluster=True, dry_run=dry_run))
+    to = move.Destination.BOARD if briefs is None else move.Destination.BRIEF
+    results = run(_moved(connection, url, whoosh_token, to, dry_run=dry_run))
     _show(connection, results)
     if briefs is not None and not dry_run:
         with in_one_line():
             briefs.mkdir(parents=True, exist_ok=True)
-            for project_id, text in move.briefs(held).items():
+            for project_id, text in move.briefs(results).items():
                 _write_brief(briefs / f"{project_id}.md", text)
     _check(results)
 
@@ -74,15 +76,17 @@ def hand_back(connection: Connection, url: str, dry_run: bool, whoosh_token: Pat
     Use it when you return to WHOOSH after SWOOSH has answered its callers. What WHOOSH already has is left as it is, so
     the command can be repeated.
     """
-    _, results = run(_moved(connection, url, whoosh_token, to_cluster=False, dry_run=dry_run))
+    from cluster.from_whoosh import move
+
+    results = run(_moved(connection, url, whoosh_token, move.Destination.WHOOSH, dry_run=dry_run))
     _show(connection, results)
     _check(results)
 
 
 async def _moved(
-    connection: Connection, url: str, whoosh_token: Path | None, *, to_cluster: bool, dry_run: bool
-) -> tuple[Side, Results]:
-    """Move to one side what only the other holds. Returns what the other holds, and what came of each step.
+    connection: Connection, url: str, whoosh_token: Path | None, to: Destination, *, dry_run: bool
+) -> Results:
+    """Move to one side what only the other holds. Returns what came of each step.
 
     If that fails, the command first shows the steps that are done.
     """
@@ -92,6 +96,7 @@ async def _moved(
 
     token, node = read_text(whoosh_token).strip() if whoosh_token else None, connection.endpoints[0]
     results: Results = {}
+    to_cluster = to is not move.Destination.WHOOSH
     async with AsyncExitStack() as stack:
         there = await stack.enter_async_context(asked(url, token))
         here = await stack.enter_async_context(asked(node, connection.token, {ANSWERED_BY: "swoosh"}))
@@ -100,17 +105,17 @@ async def _moved(
         try:
             held = await move.side(source, of_cluster=not to_cluster)
             if dry_run:
-                due = move.steps(held, await move.side(target, like=held), to_cluster=to_cluster)
+                due = move.steps(held, await move.side(target, like=held), to)
                 results = dict.fromkeys(due, "")
             else:
-                await move.move(held, target, here if to_cluster else there, results, to_cluster=to_cluster)
+                await move.move(held, target, here if to_cluster else there, results, to)
         except BaseException as error:  # also if the user interrupts it
             if results:
                 _show(connection, results)
             if isinstance(error, Unread):
                 fail(str(error))
             raise
-    return held, results
+    return results
 
 
 def _show(connection: Connection, results: Results) -> None:
