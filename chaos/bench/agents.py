@@ -144,7 +144,7 @@ def report(rows: Sequence[Row], comparisons: Sequence[Comparison]) -> list[str]:
         figures = [
             (row.title, *map(_number, (row.measured, row.limit, row.goal)), _verdict(row), row.detail) for row in rows
         ]
-        lines += markdown_table(("", "measured", "at least", "goal", "reached", ""), "<>>><<", figures)
+        lines += markdown_table(("", "measured", "upper limit", "goal", "reached", ""), "<>>><<", figures)
     if comparisons:
         head = ("agents", "tasks an hour", "serial queue", "times", "checks / tasks", "serial", "cores", "serial")
         lines += markdown_table(head, ">" * len(head), [_compared(each) for each in comparisons])
@@ -153,7 +153,7 @@ def report(rows: Sequence[Row], comparisons: Sequence[Comparison]) -> list[str]:
 
 
 def _verdict(row: Row) -> str:
-    return "goal" if row.measured <= row.goal else "at least" if row.holds else "NEITHER"
+    return "goal" if row.measured <= row.goal else "limit" if row.holds else "NEITHER"
 
 
 def _compared(found: Comparison) -> tuple[str, ...]:

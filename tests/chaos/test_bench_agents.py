@@ -13,7 +13,7 @@ def test_a_row_says_whether_it_has_reached_its_limit_or_its_goal():
     assert [row.holds for row in rows] == [True, True, False]
     assert [cells(line)[1:5] for line in report(rows, [])[2:5]] == [
         ["1", "4", "1", "goal"],
-        ["4", "4", "1", "at least"],
+        ["4", "4", "1", "limit"],
         ["5", "4", "1", "NEITHER"],
     ]
 
