@@ -210,6 +210,7 @@ def _is_in(address: Address, networks: Sequence[Network]) -> bool:
     return any(address in each for each in networks)
 
 
+@lru_cache(maxsize=256)  # behind a proxy, each request has the same few parsed several times
 def _address(text: str) -> Address | None:
     """Parse ``ADDRESS`` or ``ADDRESS:PORT``; some proxies add the port. An IPv4 address in IPv6 notation counts as
     IPv4.

@@ -75,7 +75,7 @@ class Submitter:
 
     def expect(self, requests: int) -> None:
         """Note how many requests to write have arrived and are still unread, so that they can share a log entry."""
-        self._proposals.unread_requests = requests
+        self._proposals.expect(requests)
 
     async def submit(
         self,

@@ -155,8 +155,7 @@ class Proposals:
         """When an item was last taken from the queue, or found it empty."""
         self._overtaken_at = float("-inf")
         """When a light caller last went ahead of a long queue."""
-        self.unread_requests = 0
-        """Requests that have reached this node and will probably bring items."""
+        self._unread_requests = 0
         self._wait_estimate = WaitEstimate(clock, SECONDS_EACH)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[Fate, object], None]] = (0, 0, lambda fate, applied: None)
@@ -206,8 +205,15 @@ class Proposals:
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.expire)
             if self._add(ticket) < self._ranks.turn and is_long:
                 self._overtaken_at = now
-        self._raft.kick()
+        if not self._is_filling():
+            self._raft.kick()
         return None
+
+    def expect(self, requests: int) -> None:
+        """Note how many requests have reached this node, are still unread, and will probably bring items."""
+        self._unread_requests = requests
+        if self._queue and not self._is_filling():
+            self._raft.kick()
 
     def overload(self, caller: str) -> Unavailable | None:
         """Why nothing more of this caller is queued now, or None. Cheap, so that it can be asked before a request is
@@ -290,8 +296,7 @@ class Proposals:
 
     def next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[Fate, object], None]] | None:
         """Gather the next entry. None if nothing that waits may enter the log, or more is about to come."""
-        if self._is_filling():
-            self._raft.kick()
+        if self._is_filling():  # `put`, `expect` or the timer of consensus brings the next tick
             return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
         layer = self._machine.pending.open()
@@ -321,7 +326,7 @@ class Proposals:
 
     def _is_filling(self) -> bool:
         """Whether the next entry should wait for unread requests. A single item and a light caller never wait."""
-        if len(self._queue) <= 1 or self._queued_proposals >= min(self.unread_requests, self._busy_entry_max()):
+        if len(self._queue) <= 1 or self._queued_proposals >= min(self._unread_requests, self._busy_entry_max()):
             return False
         rank, _, first = self._queue[0]
         return rank >= self._ranks.turn and self._clock.monotonic() - first.since < FILL_SECONDS_MAX

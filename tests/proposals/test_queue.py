@@ -392,17 +392,25 @@ async def filling(leader):
     """Let a busy caller queue two proposals while four requests are unread."""
     _ = await leader.ask(leader.created("earlier-0"), leader.created("earlier-1"))
     await projects(leader)
-    leader.proposals.unread_requests = 4
+    leader.proposals.expect(4)
     _ = await leader.ask(leader.created("pam-0"), leader.created("pam-1"))
-    kicks = leader.raft.kicks
-    assert await leader.gather() is None and leader.raft.kicks > kicks
+    assert await leader.gather() is None
+    leader.raft.kicks = 0
 
 
 async def test_an_entry_is_put_off_until_it_has_half_of_the_requests(leader):
     await filling(leader)
-    leader.proposals.unread_requests = 3
+    leader.proposals.expect(3)
+    assert not leader.raft.kicks
     _ = await leader.ask(leader.created("pam-2"))
+    assert leader.raft.kicks
     assert await projects(leader) == ["pam-0", "pam-1", "pam-2"]
+
+
+async def test_an_entry_is_made_once_the_expected_requests_were_refused(leader):
+    await filling(leader)
+    leader.proposals.expect(0)
+    assert leader.raft.kicks and await projects(leader) == ["pam-0", "pam-1"]
 
 
 async def test_requests_that_bring_nothing_delay_an_entry_only_briefly(leader):
