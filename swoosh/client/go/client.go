@@ -1,0 +1,59 @@
+// Package swoosh is a client for a SWOOSH cluster. It signs proposals, sends them to any node, retries them with the
+// same idempotency key, and reads the state. It needs only the standard library.
+package swoosh
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// Config configures a Client. Only Endpoints is required.
+type Config struct {
+	Endpoints []string           // base URLs of the nodes, or of a load balancer
+	Key       ed25519.PrivateKey // signs proposals; reads need none
+	Token     string             // the bearer token, if the nodes require one for reads
+	ClusterID string             // the only cluster to sign for; by default, the one that the nodes report
+	Transport http.RoundTripper  // by default http.DefaultTransport; it must not repeat requests by itself
+}
+
+// Client calls one cluster, and is safe for concurrent use. Each call retries until its context ends, or for 30
+// seconds if the context has no deadline.
+type Client struct {
+	config     Config
+	http       http.Client
+	clock      clock
+	preferred  atomic.Int64           // the position of the endpoint to ask first
+	reportedID atomic.Pointer[string] // the cluster's id, once a node was asked for it
+}
+
+// New returns a client. It sends nothing yet.
+func New(config Config) (*Client, error) {
+	if len(config.Endpoints) == 0 {
+		return nil, errors.New("swoosh: a client needs at least one endpoint")
+	}
+	var endpoints []string
+	for _, endpoint := range config.Endpoints {
+		parsed, err := url.Parse(endpoint)
+		if err != nil || parsed.Host == "" || parsed.Scheme != "http" && parsed.Scheme != "https" {
+			return nil, fmt.Errorf("swoosh: endpoint %q: expected http://HOST:PORT", endpoint)
+		}
+		endpoints = append(endpoints, strings.TrimRight(endpoint, "/"))
+	}
+	config.Endpoints, config.Token = endpoints, strings.TrimSpace(config.Token)
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &Client{config: config, http: http.Client{Transport: config.Transport, CheckRedirect: noRedirect}}, nil
+}
+
+func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, 30*time.Second)
+}

@@ -1,0 +1,3 @@
+module swoosh
+
+go 1.21
