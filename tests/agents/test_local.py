@@ -1,15 +1,27 @@
-"""The nodes and teams that `swoosh up` starts."""
+"""The nodes, teams and deliveries that `swoosh up` starts."""
 
 import asyncio
 import json
 from types import SimpleNamespace
 
+import pytest
+
+from cluster.agents.home import Home, Membership
 from cluster.agents.local import nodes
+from cluster.agents.local.delivery import Deliverer
+from cluster.agents.local.files import listen_file
+from cluster.agents.local.forge_use import ForgeOptions, ForgeUse
+from cluster.agents.local.moving import NewCluster, move
+from cluster.agents.local.sharing import endpoints_for_others
 from cluster.agents.local.teams import Agents
-from cluster.runtime.clock import SystemClock
+from cluster.agents.merging.repository import GitMergeRepository
+from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.runtime.together import end_all
+from swoosh.client import Board, Key
+from swoosh.state import Delivery
 from tests.helpers.scripted_claude import script
 from tests.helpers.scripts import until
+from tests.helpers.worker_world import PROJECT, World, sdk
 
 
 def test_workers_and_reviewers_with_the_same_command_share_a_launcher(tmp_path, monkeypatch):
@@ -20,15 +32,20 @@ def test_workers_and_reviewers_with_the_same_command_share_a_launcher(tmp_path, 
         assert len({team.launcher for team in teams}) == launchers
 
 
-async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
+def local_nodes(tmp_path, monkeypatch, program, said):
+    """One node, which runs this shell script."""
     node = {"id": "node-1", "http": "http://localhost:1", "peer": "localhost:2", "config": "node.toml"}
     (tmp_path / "cluster.json").write_text(json.dumps({"cluster_id": "c", "nodes": [node]}))
-    room, started, said, looks = tmp_path / "room", tmp_path / "started", [], []
-    script(tmp_path / "python", f"test -e {room} || exit 74; touch {started}; exec sleep 600")
+    script(tmp_path / "python", program)
     monkeypatch.setattr(nodes, "sys", SimpleNamespace(executable=str(tmp_path / "python")))
     monkeypatch.setattr(nodes, "PAUSE_SECONDS", 0.01)
+    return nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append)
+
+
+async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
+    room, started, said, looks = tmp_path / "room", tmp_path / "started", [], []
     monkeypatch.setattr(nodes, "shortage", lambda _: looks.append(1) or (None if room.exists() else "the disk is full"))
-    local = nodes.LocalNodes(tmp_path / "cluster.json", SystemClock(), said.append)
+    local = local_nodes(tmp_path, monkeypatch, f"test -e {room} || exit 74; touch {started}; exec sleep 600", said)
     running = asyncio.ensure_future(local.run())
     await until(lambda: len(looks) > nodes.QUICK_ENDS_MAX or running.done())
     assert [each.kind for each in local.notices.values()] == ["machine"]
@@ -37,3 +54,41 @@ async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
     await end_all([running])
     assert not local.notices
     assert started.exists() and said == ["node-1 has stopped, and starts again once there is room: the disk is full"]
+
+
+async def test_a_node_gets_no_token_of_a_forge(tmp_path, monkeypatch):
+    monkeypatch.setenv("GH_TOKEN", "sesame")
+    with pytest.raises(nodes.NodeFailed, match="ended 3 times with code 1: the token is unset"):
+        await local_nodes(tmp_path, monkeypatch, 'echo "the token is ${GH_TOKEN-unset}"; exit 1', []).run()
+
+
+async def test_a_node_that_ends_only_now_and_then_is_always_started_again(tmp_path, monkeypatch):
+    monkeypatch.setattr(nodes, "QUICK_SECONDS", 0)
+    said = []
+    running = asyncio.ensure_future(local_nodes(tmp_path, monkeypatch, "exit 1", said).run())
+    await until(lambda: len(said) > nodes.QUICK_ENDS_MAX or running.done())
+    await end_all([running])
+    assert running.cancelled()
+
+
+def test_after_a_move_invitations_name_the_servers(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    home, servers = Home(tmp_path, tmp_path / "swoosh"), ("http://node-1.example:8080",)
+    home.join(Membership(("http://127.0.0.1:8101",), "atlas"), Key.generate())
+    home.nodes_folder.mkdir()
+    listen_file(home).write_text("0.0.0.0")
+    move(home, tmp_path / "servers", lambda _: NewCluster("swoosh-servers", servers))
+    assert endpoints_for_others(home, home.membership().endpoints) == servers
+
+
+@pytest.mark.parametrize("runs_the_cluster", [True, False])
+async def test_a_missing_token_is_a_notice_except_on_a_colleagues_machine(tmp_path, runs_the_cluster):
+    home, clock = Home(tmp_path, tmp_path, "origin"), ManualClock()
+    if runs_the_cluster:
+        home.nodes_folder.mkdir()
+    board, use = Board(sdk(World(), "op"), PROJECT), ForgeUse(home, ForgeOptions(), clock)
+    deliverer = Deliverer(board, GitMergeRepository(home, clock), use, clock, print)
+    running = asyncio.ensure_future(deliverer.run(Delivery("gitea"), compare_first=False))
+    await deliverer.has_compared.wait()
+    await end_all([running])
+    assert [each.kind for each in deliverer.notices()] == ["issues"] * runs_the_cluster

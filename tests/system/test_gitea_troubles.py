@@ -111,9 +111,11 @@ def test_the_work_goes_on_when_the_forge_is_back_and_the_token_renewed(machine, 
     ada.sh(f"{up} --forge --detach")
     ada.sh("swoosh task add 'Describe it'")
     assert ada.log().count(relay.url + "/" + atlas.path + ".git") == 1, "one message"
+    assert '"kind":"remote"' in (ada.top / ".git/swoosh/up.json").read_text(), "the report has it"
     relay.broken = API
     until("work without the API", lambda: ada.states().get("describe-it") == "ACCEPTED", ada)
     assert ada.log().count("issues are not followed for now") == 1
+    assert '"kind":"remote"' not in (ada.top / ".git/swoosh/up.json").read_text()
 
     relay.broken = None
     until("the second pull request", lambda: "/pulls/3" in ada.log() and "issues are followed again" in ada.log(), ada)

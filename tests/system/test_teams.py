@@ -93,7 +93,7 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
         assert "three" in box.does("swoosh tasks -o json")
     finally:
         pat.types("swoosh stop")
-    assert "start it with `swoosh up`" in pat.types("swoosh tasks").stderr
+    assert "three" in pat.does("swoosh tasks -o json")
     secret = command.split()[2].encode()
     files = (path for machine in (pat, grace) for path in (machine.clone / ".git" / "swoosh").rglob("*"))
     assert not [path for path in files if path.is_file() and secret in path.read_bytes()]

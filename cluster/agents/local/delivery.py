@@ -33,25 +33,24 @@ from swoosh.state import Delivery, TaskRules
 
 
 class Deliverer:
-    """Runs the merger, and with a forge also the issue sync. ``say_for_merger`` gets only what the merger says."""
+    """Runs the merger, and with a forge also the issue sync."""
 
     def __init__(
-        self,
-        board: Board,
-        repository: MergeRepository,
-        use: ForgeUse,
-        clock: Clock,
-        say: Callable[[str], None],
-        say_for_merger: Callable[[str], None],
+        self, board: Board, repository: MergeRepository, use: ForgeUse, clock: Clock, say: Callable[[str], None]
     ) -> None:
         self._board = MergerBoard(board.client, board.project, clock)
         self._repository, self._use, self._clock = repository, use, clock
-        self._say, self._say_for_merger = say, say_for_merger
+        self._say = say
         self._merger: Merger | None = None
         self._issues: IssueSync | None = None
         self._rule: Delivery | None = None
         self.has_compared = asyncio.Event()
         """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
+
+    @property
+    def is_held_up(self) -> bool:
+        """As ``Merger.is_held_up``."""
+        return self._merger is not None and self._merger.is_held_up
 
     def notices(self) -> Iterator[Notice]:
         """The merger's warnings that the cluster cannot record, and why the issues are not followed."""
@@ -69,7 +68,7 @@ class Deliverer:
         while True:
             self._rule, forge = rule, self._forge(rule)
             merger = self._merger = Merger(
-                self._board, self._repository, self._clock, self._say_for_merger, forge=forge, tells_news=False
+                self._board, self._repository, self._clock, self._say, forge=forge, tells_news=False
             )
             self._issues = IssueSync(self._board, forge, self._clock, self._say, label=LABEL) if forge else None
             if compare_first and self._issues:

@@ -180,7 +180,6 @@ class _Run:
     plans: PlanSync
     nodes: LocalNodes | None
     notices: dict[NoticeKind, Notice] = field(default_factory=dict)
-    merger_has_spoken: bool = False
     start: Start = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -280,7 +279,7 @@ class _Run:
         """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
         home, board, agents = self.home, self.board, self.request.agents
         repository = GitMergeRepository(home, self.clock, self.sandbox)
-        deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say, self._say_for_merger)
+        deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say)
         monitor = Monitor(home, board, record, self.log, self.clock, partial(self._notices, deliverer))
         self.page.notices = monitor.notices
         parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
@@ -358,7 +357,7 @@ class _Run:
             teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))
         elif self.start.merges and await missing_commit(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
-            while not self.merger_has_spoken and await missing_commit(self.home, rules):
+            while not deliverer.is_held_up and await missing_commit(self.home, rules):
                 await self.clock.sleep(LOOK_SECONDS)
         if self.start.merges:
             await deliverer.has_compared.wait()
@@ -371,10 +370,6 @@ class _Run:
         if not agents.until_done:
             raise OSError("all agents have stopped")
         await deliverer.finish()
-
-    def _say_for_merger(self, text: str) -> None:
-        self.merger_has_spoken = True
-        self.log.say(text)
 
     def _say_stopping(self, stopped: asyncio.Future[object]) -> None:
         if not stopped.cancelled():
