@@ -185,6 +185,13 @@ async def test_a_full_disk_is_blamed_on_no_task(role, monkeypatch):
     assert {agent.settle("t0", 0, full).outcome for _ in range(2 * ERRORS_UNTIL_BLAMED)} == {"unavailable"}
 
 
+@pytest.mark.parametrize(("cause", "is_shared"), [(AttemptCause.LIMIT, True), (AttemptCause.UNKNOWN, False)])
+async def test_a_limit_of_the_workers_holds_for_reviewers_with_the_same_command(cause, is_shared):
+    (agent,) = takers(1, [])
+    agent.settle("t0", 0, Unavailability(cause, "why"))
+    assert (agent.pool.availability[AttemptRole.REVIEW].cooldown is not None) == is_shared
+
+
 async def test_an_agent_that_gets_no_task_goes_on_trying():
     (agent,), tries = takers(1, []), count(1)
 

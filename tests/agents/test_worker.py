@@ -394,3 +394,18 @@ async def test_an_agent_whose_claims_are_refused_does_not_try_for_ever(story, mo
         alice.connection.board.claim = refuse
         assert not await alice.run()
     assert story.statuses[-1].cause == "login" and "the key is revoked" in story.statuses[-1].detail
+
+
+async def test_a_held_submission_stays_held_if_its_text_is_forbidden(story):
+    await story.add("parser", approvals=0)
+    sure(await story.board().change_rules(protected=["check"]))
+    story.world.forbidden = "ACME"
+    assert await story.run("alice", "echo ACME-1 | tee check")
+    task = await story.task("parser")
+    assert (task.state, task.holds) == ("DONE", (FORBIDDEN,))
+
+
+async def test_an_agent_whose_only_work_is_stashed_counts_as_an_author(story):
+    await story.add("parser")
+    assert not await story.run("alice", "echo half > readme; git stash -q; echo 'QUESTION: Go on?'")
+    assert (await story.task("parser")).is_written_by(story.board("alice").client.principal)

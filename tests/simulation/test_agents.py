@@ -5,6 +5,7 @@ import pytest
 from chaos.simulation import plan as plans
 from chaos.simulation.agents import plan as agent_plans
 from chaos.simulation.agents.mutants import MUTANTS
+from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.run import run
 from chaos.simulation.agents.truth import Guarantee
 from tests.simulation.test_simulation import simulate, trace_of
@@ -22,6 +23,12 @@ def test_a_seed_gives_the_same_run_with_another_hash_seed():
     first, second = (simulate("--agents", "again", "37", hash_seed=each) for each in ("1", "2"))
     assert first.returncode == second.returncode == 0, first.stdout + first.stderr
     assert trace_of(first.stdout) == trace_of(second.stdout)
+
+
+def test_the_board_follows_a_plan_and_goals_under_faults():
+    result = run(agent_plans.make(41))
+    assert result.violation is None, "\n".join([*result.events, str(result.violation)])
+    assert {STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED} <= result.told.keys()
 
 
 def test_each_guarantee_has_a_planted_bug():

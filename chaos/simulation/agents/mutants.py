@@ -363,9 +363,9 @@ MUTANTS = {
     **_of(
         Guarantee.PLAN_FOLLOWED,
         ("follow-a-torn-read", 41, "a plan that changes while it is read is followed", _follow_a_torn_read),
-        ("forget-stops-at-a-restart", 41, "a task that the sync has stopped stays stuck", _forget_stops_at_a_restart),
+        ("forget-stops-at-a-restart", 51, "a task that the sync has stopped stays stuck", _forget_stops_at_a_restart),
         ("reword-begun-work", 41, "a task is reworded while an agent has it", _reword_begun_work),
-        ("never-reopen", 41, "an item that is open again stays dropped", _always(sync._Follower, "_reopens", False)),
+        ("never-reopen", 171, "an item that is open again stays dropped", _always(sync._Follower, "_reopens", False)),
     ),
     **_of(
         Guarantee.GOALS,
