@@ -7,7 +7,6 @@ turns at the log.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Hashable
 
 from msgspec.structs import replace
@@ -33,7 +32,7 @@ class Warnings:
         self._to_clear: set[_Key] = set()
         self._sent: set[_Key] = set()
         """The log may have these, even if it lacked them when it was last read."""
-        self._recording = asyncio.Lock()
+        self._is_recording = False
 
     def warn(self, warning: MergeWarning, *, about: Hashable = None, quietly: bool = False) -> None:
         """Warn, unless that was done for the same code, task, commit and ``about``. The words play no part."""
@@ -66,7 +65,10 @@ class Warnings:
 
     async def record(self, queue: MergeQueue) -> None:
         """Bring the log up to date, which was last read as ``queue``. What it does not accept is left for next time."""
-        async with self._recording:
+        if self._is_recording:  # the merger and its watcher both call this, and the steps must keep their order
+            return
+        self._is_recording = True
+        try:
             self._to_clear &= self._sent | {each.key for each in queue.warnings or ()}
             for code, task in sorted(self._to_clear):
                 if not isinstance(await self._board.clear_warning(MergeWarning(code, "", task=task)), Accepted):
@@ -79,6 +81,8 @@ class Warnings:
                     return
                 if self._to_raise.get(key) is warning:
                     del self._to_raise[key]
+        finally:
+            self._is_recording = False
 
     async def _send(self, warning: MergeWarning) -> Outcome:
         text, advice, detail = (head(x, limits.TEXT_CHARS_MAX) for x in (warning.text, warning.advice, warning.detail))
