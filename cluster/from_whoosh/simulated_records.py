@@ -286,9 +286,9 @@ def _task(held: Mapping[str, Any]) -> dict[str, Any]:
         "repository": held["repository"],
         "project_id": held["project"],
         "labels": json.loads(held["labels"] or "[]"),
-        "result": held["result"] or None,
         "claimed_by": held["agent"] or None,
         "evidence": held["evidence"] or None,
+        "result": held["result"] or None,
         "issue_url": held["issue_url"] or None,
         "ucxl_address": f"ucxl://any:any@{held['project']}:{held['id']}/*^/",
     }
