@@ -63,7 +63,6 @@ class Context(NamedTuple):
     registry: Registry
     transition: Transition
     chart_hash: str
-    chart_version: int
     inputs: Any
     signer: str
     principal: str
@@ -74,6 +73,7 @@ class Context(NamedTuple):
     stamp_us: int
     voters: tuple[str, ...]
     trusting: bool
+    chart_version: int = 1
 
     @property
     def now_ms(self) -> int:

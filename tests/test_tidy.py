@@ -286,7 +286,10 @@ PLACES = (
         names=r"(?:threading|asyncio|multiprocessing)\.(?:Lock|RLock|Semaphore|BoundedSemaphore|Condition|Barrier)",
         homes=(
             "cluster/storage/syncer.py",
+            "cluster/from_whoosh/names.py",
+            "cluster/http/whoosh/ingest.py",
             "cluster/http/whoosh/webhooks.py",
+            "cluster/node/indexes.py",
             "cluster/node/look_back.py",
         ),
         advice="one loop owns the state, so nothing needs a lock; if this one guards none of it, list its file here",
