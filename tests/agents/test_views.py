@@ -106,7 +106,7 @@ def test_needs_come_in_their_order_of_urgency():
         ("commits", None, (), "Main fails the check."),
         ("merge", "delayed", (), "The target is checked out."),
         ("login", None, (), "Log in with the agent's own program, and t"),
-        ("agent", None, (), "Stopped: its command fails."),
+        ("agent", None, (), "Its command fails."),
     ]
     assert len(needs) == 12 and [need.kind for need in needs.first(3)] == ["permission", "request", "day_budget"]
     assert [need.command for need in needs][:5:2] == [

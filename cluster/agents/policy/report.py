@@ -208,7 +208,7 @@ def report_of(
         warnings=(
             *record.warnings,
             *_warnings(source, record.started_ms),
-            *map(str, need_entries(needs.passing, source)),
+            *map(str, need_entries(needs.transient, source)),
         ),
         flaky_checks=record.queue.flaky,
         foreign_commits=record.queue.foreign,

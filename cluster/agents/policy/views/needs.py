@@ -1,8 +1,8 @@
 """The one list of what needs a person, most urgent first.
 
 The page, the report, the live summary, `swoosh review` and the notifications show this list, and know no particular
-kind. To add one, write a case in ``_kind`` if it is about one task, or else a function in ``_PROJECT_NEEDS``. What
-only a driver knows is a notice; see notices.py.
+kind. To add one, write a function in ``_PROJECT_NEEDS``; or, for a status of a task, a ``Kind`` in ``_BY_URGENCY`` and
+its case in ``_kind``. What only a driver knows is a notice; see notices.py.
 
 Each need has a ``key`` that identifies this one event. It is made from the board, so it is the same at each read and
 after a restart. The next question or submission of the same task has another key.
@@ -104,7 +104,7 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
         command: one command for a terminal, ready to be copied.
         tasks: those that it is about. ``task`` is the first of them.
         subject: what it is about, such as some agents. None if the status of each of its tasks says all.
-        may_pass: it may still end by itself, so it needs nobody yet.
+        is_transient: it may still end by itself, so it needs nobody yet.
     """
 
     key: str
@@ -122,21 +122,21 @@ class Need(msgspec.Struct, frozen=True, kw_only=True):
     command: str | None = None
     tasks: Sequence[str] = ()
     subject: str | None = None
-    may_pass: bool = False
+    is_transient: bool = False
 
 
 class Needs:
     """The needs of a board. Counting them is cheap; each is put into words only when it is asked for.
 
-    ``tasks`` is for ``needs_of``, which has already looked for the tasks that wait. ``passing`` are the troubles that
+    ``tasks`` is for ``needs_of``, which has already looked for the tasks that wait. ``transient`` are the troubles that
     are no needs yet. Only the report shows them, as warnings.
     """
 
     def __init__(self, source: Source, tasks: Mapping[Kind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or at_once(_waiting_tasks(source))
         found = [need for find in _PROJECT_NEEDS for need in find(source)]
-        self._others = [need for need in found if source.has_ended or not need.may_pass]
-        self.passing = [] if source.has_ended else [need for need in found if need.may_pass]
+        self._others = [need for need in found if source.has_ended or not need.is_transient]
+        self.transient = [] if source.has_ended else [need for need in found if need.is_transient]
 
     def __len__(self) -> int:
         return sum(map(len, self._tasks.values())) + len(self._others)
@@ -387,7 +387,7 @@ def _notices(source: Source) -> Iterator[Need]:
                 since_ms=notice.since_ms,
                 detail=notice.detail and visible(notice.detail),
                 command=notice.command and one_line(notice.command),
-                may_pass=max(0, source.now_ms - since_ms) < heading.after_ms,
+                is_transient=max(0, source.now_ms - since_ms) < heading.after_ms,
             )
 
 
@@ -414,7 +414,7 @@ def _accepted(source: Source) -> Iterator[Need]:
     merge = Kind("merge", "Merge waits", "merge")
     for why, names in delayed.values():
         title, is_new = f"{len(names):,} tasks cannot be merged", source.now_ms - tasks[names[0]].since_ms < GRACE_MS
-        yield _of_group(merge, names, source, title, wording.sentence(why), command="swoosh queue", may_pass=is_new)
+        yield _of_group(merge, names, source, title, wording.sentence(why), command="swoosh queue", is_transient=is_new)
     if queued and source.has_ended:
         title = f"{len(queued):,} tasks are not merged yet"
         yield _of_group(merge, queued, source, title, "Accepted work waits until `swoosh up` runs again.")
@@ -440,7 +440,7 @@ def _labels(source: Source) -> Iterator[Need]:
             f"{status.capitalized(status.no_worker_text(labels))}. Start one with this command.",
             subject=listed(names, _NAMED_MAX),
             command=start_command(labels),
-            may_pass=not source.workers.pools,
+            is_transient=not source.workers.pools,
         )
 
 
@@ -503,11 +503,11 @@ def _halted(source: Source) -> Iterator[Need]:
             Kind("agent", f"Agent {activity}", tone=Tone.DANGER),
             f"{budgets.day_of(since_ms)}:{activity}:{cause}",
             f"{who} {'has' if len(agents) == 1 else 'have'} {activity}",
-            wording.sentence(f"{activity}: {why}"),
+            wording.sentence(f"paused: {why}" if activity is Activity.PAUSED else why),
             subject=who,
             since_ms=since_ms,
             detail=visible("\n".join(others)) or None,
-            may_pass=activity is Activity.PAUSED and cause is not AttemptCause.MACHINE,
+            is_transient=activity is Activity.PAUSED and cause is not AttemptCause.MACHINE,
         )
 
 
