@@ -574,3 +574,15 @@ def test_whatever_happens_only_released_words_reach_the_board_once_and_all_comes
             assert task.text in released and len(set(heard)) == len(heard) and set(heard) <= set(written)
             assert task.is_finished or (item.is_open and set(written[-BACKLOG:]) <= set(heard))
             assert len(site.comments("question")) <= task.claims
+
+
+def test_a_status_that_another_helper_posts_during_a_pass_is_not_posted_again(site):
+    def post_for_the_second_issue(request):
+        if site.comments("status", 1) and not site.comments("status", 2):
+            site.forge.comment("ada", 2, "<!-- swoosh:status -->\nFrom another machine")
+
+    for _ in range(2):
+        site.labelled()
+    site.forge.interfere = post_for_the_second_issue
+    site.loop.run_until_complete(site.helper().catch_up())
+    assert "waits for an agent" in site.status(2)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from itertools import count
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from aiohttp import web
@@ -16,7 +17,7 @@ from cluster.agents.merging.check_output import output_file
 from cluster.agents.page import checks, node_reads
 from cluster.agents.page.address import store_port, stored_port, token_file, token_of
 from cluster.agents.page.app import application
-from cluster.agents.page.context import Page
+from cluster.agents.page.context import NAMES_SECONDS, Page
 from cluster.agents.page.server import serving
 from cluster.agents.policy.page_files import HEADERS
 from cluster.agents.policy.views.source import Activity
@@ -398,3 +399,12 @@ async def test_tabs_hear_of_an_agent_only_when_it_does_something_else(tmp_path):
     assert not changed.is_set()
     page.observe(AgentStatus("ada", Activity.WORKING, 0.0, "parser", "Bash: ls"))
     assert changed.is_set()
+
+
+async def test_a_key_that_is_registered_later_gets_its_name(tmp_path, monkeypatch):
+    page = Site(tmp_path).page
+    monkeypatch.setattr(page.board, "names", AsyncMock(side_effect=[{"a": "ada"}, {"a": "ada", "b": "bo"}]))
+    page.clock = Mock(monotonic=lambda: 0)
+    assert await page.names() == await page.names() == {"a": "ada"}
+    page.clock = Mock(monotonic=lambda: NAMES_SECONDS)
+    assert (await page.names())["b"] == "bo"
