@@ -240,7 +240,7 @@ PLACES = (
             "cluster/config/reader.py",
             "cluster/config/process.py",
             "cluster/cli/known_clusters.py",
-            "cluster/cli/verdicts.py",
+            "cluster/cli/acting.py",
             "cluster/agents/",
         ),
         advice="add a key to cluster/config/file.py and take it as an argument",

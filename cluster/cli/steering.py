@@ -9,7 +9,18 @@ import click
 
 from cluster.agents.actions.messages import Message, answer_to
 from cluster.agents.actions.project import PauseAgents, ResumeAgents
-from cluster.agents.actions.tasks import Dependents, Drop, Edit, Release, Retry, Stop
+from cluster.agents.actions.tasks import (
+    DROP_REASON,
+    RELEASE_REASON,
+    RETRY_REASON,
+    STOP_REASON,
+    Dependents,
+    Drop,
+    Edit,
+    Release,
+    Retry,
+    Stop,
+)
 from cluster.agents.policy.dropping import all_waiting_for
 from cluster.agents.policy.text import listed, one_line
 from cluster.cli.acting import act, find_task
@@ -68,7 +79,7 @@ def message(connection: Connection, project: str, key: Key, task: str, text: str
 
 @click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
 @task_argument
-@click.argument("reason", default="")
+@click.argument("reason", default=STOP_REASON)
 @project_option
 @your_key
 @connected
@@ -85,7 +96,7 @@ def stop(connection: Connection, project: str, key: Key, task: str, reason: str)
 
 @click.command(epilog="Example: swoosh task release parser")
 @task_argument
-@click.argument("reason", default="")
+@click.argument("reason", default=RELEASE_REASON)
 @project_option
 @your_key
 @connected
@@ -99,7 +110,7 @@ def release(connection: Connection, project: str, key: Key, task: str, reason: s
 
 @click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
 @task_argument
-@click.argument("reason", default="")
+@click.argument("reason", default=RETRY_REASON)
 @project_option
 @your_key
 @connected
@@ -113,7 +124,7 @@ def retry(connection: Connection, project: str, key: Key, task: str, reason: str
 
 @click.command(epilog="Example: swoosh task drop parser")
 @task_argument
-@click.argument("reason", default="")
+@click.argument("reason", default=DROP_REASON)
 @click.option(
     "--dependents",
     type=click.Choice([each.value for each in Dependents]),

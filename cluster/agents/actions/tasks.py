@@ -12,6 +12,12 @@ from swoosh import limits
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
 from swoosh.task_ids import task_id
 
+STOP_REASON = "a person stopped it"
+RELEASE_REASON = "a person took it back"
+RETRY_REASON = "try it again"
+DROP_REASON = "not needed any more"
+"""The reasons that are recorded if the person gives none."""
+
 
 class Add(Action, frozen=True):
     """A new task. Its id is made from ``id``, or else from the title."""
@@ -61,7 +67,7 @@ class Stop(Action, frozen=True):
     reason: str = ""
 
     async def _propose(self, sender: Sender) -> Result:
-        reason = self.reason.strip() or "a person stopped it"
+        reason = self.reason.strip() or STOP_REASON
         outcome = await sender.board.stop(self.task, reason, idem_key=sender.idem_key)
         return Result(outcome, f"{self.task} is stopped until you retry it.", self.task)
 
@@ -73,7 +79,7 @@ class Release(Action, frozen=True):
     reason: str = ""
 
     async def _propose(self, sender: Sender) -> Result:
-        reason = self.reason.strip() or "a person took it back"
+        reason = self.reason.strip() or RELEASE_REASON
         outcome = await sender.board.give_back(self.task, reason, idem_key=sender.idem_key)
         return Result(outcome, f"{self.task} is open again.", self.task)
 
@@ -85,7 +91,7 @@ class Retry(Action, frozen=True):
     reason: str = ""
 
     async def _propose(self, sender: Sender) -> Result:
-        reason = retry_reason(self.task, (await sender.board.read()).tasks, self.reason.strip() or "try it again")
+        reason = retry_reason(self.task, (await sender.board.read()).tasks, self.reason.strip() or RETRY_REASON)
         outcome = await sender.steer(self.task, reason, sender.board.reopen, SteeringAction.RETRY)
         return Result(outcome, f"{self.task} is open again.", self.task)
 
@@ -110,7 +116,7 @@ class Drop(Action, frozen=True):
     dependents: Dependents = Dependents.CONTINUE
 
     async def _propose(self, sender: Sender) -> Result:
-        reason = self.reason.strip() or "not needed any more"
+        reason = self.reason.strip() or DROP_REASON
         if len(reason) > limits.TEXT_CHARS_MAX:  # the statechart would say so only after the dependents are gone
             raise BadInput(f"the reason may have {limits.TEXT_CHARS_MAX:,} characters; shorten it")
         board, tasks = sender.board, (await sender.board.read()).tasks
