@@ -67,7 +67,7 @@ async def test_a_goal_is_planned_without_up_and_its_edited_plan_is_then_merged(u
     with Terminal(up, "review") as terminal:
         await terminal.answers("[q]uit: ", "e")
         assert "1. cart: Basket" in await terminal.answers("[q]uit: ", "a")
-        await terminal.shows("No question and no work waits for you.")
+        await terminal.shows("Nothing waits for you.")
     await asyncio.to_thread(up.stop)
 
     ended = up.types("up", "--agent", "claude", "--goal", GOAL, "--until-done")
