@@ -31,8 +31,8 @@ class NodesOnDemand:
         self._process: subprocess.Popen[str] | None = None
 
     @property
-    def were_needed(self) -> bool:
-        """Whether the command has found `swoosh up` stopped."""
+    def are_in_use(self) -> bool:
+        """Whether the command uses temporary nodes."""
         return self._lock is not None
 
     def start(self) -> Sequence[str]:
@@ -66,12 +66,14 @@ class NodesOnDemand:
         if self._lock is None:
             return
         os.close(self._lock)
+        self._lock = None
         while is_held(self.home.temporary_lock):
             if is_shared(commands_lock(self.home)):
                 return
             stand_still(LOOK_SECONDS)
         if self._process:
             self._process.communicate()
+            self._process = None
 
 
 class StartingTransport(OwnNodes):
@@ -85,4 +87,5 @@ class StartingTransport(OwnNodes):
     def endpoints(self) -> Sequence[str]:
         if usual := super().endpoints():
             self._may_start = False
+            self._nodes.close()  # or it would keep the temporary nodes of later commands running
         return self._nodes.start() if self._may_start else usual

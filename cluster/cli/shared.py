@@ -193,7 +193,7 @@ def connected(command: Command) -> Command:
         except IsACopy as error:
             fail(str(error))
         result = command(Connection(endpoints, output, timeout, token, nodes), **arguments)
-        if nodes and nodes.were_needed and arguments.get("key") and not nodes.home.is_up:  # only changes need a key
+        if nodes and nodes.are_in_use and arguments.get("key") and not nodes.home.is_up:  # only changes need a key
             say("`swoosh up` is not running. Agents and merges go on when you start it.")
         return result
 
