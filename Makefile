@@ -120,7 +120,7 @@ test-agents: agent-tools ## Test real coding agents against a stand-in model, in
 .PHONY: test-agents-smoke
 test-agents-smoke: AGENTS = codex
 test-agents-smoke: agent-tools ## Run only the tests in which the real Codex takes tasks from the start to the merge
-	@$(REAL_AGENTS) -n 2 tests/real_agents/test_commands.py
+	@$(REAL_AGENTS) tests/real_agents/test_commands.py::test_a_task_is_done_reviewed_checked_and_merged
 
 .PHONY: agent-events
 agent-events: agent-tools ## Record the real agents' output again, for the fast tests; read the diff (AGENTS=)

@@ -49,6 +49,7 @@ def test_the_command_in_the_report_works_and_the_next_report_knows_it(ada):
     assert not report["needs_you"] and report["start_first"].startswith("swoosh up")
 
 
+@pytest.mark.extended
 def test_commands_share_the_nodes_and_go_on_when_up_starts_on_another_port(ada):
     ada.sh(f"{ada.up} --detach && swoosh stop")
     follower, *adding = map(ada.starts, ("swoosh log --follow", "swoosh task add One", "swoosh task add Two"))
@@ -86,6 +87,7 @@ def test_three_nodes_keep_their_board_on_other_ports(ada):
     assert tasks(ada) == {"one"}
 
 
+@pytest.mark.extended
 def test_a_node_that_a_person_has_started_is_used(ada):
     ada.sh(f"{ada.up} --detach && swoosh stop")
     ada.starts("swoosh serve --config .git/swoosh/cluster/node-1/swoosh.toml").until_said("ready")

@@ -101,6 +101,7 @@ def test_a_clone_verifies_what_swoosh_up_has_merged(start: Start, tmp_path: Path
     assert faults(elsewhere, "--trust", Key.generate().principal) == ["unknown_key"] * 3
 
 
+@pytest.mark.extended
 async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found, start: Start, tmp_path: Path) -> None:
     cluster = found("--windows", "always_open", nodes=1)
     cluster.start()

@@ -17,6 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PAGE = ROOT / "docs" / "councils.md"
 
 
+@pytest.mark.extended
 @needs("curl")
 @pytest.mark.timeout(300)  # ten commands, each of which starts an interpreter
 def test_the_commands_of_the_page_elect_a_council(shared: LiveCluster, tmp_path: Path) -> None:

@@ -8,6 +8,8 @@ from cluster.agents.forges.interface import ForgeError
 from cluster.agents.policy.forge.items import CheckState
 from tests.helpers.gitea import GiteaRepository, shared_gitea
 
+pytestmark = pytest.mark.extended
+
 WORKFLOW = """
 name: CI
 on: push

@@ -105,6 +105,7 @@ async def test_several_helpers_merge_for_all_projects_and_may_be_killed(place: P
         assert sorted(merges.split()) == ["one", "two"]
 
 
+@pytest.mark.extended
 async def test_a_helper_opens_pull_requests(place: Place) -> None:
     atlas, token = Repository(place.folder / "ada" / "atlas"), place.folder / "token"
     forge = GitHubServer(SystemClock(), atlas.path)

@@ -118,6 +118,7 @@ async def test_when_a_session_ends_its_task_is_open_at_once_and_nothing_is_lost(
     assert atlas.git("show", "swoosh/tasks/lexer:lexer.py") == "half"
 
 
+@pytest.mark.extended
 async def test_a_server_inside_a_workspace_takes_no_other_task(atlas: Atlas) -> None:
     await atlas.add("scanner")
     async with server(atlas, "ada") as ada:

@@ -40,6 +40,7 @@ def up(tmp_path):
         made.types("stop")
 
 
+@pytest.mark.extended
 async def test_a_goal_is_planned_without_up_and_its_edited_plan_is_then_merged(up):
     await asyncio.to_thread(up.start)
     await up.add("other")

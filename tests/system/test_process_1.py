@@ -59,6 +59,7 @@ def process_1(parent: int) -> int:
     raise AssertionError("process 1 never took SIGTERM")
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(not allowed(), reason="needs namespaces of its own")
 async def test_sigterm_ends_process_1_before_python_runs_and_while_it_serves(found: Found) -> None:
     cluster = found(nodes=1)
@@ -72,6 +73,7 @@ async def test_sigterm_ends_process_1_before_python_runs_and_while_it_serves(fou
         assert process.wait(WITHIN_SECONDS) == 0
 
 
+@pytest.mark.extended
 def test_the_image_needs_no_more_than_the_variables_of_the_guide(tmp_path: Path) -> None:
     """The Compose service of v1.0.0 gives nothing else, and no command."""
     port = free_port()

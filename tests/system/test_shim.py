@@ -29,6 +29,7 @@ def wish(caller: str, number: int) -> Ask:
     return ask._replace(body=json.dumps(said).encode())
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(240)
 async def test_old_callers_do_not_notice_a_killed_leader(found: Found, start: Start, tmp_path: Path) -> None:
     cluster, port = found("--insecure-signers", "--windows", "tidal:60"), free_port()

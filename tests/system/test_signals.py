@@ -109,6 +109,7 @@ def environment(port: int) -> dict[str, str]:
     return os.environ | node
 
 
+@pytest.mark.extended
 def test_only_the_end_of_its_terminal_ends_a_program(programs: Started, terminals: bool) -> None:
     for process, ours in programs.values():
         for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):

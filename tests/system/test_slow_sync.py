@@ -10,6 +10,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.helpers.needs import needs
 
 SLOW = """
@@ -43,6 +45,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.extended
 @needs("gcc")
 def test_the_event_loop_runs_and_serves_reads_during_a_sync(tmp_path: Path) -> None:
     library = tmp_path / "slow.so"

@@ -5,12 +5,15 @@ import signal
 import subprocess
 import time
 
+import pytest
+
 from chaos.live import free_port, swoosh
 from cluster.network.ports import is_taken
 from tests.helpers import macos
 from tests.helpers.gits import Repository
 
 
+@pytest.mark.extended
 def test_work_is_merged_and_cleaned_and_a_kill_ends_node_and_check(start, tmp_path, monkeypatch):
     for name, value in macos.variables(tmp_path).items():
         monkeypatch.setenv(name, value)

@@ -55,6 +55,7 @@ def status_of(url):
             return error.code
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(400)
 def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
     pat, grace, box = (Machine(tmp_path / name, start) for name in ("pat", "grace", "box"))

@@ -85,7 +85,7 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
         (("drop", "measure-it", "nobody needs it"), 0, ""),
         (("show", "measure-it"), 0, "DROPPED"),
         (("retry", "measure-it"), 0, ""),
-        (("approve", "docs"), 1, "task docs is OPEN; only a task that is DONE awaits"),
+        (("approve", "docs"), 1, "task docs is OPEN, and has no work to judge"),
         (("reject", "docs"), 2, "Missing argument 'REASON'"),
     ):
         done = swoosh("task", *words, cwd=top)
@@ -121,6 +121,7 @@ def test_the_board_follows_the_plan_while_up_runs_and_after_a_stop(top: Path, up
     assert shown("ship")["Priority"] == 4 and rules(top)["FollowUps"] == 3
 
 
+@pytest.mark.extended
 def test_a_person_approves_a_commit_and_fewer_approvals_accept_what_is_done(
     top: Path, up: Callable[..., Program], start: Start
 ) -> None:
@@ -137,6 +138,7 @@ def test_a_person_approves_a_commit_and_fewer_approvals_accept_what_is_done(
     assert "Task: docs" in merged.stdout and "Approved-by" not in merged.stdout, "nobody has looked at it"
 
 
+@pytest.mark.extended
 def test_the_approval_of_a_revoked_key_is_none_when_fewer_are_wanted(
     top: Path, up: Callable[..., Program], start: Start, tmp_path: Path
 ) -> None:
@@ -154,6 +156,7 @@ def test_the_approval_of_a_revoked_key_is_none_when_fewer_are_wanted(
     assert tasks(top)["parser"] == "DONE"
 
 
+@pytest.mark.extended
 def test_fewer_approvals_do_not_accept_a_held_submission(top: Path, up: Callable[..., Program], start: Start) -> None:
     first = up("--tasks", "PLAN.md", "--protect", "deploy", "--setup", "true", "--port", free_port())
     assert start("agent", "--once", "--", "touch", "deploy", cwd=top).wait() == 0
@@ -229,6 +232,7 @@ def test_an_earlier_cluster_takes_up_the_new_statechart(
     assert tasks(top) == {"parser": "OPEN", "docs": "OPEN"}
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(300)
 def test_agents_on_several_machines_share_a_board(
     found: Found, start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

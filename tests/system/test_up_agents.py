@@ -142,6 +142,7 @@ def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, h
     assert "does not follow the plan" in user.report()["warnings"][-1]
 
 
+@pytest.mark.extended
 def test_it_can_be_stopped_during_the_trial_run(user, tmp_path):
     starting = user.starts(*user.up, "--detach", "--check", f"touch {tmp_path}/begun; sleep 600")
     until(lambda: (tmp_path / "begun").exists() or starting.exit_code is not None)
@@ -150,6 +151,7 @@ def test_it_can_be_stopped_during_the_trial_run(user, tmp_path):
     assert starting.wait(SECONDS) == 0 and "is ready" not in starting.said()
 
 
+@pytest.mark.extended
 def test_a_missing_login_ends_until_done_with_the_next_step(user):
     failure = {"type": "result", "is_error": True, "result": "Invalid API key", "api_error_status": 401}
     script(user.bin / "claude", f"echo '{json.dumps(failure)}'; exit 1")
@@ -165,6 +167,7 @@ def test_until_done_exits_1_if_a_task_needs_the_user(user):
     assert "parser.txt" not in user.merged_files()
 
 
+@pytest.mark.extended
 def test_a_setup_that_fails_starts_no_agent_and_is_not_stored(user, tmp_path):
     scripted_claude.install(user.bin, work=f"touch {tmp_path}/ran; {WORK}")
     done = user.types(*user.up, "--detach", "--setup", "echo no such registry; exit 7")
@@ -173,6 +176,7 @@ def test_a_setup_that_fails_starts_no_agent_and_is_not_stored(user, tmp_path):
     assert user.types(*user.up, "--until-done").returncode == 0
 
 
+@pytest.mark.extended
 def test_a_found_check_that_already_fails_does_not_block_the_work(user):
     user.atlas.commit({"Makefile": "test:\n\t@echo no database; false\n"})
     done = user.types(*user.up, "--until-done")
@@ -187,12 +191,14 @@ def test_a_found_check_that_already_fails_does_not_block_the_work(user):
     assert "@true" in user.atlas.git("show", "swoosh/merged:seen"), "agents begin with the user's newest commits"
 
 
+@pytest.mark.extended
 def test_no_check_stays_no_check(user):
     for more in (("--check", ""), ()):
         done = user.types("up", "--agent", "claude", "--port", user.up[-1], "--until-done", *more)
         assert done.returncode == 0 and "make test" not in done.stderr, done.stderr
 
 
+@pytest.mark.extended
 def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
     script(user.bin / "bwrap", "echo 'bwrap: No permissions to create new namespace' >&2; exit 1")
     script(user.bin / "systemd-inhibit", "echo 'Failed to connect to bus' >&2; exit 1")
@@ -206,12 +212,14 @@ def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
     assert "There is no sandbox" in (user.top / ".git" / "swoosh" / "up.log").read_text()
 
 
+@pytest.mark.extended
 def test_a_repository_without_tests_is_reported_as_unchecked(user):
     user.atlas.commit({"Makefile": "all:\n"})
     done = user.types("up", "--agent", "claude", "--port", user.up[-1], "--until-done")
     assert "WITHOUT A CHECK, because SWOOSH found no test command" in done.stdout
 
 
+@pytest.mark.extended
 def test_an_unexpected_error_stops_all_in_order_and_is_in_the_report(user, tmp_path):
     scripted_claude.install(user.bin, work=f"echo half > half.txt; touch {tmp_path}/begun; sleep 600")
     (tmp_path / "broken.py").write_text(
@@ -297,6 +305,7 @@ def test_a_careless_agent_changes_nothing_of_the_users_and_gets_nothing_merged(u
     assert notes.read_text().count("only a person runs `swoosh ") == 4
 
 
+@pytest.mark.extended
 def test_labels_decide_what_is_done_and_the_report_names_the_missing_one(user):
     plan = "- [ ] Draw it {#page label=ui}\n- [ ] Train it {#model label=gpu}\n"
     user.atlas.commit({"PLAN.md": plan})

@@ -136,6 +136,7 @@ async def test_pre_commit_runs_its_hooks_and_can_be_installed_again(user):
     assert user.sh("cat .git/hooks/*") == before
 
 
+@pytest.mark.extended
 @needs("bwrap")
 @pytest.mark.skipif(os.geteuid() != 0, reason="the fast tests have run as an ordinary user")
 def test_the_sandbox_and_file_permissions_for_an_ordinary_user():

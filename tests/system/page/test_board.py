@@ -78,6 +78,7 @@ async def test_many_changes_are_read_together(page, context):
         assert len(held) <= 3
 
 
+@pytest.mark.extended
 async def test_a_board_of_ten_thousand_tasks_is_small_and_can_be_searched(page, context):
     desk = BoardDesk.with_tasks(10_000)
     desk.claim("t77", "bo")

@@ -134,6 +134,7 @@ async def test_hostile_text_stays_inert_and_special_files_are_explained(up, page
     await expect(page.locator(".diff :is(img, script, b)")).to_have_count(0)
 
 
+@pytest.mark.extended
 async def test_of_a_large_diff_only_what_is_near_the_screen_is_loaded_and_drawn(up, page):
     files = {f"many/{number:03}.txt": f"file {number}\n" * 20 for number in range(250)}
     await up.submit("large", {"a.txt": "first\n" * 4_999 + "last\n", "huge.txt": "row\n" * 10_001, **files})

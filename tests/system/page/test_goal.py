@@ -28,6 +28,7 @@ async def submit(page):
     await expect(page.get_by_role("dialog")).to_have_count(0)
 
 
+@pytest.mark.extended
 async def test_a_goal_is_entered_and_its_plan_is_edited_and_accepted(up, page, watch):
     await visit(page, up)
     await page.get_by_role("button", name="Add task").click()

@@ -68,6 +68,7 @@ async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up
     await expect(box.get_by_text("step 89.")).to_be_in_viewport()
 
 
+@pytest.mark.extended
 async def test_of_50_megabytes_only_a_stretch_is_in_the_page(up, page):
     await up.claim("long")
     entries = files.entries_beside(adds(up, "long.1", Prompt("Begin")))
