@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import Any
 
 from chaos.simulation.agents.truth import Guarantee
@@ -26,7 +27,7 @@ from cluster.agents.runner.attempt import Attempt, ClaimLost
 from cluster.agents.runner.worker import Worker
 from swoosh import budgets, catalog
 from swoosh.client.tasks import Seen
-from swoosh.regions import attempts, plans
+from swoosh.regions import attempts, plans, retries
 from swoosh.state import AttemptOutcome, ProjectUsage, TaskState
 
 
@@ -87,6 +88,7 @@ def _fail_for_free() -> None:
         return lambda reason: original(reason)._replace(outcome=AttemptOutcome.INTERRUPTED)
 
     wrap(outcomes, "failure", make)
+    wrap(retries, "FREE_RETRIES_MAX", lambda _: inf)
 
 
 def _never_wake_blocked_tasks() -> None:
@@ -356,7 +358,7 @@ MUTANTS = {
     **_of(
         Guarantee.PROGRESS,
         ("never-bisect", 1033, "a batch that has failed is checked again whole", _never_bisect),
-        ("fail-for-free", 1397, "a failure costs no try", _fail_for_free),
+        ("fail-for-free", 1397, "a failure costs no try, and free retries have no bound", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
         ("never-blame-a-task", 720, "a task that fails at once never stops", _always(Availability, "blames", False)),
     ),
@@ -391,7 +393,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.STEERING,
-        ("submit-past-a-message", 32, "an unread message gets no follow-up", _submit_past_a_message),
+        ("submit-past-a-message", 236, "an unread message gets no follow-up", _submit_past_a_message),
         ("keep-messages-back", 56, "no message goes to a running program", _keep_messages_back),
         (
             "allow-whatever-is-asked",
