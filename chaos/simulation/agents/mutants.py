@@ -389,7 +389,7 @@ MUTANTS = {
         ("forget-the-day", 2, "usage is added to no day", _forget_the_day),
         ("forget-the-last-usage", 32, "a stopped attempt reports nothing", _answers(Attempt, "report_late", None)),
         ("never-stop", 8, "running programs ignore budgets and the pause", _always(supervision, "_why_stop", None)),
-        ("report-usage-late", 92, "no heartbeat comes early", _always(supervision, "is_usage_due", False)),
+        ("report-usage-late", 4118, "no heartbeat comes early", _always(supervision, "is_usage_due", False)),
     ),
     **_of(
         Guarantee.STEERING,
