@@ -59,6 +59,8 @@ async def test_a_goal_is_planned_without_up_and_its_edited_plan_is_then_merged(u
         assert "pay waits for nothing, which is neither" in shown and "[a]ccept" not in shown
         await terminal.shows(f"Come back to it: swoosh plan {NAME}")
         assert (await terminal.ends(), up.home.is_up) == (0, False)
+    read = up.types("plan", NAME)
+    assert "1. cart: Cart" in read.stdout and "is started for the planning" not in read.stderr, read.stderr
 
     await asyncio.to_thread(up.start, "--goal", GOAL)
     assert (await up.task(NAME)).claims == 3 and (await up.task("other")).claims == 0
