@@ -907,8 +907,12 @@ class BoardTask(Item, frozen=True):
     def counts_against_limit(self) -> bool:
         """Whether it is one of the at most ``TASKS_MAX`` tasks. A finished task is not. Nor is one that a caller of
         WHOOSH's routes has completed, because those callers know no further step."""
-        is_completed = self.state in ("DONE", "ACCEPTED") and self.owner.startswith(WHOOSH_CALLER)
-        return not (self.is_finished or is_completed)
+        return not (self.is_finished or self.is_completed_by_caller)
+
+    @property
+    def is_completed_by_caller(self) -> bool:
+        """Whether a caller of WHOOSH's routes has handed in its result, and it is not merged."""
+        return self.state in ("DONE", "ACCEPTED") and self.owner.startswith(WHOOSH_CALLER)
 
     @property
     def ended_claim(self) -> Attempt | None:

@@ -215,6 +215,19 @@ async def test_a_closed_issue_begins_nothing_whatever_happens_to_it(site: Site, 
     assert site.tasks(forge) == {} and set(site.desk.machine.project_ids()) == before
 
 
+async def test_closing_an_issue_keeps_what_a_caller_of_whoosh_has_completed(site: Site) -> None:
+    issue, desk = Issue("gitea", "mona", "bzzz-task"), site.desk
+    await site.hears("gitea", issue.opened())
+    for step, inputs in (("TASK_CLAIMED", {"agent": "ada", "lease_ms": 60_000}), ("TASK_DONE", {"evidence": "it"})):
+        project = desk.machine.project("gitea")
+        signed_step = desk.signer.proposal(project, step, {"task": "issue-12", **inputs}, key=step, behalf="whoosh:ada")
+        await desk.submit([signed_step], 0)
+    await site.hears("gitea", issue.closed("mona"))
+    assert site.task("gitea").state == "DONE"
+    await site.hears("gitea", issue.reopened("mona"))
+    assert site.task("gitea").state == "OPEN"
+
+
 async def test_closing_an_issue_leaves_accepted_work_alone(site: Site) -> None:
     """The forge closes the issue itself once it sees the merge."""
     issue, commit = Issue("github", "mona", "swoosh"), "1" * 40

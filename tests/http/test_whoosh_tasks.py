@@ -141,6 +141,33 @@ async def test_a_text_that_cannot_be_kept_is_kept_as_a_hash(ask, claimed, result
     assert (await shown(ask))[field] == digest("legacy-result", result)
 
 
+@pytest.mark.parametrize(
+    "said",
+    [
+        {"result": {"log": f"line\n{SECRET}"}},
+        {"result": [f"a\t{SECRET}"]},
+        {"result": f"done\r{SECRET}"},
+        {"result": f"\x1b[32m{SECRET}"},
+        {"result": f'{{"log": "line\\n{SECRET}"}}'},
+        {"artifacts": [f"https://files.example/?t={SECRET}"]},
+    ],
+)
+async def test_a_secret_in_the_output_of_a_program_is_not_stored(desk, ask, claimed, said):
+    reply = await step(ask, "complete", **said)
+    assert (reply.status, len(reply.body["warnings"])) == (200, 1)
+    assert SECRET not in repr(regions(desk, "atlas").tasks.entries["issue-1"])
+
+
+async def test_another_object_is_another_result(ask, claimed):
+    assert [(await step(ask, "complete", result={"a": n})).status for n in (1, 1, 2)] == [200, 200, 409]
+
+
+async def test_a_reported_error_never_passes_silently(ask, claimed):
+    assert (await step(ask, "complete", status="completed", success=False)).body["status"] == "open"
+    await step(ask, "claim")
+    assert (await step(ask, "complete", error="boom")).body["warnings"][0].startswith("error:")
+
+
 async def test_an_unknown_status_completes_with_a_warning(ask, claimed):
     reply = await step(ask, "complete", status="splendid")
     assert (reply.body["status"], reply.body["warnings"][0][:7]) == ("completed", "status:")
@@ -180,7 +207,7 @@ async def test_a_late_result_counts_only_from_the_last_claimant(desk, ask, claim
 
 async def test_a_rejected_result_that_is_sent_again_does_not_complete_the_task(ask, claimed):
     await step(ask, "complete", result="wrong")
-    await step(ask, "review", "bo", verdict="reject", reason="it is wrong")
+    assert (await step(ask, "review", "bo", verdict="reject", reason="it is wrong")).body["status"] == "open"
     assert (await step(ask, "complete", result="wrong")).body["duplicate"]
     assert (await step(ask, "complete", result="wrong", sent_at=2)).status == 409
     assert (await shown(ask))["status"] == "open"

@@ -6,16 +6,21 @@ Nothing here refuses a request. What cannot be kept as it was sent is named in a
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
 from cluster.providers import lenient
+from cluster.shhh.report import quarantining
 from cluster.shhh.scanner import Scanner
 from swoosh import limits
 from swoosh.hashing import digest
 
-_TEXT = ("result", "summary", "output")
+_RESULT, _REASON = ("result", "summary", "output"), ("error", "reason", "message")
+_HAS_SECRET = "only its hash is kept, because it seems to contain a secret; change that secret"
+_ESCAPE = re.compile(r"\\+(?:u001b\[[0-9;?]*[A-Za-z]|u[0-9a-f]{4}|[bfnrt])?")
+"""An escaped character in JSON, or a terminal's control sequence."""
 
 
 class Ending(Enum):
@@ -44,22 +49,28 @@ class Result(NamedTuple):
 
 def read(said: Mapping[str, Any], scanner: Scanner) -> Result:
     """What a body says, as far as it can be kept."""
-    how, warnings = ending(said), []
+    how, reference, warnings = ending(said), evidence(said), []
     if (status := _status(said)) and status not in _ENDINGS:
         warnings.append(f"status: not known, so it counts as {how.name.lower()}; send completed, failed or released")
-    text = _text(said, *_TEXT) if how is Ending.COMPLETED else _text(said, "error", "reason", "message", *_TEXT)
+    if how is Ending.COMPLETED and said.get("error"):
+        warnings.append('error: not kept, because the task counts as completed; for a failure, send "status": "failed"')
+    field, text = _first_text(said, _RESULT if how is Ending.COMPLETED else (*_REASON, *_RESULT))
     if len(text) > limits.TEXT_CHARS_MAX:
-        warnings.append(f"result: only its hash is kept, because it has more than {limits.TEXT_CHARS_MAX} characters")
+        warnings.append(f"{field}: only its hash is kept, because it has more than {limits.TEXT_CHARS_MAX} characters")
         text = _hash(text)
-    elif scanner.scan(text):
-        warnings.append("result: only its hash is kept, because it seems to contain a secret; change that secret")
+    elif text and _has_secret(scanner, said[field], text):
+        warnings.append(f"{field}: {_HAS_SECRET}")
         text = _hash(text)
-    return Result(how, text, evidence(said), tuple(warnings))
+    if quarantining(scanner.scan(reference)):
+        warnings.append(f"artifacts: {_HAS_SECRET}")
+        reference = _hash(reference)
+    return Result(how, text, reference, tuple(warnings))
 
 
 def ending(said: Mapping[str, Any]) -> Ending:
-    """How the work has ended. Without a known ``status`` it is completed, unless ``success`` is false."""
-    return _ENDINGS.get(_status(said), Ending.FAILED if lenient.is_no(said, "success") else Ending.COMPLETED)
+    """How the work has ended. Without a known ``status`` it is completed, but never if ``success`` is false."""
+    stated = _ENDINGS.get(_status(said), Ending.COMPLETED)
+    return Ending.FAILED if stated is Ending.COMPLETED and lenient.is_no(said, "success") else stated
 
 
 def evidence(said: Mapping[str, Any]) -> str:
@@ -73,18 +84,29 @@ def evidence(said: Mapping[str, Any]) -> str:
     ]
     given = [each for each in listed if each]
     fitting = (each for each in given if len(each) <= limits.ADDRESS_CHARS_MAX)
-    return next(fitting, None) or _hash(lenient.text(said, *_TEXT) or next(iter(given), ""))
+    return next(fitting, None) or _hash(_first_text(said, _RESULT)[1] or next(iter(given), ""))
 
 
 def _status(said: Mapping[str, Any]) -> str:
     return lenient.text(said, "status").lower()
 
 
-def _text(said: Mapping[str, Any], *names: str) -> str:
-    """The first of these fields that is a text. If none is, the first object or list, as JSON."""
-    structured = (value for name in names if isinstance(value := said.get(name), dict | list) and value)
-    as_json = (lenient.clean(json.dumps(value, ensure_ascii=False)) for value in structured)
-    return lenient.text(said, *names) or next(as_json, "")
+def _first_text(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:
+    """The first of these fields that is a text, and that text. If none is, the first object or list, as JSON."""
+    for field in fields:
+        if text := lenient.text(said, field):
+            return field, text
+    for field in fields:
+        if isinstance(value := said.get(field), dict | list) and value:
+            return field, lenient.clean(json.dumps(value, ensure_ascii=False))
+    return fields[0], ""
+
+
+def _has_secret(scanner: Scanner, sent: object, kept: str) -> bool:
+    """A result is often a program's output. Removing or escaping its control characters and colours can join a token to
+    the letter before it, where the scanner misses it. So the value is also scanned with spaces in their place."""
+    spaced, escapes = _ESCAPE.subn(" ", json.dumps(sent))
+    return bool(scanner.scan(kept) or (escapes and scanner.scan(spaced)))
 
 
 def _hash(text: str) -> str:

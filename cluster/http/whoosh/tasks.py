@@ -236,8 +236,8 @@ def _given_back(call: Call, project: Project, found: Found, task: AnyTask, resul
         before = () if has_it else ((generation[0], task.releases - 1),)
         return Intent("EXECUTION_TASK_RELEASED", {"task": found.name}, generation, repeats=before, says=says)
     has_failed = result.ending is Ending.FAILED
-    if has_failed and task.failures + 1 >= as_project(project.regions).tasks.rules.tries:
-        says["status"] = STATUS["STUCK"]
+    if has_failed:
+        says["status"] = _status_after_failure(project, task)
     reason = result.text or f"{call.agent} {'has failed' if has_failed else 'gave it back'}"
     return Intent("TASK_RETURNED", {"task": found.name, "reason": reason, "failed": has_failed}, generation, says=says)
 
@@ -255,10 +255,17 @@ def _review(call: Call, project: Project, found: Found, task: AnyTask) -> Intent
     generation = _generation(project, task)
     if isinstance(task, BoardTask):
         inputs = {"task": found.name, "commit": task.commit or task.evidence, "verdict": verdict, "reason": reason}
+        if verdict == "reject":
+            says |= {"status": _status_after_failure(project, task), "claimed_by": ""}
         return Intent("TASK_JUDGED", inputs, generation, says=says)
     epoch = project.regions.epoch.get("Execution", 0)
     named = {"verdict": verdict, "tasks": [found.name], "reason": reason}
     return Intent("EXECUTION_APPROVAL_RECORDED", named, (*generation, epoch), says=says)
+
+
+def _status_after_failure(project: Project, task: BoardTask) -> str:
+    is_last_try = task.failures + 1 >= as_project(project.regions).tasks.rules.tries
+    return STATUS["STUCK" if is_last_try else "OPEN"]
 
 
 def _results(task: AnyTask) -> tuple[str, ...]:

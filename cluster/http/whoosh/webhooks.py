@@ -214,7 +214,7 @@ def _has_board(node: Node) -> bool:
 def _opened_again(event: IssueEvent, project: Project) -> Intent | web.Response:
     """TASK_REOPENED, if the task was finished or dropped."""
     name, held = _held(event, project)
-    if held is None or held.state not in ("DROPPED", "MERGED"):
+    if held is None or not (held.state in ("DROPPED", "MERGED") or held.is_completed_by_caller):
         return responses.ignored(f"there is no finished task {name}")
     inputs = {"task": name, "reason": REOPENED}
     return Intent("TASK_REOPENED", inputs, ("reopened",), says=_says(project, name), asked={"reopened": name})

@@ -43,8 +43,9 @@ class OnClose(Enum):
 
 
 def on_close(task: BoardTask, rules: TaskRules) -> OnClose:
-    """What happens to a task whose issue is closed. Accepted work is kept, unless people decide on it at the forge."""
-    if task.is_finished:
+    """What happens to a task whose issue is closed. Accepted work is kept, unless people decide on it at the forge.
+    So is the work of WHOOSH's callers, which nobody has to review."""
+    if task.is_finished or (task.is_completed_by_caller and not (task.commit and rules.delivery)):
         return OnClose.KEEP
     if rules.delivery and not rules.delivery.reopens:
         return OnClose.DROP_UNLESS_MERGED if unmerged_pull(task) else OnClose.DROP
