@@ -220,7 +220,7 @@ def test_a_submission_is_no_need_while_another_process_reviews():
 
 def test_the_agents_of_other_processes_are_listed_once():
     seen, own = board(a=task("CLAIMED", agent="codex-2", expires_ms=NOW + 1)), LocalAgent("claude-1", Activity.IDLE, 1)
-    rows = agents_of(source(seen, own, claude=CLAUDE, codex=replace(CODEX, size=3, labels=("ui",))))
+    rows, _ = agents_of(source(seen, own, claude=CLAUDE, codex=replace(CODEX, size=3, labels=("ui",))), 10)
     assert [(row.name, row.detail) for row in rows] == [
         ("claude-1", None),
         ("codex", "2 workers of the kind codex, with the label ui"),

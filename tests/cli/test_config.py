@@ -404,7 +404,7 @@ def test_issues_section_is_read_with_its_secrets(file: Path) -> None:
     assert [found.trusts(*who) for who in (("github", "ada"), ("gitea", "ada"), ("gitea", "BO"), ("gitea", ""))] == [
         *(True, False, True, False)
     ]
-    with pytest.raises(Misconfigured, match=r"issues\.gitlab_secret: gitlab\.age: .* copy it again from GitLab"):
+    with pytest.raises(Misconfigured, match=r"issues\.gitlab_secret: gitlab\.age: .* copy it again from the forge"):
         config.load(file, {"SWOOSH_ISSUES_GITLAB_SECRET": "gitlab.age"})
 
 

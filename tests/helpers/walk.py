@@ -18,6 +18,7 @@ from swoosh.chart import Transition
 from swoosh.outcome import Accepted
 from swoosh.state import MergeQueue
 
+CALLER = "whoosh:ada"
 STEPS = 200
 ENDS = ("PROJECT_CLOSED", "BOOT_LICENSE_FAILED", "POLICY_BLOCK_CONFIRMED")
 
@@ -218,6 +219,25 @@ def _on_board(name: str, state: str, before: str, by: str = "", /, **more: Any) 
     return make
 
 
+def _complete_late(at: At) -> Move:
+    """The result of a member whose claim has just been released."""
+    task, member = at.one_of(at.r.execution.tasks, "t0"), _member(at)
+    for name in ("EXECUTION_TASK_CLAIMED", "EXECUTION_TASK_RELEASED"):
+        at.solo.propose(name, {"task": task}, signer=member)
+    return Move("EXECUTION_TASK_COMPLETED_LATE", {"task": task, "evidence": "ucxl://late"}, signer=member)
+
+
+def _finish_late(at: At) -> Move:
+    """The result of a caller of WHOOSH's routes that has just given its task back."""
+    claim = _claim_task(at)
+    if claim.transition != "TASK_CLAIMED":
+        return claim
+    task = claim.inputs["task"]
+    at.solo.propose("TASK_CLAIMED", claim.inputs, signer="n1", behalf=CALLER)
+    at.solo.propose("TASK_RETURNED", {"task": task, "reason": "silent"}, signer="n1", behalf=CALLER)
+    return Move("TASK_DONE_LATE", {"task": task, "commit": "1" * 40}, signer="n1")
+
+
 def _revise(at: At) -> Move:
     revision = {"id": at.one_of(at.r.tasks.entries, "t-0"), "priority": at.rng.randrange(5)}
     return Move("TASKS_REVISED", {"tasks": [revision]}, signer="op") if at.r.tasks.entries else _new_tasks(at)
@@ -320,6 +340,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "EXECUTION_PLAN_LOCKED": _lock,
     "EXECUTION_TASK_CLAIMED": _task("EXECUTION_TASK_CLAIMED", _member),
     "EXECUTION_TASK_COMPLETED": _task("EXECUTION_TASK_COMPLETED", _owner, evidence="ucxl://evidence"),
+    "EXECUTION_TASK_COMPLETED_LATE": _complete_late,
     "EXECUTION_TASK_RELEASED": _task("EXECUTION_TASK_RELEASED", _owner),
     "EXECUTION_REVIEW_OPENED": lambda at: Move("EXECUTION_REVIEW_OPENED"),
     "EXECUTION_APPROVAL_RECORDED": _verdict,
@@ -349,6 +370,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
         started_ms=0,
         attempt={"number": 1},
     ),
+    "TASK_DONE_LATE": _finish_late,
     "TASK_ANSWERED": _answer,
     "TASK_JUDGED": _on_board("TASK_JUDGED", "DONE", "TASK_DONE", "op", verdict="approve"),
     "TASK_DELAYED": _on_board("TASK_DELAYED", "ACCEPTED", "TASK_JUDGED", "pam", reason="the target is checked out"),
@@ -392,7 +414,8 @@ def taken(solo: Solo, move: Move) -> Edge | None:
         solo.fact(*said)
     source = getattr(solo.regions(), row.region).phase
     window = "a-new-one" if row.name == "EXECUTION_NEXT_WINDOW" else None
-    outcome = solo.propose(move.transition, move.inputs, signer=move.signer, window=window)
+    behalf = CALLER if row.name == "TASK_DONE_LATE" else None
+    outcome = solo.propose(move.transition, move.inputs, signer=move.signer, window=window, behalf=behalf)
     return (row.name, source) if isinstance(outcome, Accepted) else None
 
 
