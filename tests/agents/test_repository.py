@@ -167,6 +167,22 @@ async def test_a_copy_of_the_repository_leaves_the_originals_workspaces_alone_an
     assert [user.files(commit)[0] for commit in user.branches().values()] == ["half"]
 
 
+@pytest.mark.parametrize("mishap", ["repository moved", ".git deleted"])
+async def test_each_task_gets_only_its_own_work_back(user, mishap):
+    for task in ("apple", "pear"):
+        workspace = await user.open(task=task)
+        inside(workspace, f"echo x > {task}; {COMMIT} 'Begin {task}'")
+        if mishap == ".git deleted":
+            shutil.rmtree(workspace.folder / ".git")
+    if mishap == "repository moved":
+        user.top = user.top.rename(user.folder / 'moved: "é"')
+    user.sh(f"echo x > later; {COMMIT} later")
+    assert await (await user.repository()).recover([ADA]) == []
+    kept = sorted(user.sh(f"git log -1 --format=%s {commit}") for commit in user.branches().values())
+    subject = "Begin" if mishap == "repository moved" else "Unfinished work on"
+    assert kept == [f"{subject} apple", f"{subject} pear"]
+
+
 async def test_an_attempt_starts_whatever_became_of_an_earlier_folder(user):
     repository, gone = await user.repository(), await user.open()
     shutil.rmtree(gone.folder)

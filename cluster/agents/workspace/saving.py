@@ -49,10 +49,13 @@ class Saver:
             return replace(self._unchanged(), problems=(DELETED,))
         self.record.scratch.mkdir(mode=0o700, exist_ok=True)
         git = self.git.having(GIT_DIR=str(folder / ".git"), GIT_WORK_TREE=str(folder))  # whatever its settings say
+        if self.record.git_folder != str(self.source.git_folder):  # the user's repository has moved
+            git = _borrowing(git, self.source.git_folder / "objects")
         if await git.resolve(f"{self.record.base}^{{commit}}"):
             return await self._save(git)
         with TemporaryDirectory(prefix="git-", dir=self.record.scratch) as spare:
-            private.create(Path(spare), self.source, self.record.base)
+            # Without refs: any that is newer than the attempt, such as another task's, would pass for the agent's.
+            private.create(Path(spare), replace(self.source, refs={}, symbolic_refs={}), self.record.base)
             saved = await self._save(git.having(GIT_DIR=spare))
         return replace(saved, problems=(DAMAGED, *saved.problems))
 
@@ -112,6 +115,12 @@ class Saver:
             for work in found
             if work.is_committed or not saved.changed
         ]
+
+
+def _borrowing(git: Git, objects: Path) -> Git:
+    """Git that also reads these objects. The wrapper says so, since a fetch clears the sending side's variables."""
+    escaped = str(objects).replace("\\", "\\\\").replace('"', '\\"')
+    return replace(git, wrapper=(*git.wrapper, "env", f'GIT_ALTERNATE_OBJECT_DIRECTORIES="{escaped}"'))
 
 
 async def _unfinished(git: Git) -> list[str]:
