@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from cluster.cli.inspect import Report, survey
+from cluster.cli.inspect import Report, survey_cluster
 from cluster.cli.propose import Step, signs
 from cluster.cli.shared import Connection, chart_in_force, fail, run, say, yes_option
 from swoosh import log_time
@@ -38,7 +38,7 @@ def accept(connection: Connection, yes: bool) -> Step:
 
 async def _seen(connection: Connection) -> dict[str, Any]:
     """What the leader, or else any node, says about the clocks."""
-    found = await survey(connection.endpoints, connection.timeout)
+    found = await survey_cluster(connection)
     reports: list[Report] = sorted(found.reports.values(), key=lambda each: each["consensus"]["role"] != "leader")
     if not reports:
         fail("no node answers; see swoosh status")

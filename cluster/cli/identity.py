@@ -15,7 +15,7 @@ import msgspec
 
 from cluster.agents.receipts.registry import Registry, read_identities, register
 from cluster.agents.receipts.trust import RECEIPT_ROLES
-from cluster.cli.inspect import survey
+from cluster.cli.inspect import survey_cluster
 from cluster.cli.propose import Step, report, signs
 from cluster.cli.shared import (
     Connection,
@@ -270,7 +270,7 @@ def replace(connection: Connection, node: str, yes: bool) -> Step:
 async def _waiting(connection: Connection) -> dict[str, set[str]]:
     """{node: incarnations of its stores that wait for approval}, according to the nodes that answer."""
     found: dict[str, set[str]] = {}
-    for answered in (await survey(connection.endpoints, connection.timeout)).reports.values():
+    for answered in (await survey_cluster(connection)).reports.values():
         for peer in answered["consensus"]["peers"]:
             if peer["rejoining"]:
                 found.setdefault(peer["id"], set()).add(peer["incarnation"])

@@ -204,6 +204,19 @@ async def survey(endpoints: Sequence[str], timeout: float, project: str = DEFAUL
     return Survey(reports, silent)
 
 
+def _stopped(connection: Connection) -> Survey | None:
+    """The survey of a repository's own nodes if they are stopped. Whatever has their ports now must not be asked."""
+    if not (connection.own_nodes and connection.is_stopped):
+        return None
+    why = f"the nodes of {connection.own_nodes.home.top} are stopped; `swoosh up` starts them"
+    return Survey({}, dict.fromkeys(connection.endpoints, why))
+
+
+async def survey_cluster(connection: Connection, project: str = DEFAULT_PROJECT) -> Survey:
+    """The ``survey`` of a command's cluster."""
+    return _stopped(connection) or await survey(connection.endpoints, connection.timeout, project)
+
+
 async def known_members(
     endpoints: Sequence[str], timeout: float, token: str | None = None
 ) -> tuple[dict[str, Report], str]:
@@ -264,7 +277,7 @@ def status(connection: Connection, watch: bool) -> None:
     async def show() -> Verdict:
         clock = SystemClock()
         while True:
-            found = await look()
+            found = _stopped(connection) or await look()
             if watch and not connection.as_json:
                 click.clear()
             print_status(found, as_json=connection.as_json)
@@ -312,7 +325,7 @@ def health(connection: Connection, project: str) -> None:
 
     Exit 0 if it is healthy, 1 if degraded, 2 if it has no leader, 3 if nodes have diverged, and 4 if it is unreachable.
     """
-    found = run(survey(connection.endpoints, connection.timeout, project))
+    found = run(survey_cluster(connection, project))
     if connection.as_json:
         print_json({"verdict": found.verdict.name.lower(), "nodes": found.reports, "silent": found.silent})
     else:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import click
 
-from cluster.cli.inspect import Report, Survey, Verdict, survey
+from cluster.cli.inspect import Report, Survey, Verdict, survey_cluster
 from cluster.cli.propose import Step, signs
 from cluster.cli.shared import Connection, connected, fail, run, say, short
 from cluster.config import packaged_chart
@@ -35,7 +35,7 @@ def check(connection: Connection) -> None:
 
     Exit 0 if that step is safe, and 1 if something must be fixed first.
     """
-    chart, found = packaged_chart(), run(survey(connection.endpoints, connection.timeout))
+    chart, found = packaged_chart(), run(survey_cluster(connection))
     obstacles, step = list(_obstacles(found, chart)), next_step(found, chart)
     having = _having(found, chart)
     rows = (
@@ -59,7 +59,7 @@ def activate(connection: Connection, wait: bool) -> Step:
     Afterwards no node can go back to a version that lacks this statechart.
     """
     chart = packaged_chart()
-    found = run(_all_have(connection, chart) if wait else survey(connection.endpoints, connection.timeout))
+    found = run(_all_have(connection, chart) if wait else survey_cluster(connection))
     obstacles = list(_obstacles(found, chart))
     if obstacles:
         fail("; ".join(obstacles))
@@ -71,7 +71,7 @@ async def _all_have(connection: Connection, chart: Chart) -> Survey:
     """Ask until nothing stands in the way of an activation, and say each new reason to wait."""
     said, clock = "", SystemClock()
     while True:
-        found = await survey(connection.endpoints, connection.timeout)
+        found = await survey_cluster(connection)
         lacking = sorted(found.reports.keys() - set(_having(found, chart)))
         reasons = "; ".join([*_obstacles(found, chart), *(f"{name} lacks chart {chart.version}" for name in lacking)])
         if not reasons:

@@ -209,3 +209,13 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
             await join(each, wanted)
     assert not original_of(copy) and not copy.key_file("ada").exists() and home.key_file("ada").exists()
     assert [link.readlink() for link in (home.folder / OUTSIDE_KEYS).iterdir()] == [tmp_path / "op.pem"]
+
+
+@pytest.mark.parametrize("command", ["status", "health"])
+async def test_stopped_nodes_are_not_mistaken_for_whatever_has_their_port(home, monkeypatch, command):
+    monkeypatch.chdir(home.top)
+    async with listening(Desk()) as url:
+        home.join(Membership((url,), "atlas"), Key.generate())
+        home.nodes_folder.mkdir()
+        done = await typed(command)
+    assert done.exit_code == 4 and "are stopped; `swoosh up` starts them" in done.stderr

@@ -40,10 +40,10 @@ def told(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     """What the nodes report, to the command of a version that has the new chart."""
     reports: list[dict[str, Any]] = []
 
-    async def survey(endpoints: Any, timeout: float) -> Survey:
+    async def survey(connection: Any) -> Survey:
         return Survey({each["node"]: each for each in reports}, {})
 
-    monkeypatch.setattr(upgrade, "survey", survey)
+    monkeypatch.setattr(upgrade, "survey_cluster", survey)
     monkeypatch.setattr(upgrade, "packaged_chart", next_build)
     return reports
 
