@@ -229,3 +229,9 @@ def test_the_text_of_others_has_a_limit():
 def test_a_worker_is_told_whether_it_may_add_tasks(task, shell, rules, words):
     board = Seen(rules, {"parser": task, "more": BoardTask("More", added_by="ada")})
     assert words in prompts.work("parser", board, None, shell).text
+
+
+def test_a_worker_learns_that_a_task_before_its_own_was_dropped():
+    others = {"lexer": BoardTask("", state="DROPPED"), "grammar": BoardTask("", state="MERGED")}
+    assert "have been dropped: lexer." in work(replace(TASK, after=("grammar", "lexer")), **others)
+    assert "dropped" not in work(replace(TASK, after=("grammar",)), **others)

@@ -24,7 +24,8 @@ _EXAMINED_MAX = 200
 
 def for_worker(task: BoardTask, tasks: Mapping[str, BoardTask], rules: TaskRules) -> list[str]:
     """The paragraphs for an agent that does the task."""
-    return [*_goal(task, tasks), *_plan(task), *_files(task), *_summaries(task, tasks), *answers(rules, task)]
+    before = [*_summaries(task, tasks), *_dropped(task, tasks)]
+    return [*_goal(task, tasks), *_plan(task), *_files(task), *before, *answers(rules, task)]
 
 
 def answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
@@ -75,6 +76,14 @@ def _summaries(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]
         texts = [f"{short_line(tasks[name].title, _TITLE_CHARS)}\n{tasks[name].note.strip()}" for name in told]
         for name, text in zip(told, _shortened(texts, SUMMARIES_CHARS_MAX), strict=True):
             yield f"The task {name}:\n{text}"
+
+
+def _dropped(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    if dropped := [name for name in task.after if tasks[name].state == TaskState.DROPPED]:
+        yield (
+            f"This task was meant to come after tasks that have been dropped: {listed(dropped, SUMMARIES_MAX)}."
+            " Do not count on their work. If you cannot do the task without it, say so."
+        )
 
 
 def _has_summary(task: BoardTask) -> bool:
