@@ -347,6 +347,8 @@ async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) ->
     assert story.atlas.git("rev-parse", TARGET) == newest
     story.atlas.git("switch", "--quiet", "--create", "other")
     assert (await takeover(home, rules)).command == f"git switch main && git merge {TARGET}"
+    story.atlas.git("worktree", "add", "--quiet", str(linked := home.top.with_name("my main")), "main")
+    assert (await takeover(home, rules)).command == f"cd '{linked}' && git merge {TARGET}"
 
 
 async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_once(story: Story) -> None:

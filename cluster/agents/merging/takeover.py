@@ -36,6 +36,8 @@ async def takeover(home: Home, rules: TaskRules) -> Takeover:
         return Takeover(commits, f"git push . {shlex.quote(f'{target}:{base}')}")
     here = await git(home.top, "branch", "--show-current")
     switch = f"git switch {shlex.quote(base)} && " if here != base and (mine or (base and home.remote)) else ""
+    if switch and mine and (elsewhere := await Branches(home.git_folder).checked_out(base)):
+        switch = f"cd {shlex.quote(elsewhere)} && "  # git lets only one worktree have a branch
     take = f"git pull {shlex.quote(home.remote)}" if home.remote else "git merge"
     return Takeover(commits, f"{switch}{take} {shlex.quote(target)}")
 
