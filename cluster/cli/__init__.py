@@ -92,7 +92,7 @@ _GROUPS = {
 """{what for: {command: the module of this package that defines it under the same name, with _ for -}}."""
 _COMMON = {
     *("up", "plan", "open", "report", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
-    *("mcp", "invite", "join", "doctor", "init", "serve", "status"),
+    *("agent", "mcp", "invite", "join", "doctor", "init", "serve", "status"),
 }
 """What `--help` lists, besides the commands of plugins. `--help-all` lists the others too."""
 _LISTS_ALL = "swoosh.help_all"
