@@ -68,6 +68,11 @@ def hold_name(folder: Path, name: str) -> int | None:
     return hold(folder / f"{name}.lock")
 
 
+def names_in_use(folder: Path) -> list[str]:
+    """The names of the agents that are running."""
+    return sorted(path.stem for path in folder.glob("*.lock") if is_held(path))
+
+
 def word_of(program: str) -> str:
     """A program's name as that of an agent: ``claude`` for ``/usr/bin/claude``."""
     return _OTHER.sub("-", Path(program).stem.lower()).strip("-") or "agent"

@@ -9,6 +9,7 @@ import click
 
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.names import names_in_use
 from cluster.cli.shared import FOLDER, fail, output_option, print_json, run, say
 from cluster.runtime.clock import SystemClock
 from swoosh.text import legible
@@ -34,7 +35,7 @@ def report(repository: Path, output: str) -> None:
 def stop(repository: Path, output: str) -> None:
     """Stop `swoosh up`, and print its report.
 
-    The agents save their work and give their tasks back first.
+    Its agents save their work and give their tasks back first. Those of a separate `swoosh agent` keep running.
     """
     _report(repository, output, stop_first=True)
 
@@ -48,13 +49,18 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
         home, clock = await home_of(repository), SystemClock()
         background.refuse_agents(home, "stop" if stop_first else "report")
         if stop_first and home.is_up:
-            say("Stopping. The agents save their work first.")
+            say("Stopping `swoosh up`. Its agents save their work first.")
             await background.stop(home, clock)
             if not record_file(home).exists():
                 say("It was stopped while it started, so there is nothing to report.")
                 raise click.exceptions.Exit
         elif stop_first:
             say(f"`swoosh up` is not running for {home.top}.")
+        if stop_first and (others := names_in_use(home.folder / "agents")):
+            say(
+                f"Agents that were started separately are still running: {', '.join(others)}. "
+                "To stop them, press Ctrl-C where `swoosh agent` runs, or end their MCP session."
+            )
         return await current_report(home, clock)
 
     try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,7 @@ from cluster.agents.policy.queue_status import check_lines, elapsed, running_che
 from cluster.agents.policy.revert import first_revert_id
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.text import one_line
+from cluster.agents.policy.views.source import Source
 from cluster.cli import answers, steering, task_diff, task_logs, verdicts
 from cluster.cli.acting import act
 from cluster.cli.board import ask, ask_with_git, home_here, now_ms, task_argument, users_home, your_key
@@ -69,8 +71,19 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
     if not everything and (rest := listing.left_out(seen, shown)):
         say(rest)
-    for line in status.overview(seen, usage, now):
+    for line in listing.footer(_source(connection, project, Snapshot(seen, queue, usage, pools), now), shown):
         say(line)
+
+
+def _source(connection: Connection, project: str, snapshot: Snapshot, now: int) -> Source:
+    """The board, with what `swoosh up` knows about it if it is that of the repository here."""
+    from cluster.agents.local.records import current_source
+
+    home = connection.own_nodes.home if connection.own_nodes else home_here()
+    with suppress(OSError, ValueError):  # the repository belongs to no cluster
+        if home and set(home.membership().endpoints) & set(connection.endpoints):
+            return current_source(home, project, snapshot, now)
+    return Source(project, snapshot, now)
 
 
 @click.group()

@@ -33,3 +33,7 @@ def test_of_a_large_board_the_rest_is_counted():
     shown = listing.most_urgent(seen, seen.tasks)
     assert [name.partition("-")[0] for name in shown] == ["STUCK"] * 20 + ["CLAIMED"] * 10 + ["OPEN"] * 10
     assert listing.left_out(seen, shown) == "Not shown: 2 CLAIMED, 1,190 OPEN, 7 finished; --all shows them"
+
+
+def test_one_finished_task_is_counted_in_the_singular():
+    assert listing.left_out(board(merged={"state": "MERGED"}), []) == "1 more is finished; --all shows it"

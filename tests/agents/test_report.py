@@ -6,21 +6,25 @@ from msgspec.structs import replace
 from cluster.agents.home import Home
 from cluster.agents.local import records
 from cluster.agents.local.files import record_file
+from cluster.agents.policy import listing, status
 from cluster.agents.policy.news import news
 from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
 from cluster.agents.policy.views.source import Activity, LocalAgent
 from swoosh.client.tasks import Seen
 from swoosh.state import (
     AgentPause,
+    AgentPool,
     AgentRequest,
     BoardTask,
     Check,
     Delivery,
     MergeQueue,
+    MergeWarning,
     ProjectUsage,
     TaskRules,
     Usage,
     UsageTotal,
+    Verdict,
     Wait,
 )
 
@@ -72,7 +76,7 @@ def test_after_the_end_it_says_how_old_it_is_and_what_to_start_first():
     assert lines.count("Needs you:") == 1 and "  parser: Write it Needs you: (unchecked)" in lines
     for subject, command in {
         "asked: the agent asks: Which language?": "swoosh task answer asked",
-        "failed: has no tries left: the check fails": "swoosh task retry failed",
+        "failed: failed 3 times, and waits for you to retry it: the check fails": "swoosh task retry failed",
         "unreviewed: awaits a review": "swoosh task approve unreviewed --commit cccccccccc",
     }.items():
         place = lines.index(f"  {subject}")
@@ -181,3 +185,30 @@ def test_a_large_record_is_stored_by_its_changes(tmp_path):
             file = records.RecordFile(home)
     assert records.load(home) == record and list(records.load(home).tasks) == list(record.tasks)
     assert 1 < len(path.read_bytes().splitlines()) < 397, "it was written anew in between"
+
+
+def test_after_the_end_no_submission_is_left_to_a_reviewer_that_was_present():
+    pools = {"killed": AgentPool("claude", "review", until_ms=900_000)}
+    for state, is_needed in ((RunState.RUNNING, False), (RunState.STOPPED, True)):
+        needs = report(state=state, agents=(), pools=pools).needs_you
+        assert ("unreviewed" in [need.subject for need in needs]) == is_needed
+
+
+LEFT_OUT = MergeQueue(warnings=(MergeWarning("commits", "they fail the check"),))
+
+
+def test_after_the_end_a_mergers_warning_says_when_it_is_checked_again():
+    assert "until the next `swoosh up`" in "".join(report_lines(report(state=RunState.STOPPED, queue=LEFT_OUT)))
+    assert "until the next `swoosh up`" not in "".join(report_lines(report(queue=LEFT_OUT)))
+
+
+def test_the_list_of_tasks_ends_with_the_same_needs():
+    source = replace(RECORD, queue=LEFT_OUT).source(60_000)
+    assert {f"  {need}" for need in report(queue=LEFT_OUT).needs_you} < set(listing.footer(source, list(TASKS)))
+    shortened = "".join(listing.footer(source, ["asked"]))
+    assert "your commits:" in shortened and "held:" not in shortened and "More tasks need you" in shortened
+
+
+def test_a_verdict_without_a_reason_is_a_sentence():
+    board = Seen(TaskRules(), {"parser": replace(TASKS["accepted"], verdicts={"pam": Verdict("approve")})})
+    assert "A reviewer approves it" in status.details("parser", board)

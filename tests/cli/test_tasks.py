@@ -1,5 +1,6 @@
 """``swoosh tasks`` and ``swoosh task``."""
 
+import os
 import subprocess
 import sys
 
@@ -7,6 +8,7 @@ import pytest
 
 from cluster.agents.home import Home, Membership
 from cluster.agents.interfaces import Identity
+from cluster.agents.names import hold_name
 from swoosh.client import Key
 from swoosh.hashing import digest
 from tests.cli.conftest import key_file
@@ -191,3 +193,15 @@ async def test_open_tasks_are_listed_as_agents_take_them_and_name_a_missing_labe
     pool = {"kind": "codex", "role": "work", "lease_ms": 600_000, "labels": ["gpu"]}
     operator.desk.does("default", "AGENTS_PRESENT", pool, "agent")
     assert "gpu" not in (await typed("tasks")).stdout
+
+
+async def test_the_list_ends_with_what_needs_the_user(operator, step, home):
+    assert "Needs you" not in (await typed("tasks")).stderr
+    assert (await typed("pause")).exit_code == 0
+    assert "Needs you:\n  all tasks: The agents are paused" in (await typed("tasks")).stderr
+
+
+async def test_stop_names_the_agents_that_it_leaves_running(operator, step, home):
+    os.close(hold_name(home.folder / "agents", "bob"))
+    with os.fdopen(hold_name(home.folder / "agents", "ada")):
+        assert "are still running: ada. To stop them" in (await typed("stop")).stderr

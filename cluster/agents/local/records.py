@@ -15,7 +15,6 @@ from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.report import Report, RunRecord, RunState, report_of
 from cluster.agents.policy.views.source import Source
-from cluster.agents.workspace.resources import shortage
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import changed_tasks
@@ -91,6 +90,8 @@ async def current_report(home: Home, clock: Clock) -> Report:
     Raises:
         FileNotFoundError: there is neither.
     """
+    from cluster.agents.workspace.resources import shortage
+
     project, answer = home.membership().project, await read_board(home)
     record, now_ms = load(home), clock.wall_us() // 1000
     if answer is not None:

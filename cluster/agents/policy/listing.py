@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from cluster.agents.policy.report import need_entries, need_lines
+from cluster.agents.policy.status import today_text
 from cluster.agents.policy.task_status import status_of, waits_for_person
+from cluster.agents.policy.views.needs import Needs
+from cluster.agents.policy.views.source import Source
 from swoosh.client.task_index import LISTED_STATES
 from swoosh.state import TaskState
 
@@ -54,10 +58,26 @@ def most_urgent(board: Seen, names: Iterable[str]) -> list[str]:
 def left_out(board: Seen, shown: Sequence[str]) -> str | None:
     """How many tasks the board has besides the unfinished ones that are ``shown``, and how to see them."""
     rest, finished = _unfinished(board) - Counter(board.tasks[name].state for name in shown), board.totals.finished
+    if not rest and finished == 1:
+        return "1 more is finished; --all shows it"
     if not rest:
         return f"{finished:,} more are finished; --all shows them" if finished else None
     counts = [f"{count:,} {state}" for state, count in rest.items()] + [f"{finished:,} finished"] * bool(finished)
     return f"Not shown: {', '.join(counts)}; --all shows them"
+
+
+def footer(source: Source, shown: Sequence[str]) -> Iterator[str]:
+    """Today's usage, and the report's list of needs without those of the unfinished tasks that are not ``shown``."""
+    if today := today_text(source.board, source.snapshot.usage, source.now_ms):
+        yield f"Today: {today}."
+    if entries := list(need_entries(Needs(source), source)):
+        hidden = set(source.board.unfinished).difference(shown)
+        yield "\nNeeds you:"
+        yield from need_lines(each for each in entries if each.subject not in hidden)
+        if any(each.subject in hidden for each in entries):
+            yield "  More tasks need you; --all shows them"
+        if source.board.count_in(TaskState.DONE) or source.board.count_in(TaskState.STUCK):
+            yield "`swoosh review` goes through the questions, submissions and stuck tasks."
 
 
 def _for_user(board: Seen) -> set[str]:

@@ -267,8 +267,8 @@ def _task_entry(need: Need, name: str, source: Source) -> NeedEntry:
     match status:
         case Asked(question):
             why, look = f"the agent asks: {one_line(question)}", []
-        case OutOfTries(last=last):
-            why = f"has no tries left: {return_text(last)}"
+        case OutOfTries(failures, last=last):
+            why = f"failed {times(failures)}, and waits for you to retry it: {return_text(last)}"
         case InReview() | PlanProposed():
             why, look = why or "awaits a review", [diff_command(name)] if board.tasks[name].commit else []
         case Delayed():

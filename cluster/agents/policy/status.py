@@ -313,7 +313,7 @@ def details(
     if task.state in (TaskState.DONE, TaskState.ACCEPTED):
         yield from (f"For the reviewer: {one_line(remark)}" for remark in task.remarks or ())
     for verdict in task.verdicts.values():
-        yield f"{verdict.verdict}: {one_line(verdict.reason)}".removesuffix(": ")
+        yield f"A reviewer {verdict.verdict}s it: {one_line(verdict.reason)}".removesuffix(": ")
     for message in task.messages or ():
         state = "read" if message.number <= (task.messages_read or 0) else "not read yet"
         yield f"Message {message.number} ({state}): {one_line(message.text)}"
@@ -357,16 +357,6 @@ def _line_comments(task: BoardTask) -> Iterator[str]:
     for verdict in (task.past_verdicts or ())[-1:]:
         for each in verdict.comments if verdict.commit == task.commit else ():
             yield f"Comment on {one_line(each.file)}{f':{each.line}' if each.line else ''}: {one_line(each.text)}"
-
-
-def overview(board: Seen, usage: ProjectUsage, now_ms: int) -> Iterator[str]:
-    """What to know beside a list of tasks: today's usage, what keeps all agents from working, and work to review."""
-    if today := today_text(board, usage, now_ms):
-        yield f"Today: {today}."
-    if why := standstill(board, usage, now_ms):
-        yield f"{capitalized(why)}; {standstill_step(board.rules)}."
-    if count := board.count_in(TaskState.DONE):
-        yield f"{counted(count, 'task')} in review; `swoosh review` goes through {'it' if count == 1 else 'them'}."
 
 
 def today_text(board: Seen, usage: ProjectUsage, now_ms: int) -> str | None:

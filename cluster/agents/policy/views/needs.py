@@ -1,8 +1,8 @@
 """The one list of what needs a person, most urgent first.
 
-The page, the report, the live summary, `swoosh review` and the notifications show this list, and know no particular
-kind. To add one, write a function in ``_PROJECT_NEEDS``; or, for a status of a task, a ``Kind`` in ``_BY_URGENCY`` and
-its case in ``_kind``. What only a driver knows is a notice; see notices.py.
+The page, the report, the live summary, `swoosh tasks`, `swoosh review` and the notifications show this list, and know
+no particular kind. To add one, write a function in ``_PROJECT_NEEDS``; or, for a status of a task, a ``Kind`` in
+``_BY_URGENCY`` and its case in ``_kind``. What only a driver knows is a notice; see notices.py.
 
 Each need has a ``key`` that identifies this one event. It is made from the board, so it is the same at each read and
 after a restart. The next question or submission of the same task has another key.
@@ -59,6 +59,7 @@ from swoosh.state import (
 SENTENCE_CHARS = 400
 NOTICE_HEADINGS = notices.HEADINGS | merge_problems.HEADINGS
 _NAMED_MAX = 5
+_CHECKED_AGAIN = "This stays listed until the next `swoosh up` checks it again."
 _ALL_TASKS = "all tasks"
 
 
@@ -225,7 +226,7 @@ _BY_URGENCY = (PERMISSION, REQUEST, QUESTION, PLAN, REVIEW, STUCK, *_STUCK_KINDS
 
 def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
     """The tasks with a need of each kind, the longest wait first."""
-    tasks, pools = source.board.tasks, source.other_pools(AttemptRole.REVIEW)
+    tasks, pools = source.board.tasks, {} if source.has_ended else source.other_pools(AttemptRole.REVIEW)
     reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_review(agent)]
     found: dict[Kind, list[str]] = {kind: [] for kind in _BY_URGENCY}
     for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
@@ -377,7 +378,7 @@ def _notices(source: Source) -> Iterator[Need]:
         if heading := NOTICE_HEADINGS.get(notice.kind):
             task = source.board.tasks.get(notice.task or "")
             since_ms = source.now_ms if notice.since_ms is None else notice.since_ms
-            yield _need(
+            need = _need(
                 Kind(notice.kind, heading.label, heading.icon),
                 _short_hash(f"{notice.task}:{notice.about or budgets.day_of(since_ms)}"),
                 task.title if task else heading.title,
@@ -389,6 +390,9 @@ def _notices(source: Source) -> Iterator[Need]:
                 command=notice.command and one_line(notice.command),
                 is_transient=max(0, source.now_ms - since_ms) < heading.after_ms,
             )
+            if source.has_ended and notice.kind in merge_problems.HEADINGS:  # only a merger clears it
+                need = msgspec.structs.replace(need, sentence=f"{need.sentence} {_CHECKED_AGAIN}")
+            yield need
 
 
 def _accepted(source: Source) -> Iterator[Need]:
