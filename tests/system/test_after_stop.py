@@ -67,6 +67,7 @@ def test_commands_share_the_nodes_and_go_on_when_up_starts_on_another_port(ada):
     until("the nodes end", lambda: not runs_nodes(ada.top), ada)
 
 
+@pytest.mark.extended
 def test_a_copy_has_a_board_of_its_own_and_a_damaged_one_says_why(ada):
     ada.sh(f"{ada.up} --detach && swoosh stop && cp -a . ../copy && swoosh up --detach")
     copy = ada.top.with_name("copy")

@@ -86,6 +86,7 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
         yield made
 
 
+@pytest.mark.extended
 def test_a_disk_is_filled_while_its_node_writes(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
     measured = os.statvfs(disk.home)
     (disk.home / "written-since").write_bytes(bytes(1 << 20))
@@ -96,6 +97,7 @@ def test_a_disk_is_filled_while_its_node_writes(disk: Disk, monkeypatch: pytest.
         (disk.home / "one-more").write_bytes(bytes(64 << 10))
 
 
+@pytest.mark.extended
 def test_power_comes_back_while_others_hold_the_disk(disk: Disk) -> None:
     home = disk.home
     with subprocess.Popen(["unshare", "--mount", "cat"], stdin=subprocess.PIPE) as other:

@@ -18,6 +18,7 @@ from tests.system.conftest import Found, Start
 BRIEF = {"brief": "x", "repository": "https://example.org/x.git", "planned_roles": ["lead"]}
 
 
+@pytest.mark.extended
 @needs("haproxy")
 async def test_each_project_is_in_the_cluster_that_the_map_names(found: Found, start: Start, tmp_path: Path) -> None:
     clusters = [found("--windows", "always_open", nodes=1) for _ in range(2)]

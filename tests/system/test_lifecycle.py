@@ -6,6 +6,8 @@ import asyncio
 import json
 import resource
 
+import pytest
+
 from chaos.live import LiveCluster
 from cluster.http.request import Limits
 from cluster.runtime.exits import ExitCode
@@ -49,6 +51,7 @@ async def test_callers_cannot_use_up_the_file_descriptors_of_a_node(found: Found
     assert soft > Limits().connections + 512
 
 
+@pytest.mark.extended
 async def test_leadership_is_handed_over_by_order_and_before_a_stop(cluster: LiveCluster) -> None:
     before = await cluster.ready()
     successor = next(node for node in cluster.nodes if node != before)

@@ -158,6 +158,7 @@ async def test_over_http_each_address_is_an_agent_that_survives_the_server(atlas
     assert (await atlas.task("printer", "OPEN", "CLAIMED")).state == "OPEN"
 
 
+@pytest.mark.extended
 async def test_over_http_the_tasks_of_a_silent_agent_are_open_again(
     atlas: Atlas, monkeypatch: pytest.MonkeyPatch
 ) -> None:

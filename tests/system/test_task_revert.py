@@ -5,6 +5,7 @@ from contextlib import AsyncExitStack
 
 import pytest
 
+from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.home import Membership, home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
@@ -12,7 +13,7 @@ from cluster.agents.merging.revert import Reverter, RevertState
 from cluster.agents.policy import status
 from cluster.agents.policy.target import TARGET
 from cluster.agents.workspace.factory import Workspaces
-from swoosh.client import Board, Client, Key
+from swoosh.client import Client, Key
 from tests.cli.conftest import key_file
 from tests.helpers.desk import Desk
 from tests.helpers.merging import Story, sure
@@ -31,7 +32,7 @@ async def story(tmp_path, monkeypatch):
     async with listening(desk) as url, AsyncExitStack() as stack:
         keys = {signer: Key.load(key_file(tmp_path, name)) for signer, name in SIGNERS.items()}
         clients = {signer: await stack.enter_async_context(Client([url], key=key)) for signer, key in keys.items()}
-        made.board = lambda signer="op": Board(clients[signer], "default")
+        made.board = lambda signer="op": MergerBoard(clients[signer], "default", made.clock)
         (await home_of(made.atlas.path)).join(Membership((url,), "default"), keys["op"])
         await made.rules("true")
         yield made

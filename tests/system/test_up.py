@@ -94,6 +94,7 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
     assert again.interrupt() == 0
 
 
+@pytest.mark.extended
 def test_the_board_follows_the_plan_while_up_runs_and_after_a_stop(top: Path, up: Callable[..., Program]) -> None:
     def shown(name: str) -> dict[str, object]:
         return json.loads(swoosh("task", "show", name, "-o", "json", cwd=top).stdout)
@@ -197,6 +198,7 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
     assert tasks(top)["parser"] == "OPEN"
 
 
+@pytest.mark.extended
 def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     top: Path, up: Callable[..., Program], start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

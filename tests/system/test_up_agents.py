@@ -160,6 +160,7 @@ def test_a_missing_login_ends_until_done_with_the_next_step(user):
     assert user.stored()["tasks"]["parser"]["Failures"] == 0
 
 
+@pytest.mark.extended
 def test_until_done_exits_1_if_a_task_needs_the_user(user):
     done = user.types(*user.up, "--until-done", "--protect", "parser.txt", "--approvals", 0)
     assert done.returncode == 1 and "no reviewer" in done.stderr

@@ -233,7 +233,7 @@ async def test_a_follower_keeps_the_pinned_version_if_the_new_commit_is_unusable
 
 
 @pytest.mark.parametrize("undo", ["INGESTION_INDEX_ROLLED_BACK", "INGESTION_REINDEX_REQUESTED"])
-@pytest.mark.system
+@pytest.mark.extended
 async def test_a_follower_leaves_the_version_that_an_operator_chose(desk: Desk, undo: str) -> None:
     await desk.ingest()
     first, sources = desk.region.content_hash, list(desk.region.source_set)
@@ -250,7 +250,7 @@ async def test_a_follower_leaves_the_version_that_an_operator_chose(desk: Desk, 
     assert desk.region.content_hash != first
 
 
-@pytest.mark.system
+@pytest.mark.extended
 async def test_followers_of_two_refs_come_to_rest(desk: Desk) -> None:
     desk.upstream.git("branch", "old")
     desk.upstream.commit({"README.md": "two\n"})

@@ -78,7 +78,7 @@ async def test_a_busy_board_does_not_hold_up_the_workers(upstream: Repository, t
     assert [name for name, _ in world.applied()] == WHOLE
 
 
-@pytest.mark.system
+@pytest.mark.extended
 async def test_workers_killed_at_any_proposal_continue_from_the_state_of_the_project(
     upstream: Repository, tmp_path: Path
 ) -> None:

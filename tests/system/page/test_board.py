@@ -20,6 +20,7 @@ def card(page, task):
     return page.locator(f".board-card[data-key={task}]")
 
 
+@pytest.mark.extended
 async def test_addresses(page, context):
     desk = BoardDesk.with_tasks(1)
     async with serving(desk, context) as url:

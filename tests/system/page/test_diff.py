@@ -40,6 +40,7 @@ async def pending(page, task, commit):
     return [LineComment(**each) for each in await page.evaluate(script, [task, commit])]
 
 
+@pytest.mark.extended
 async def test_comments_are_written_by_keyboard_and_survive_a_reload(up, page):
     commit = await up.submit("keys", {"values.py": CODE.replace("= 30\n", "= 300\n"), "zoo.txt": "lion\n"})
     await visit(page, up, "/tasks/keys/changes")
@@ -71,6 +72,7 @@ async def test_comments_are_written_by_keyboard_and_survive_a_reload(up, page):
     assert await pending(page, "keys", "0" * 40) == []
 
 
+@pytest.mark.extended
 async def test_the_mouse_shows_more_context_and_comments_side_by_side(up, page):
     commit = await up.submit("mouse", {"values.py": CODE.replace("= 30\n", "= 300\n")})
     await visit(page, up, "/tasks/mouse/changes")

@@ -73,6 +73,7 @@ async def test_commits_of_the_user_that_are_left_out_are_a_need_until_they_are_i
     await until_left_out(False)
 
 
+@pytest.mark.extended
 async def test_swoosh_open_leads_the_browser_to_a_task_without_the_token_in_a_command_line(up, page):
     await up.add("lexer", "Write the lexer")
     scripted_claude.script(up.bin / "browser", 'echo "$@" > "$0.arguments"')

@@ -156,6 +156,7 @@ async def test_a_running_agent_gets_messages_and_answers(up, page):
     await expect(page.get_by_placeholder("Your answer")).to_have_count(0)
 
 
+@pytest.mark.extended
 async def test_typed_text_survives_a_reload_a_lost_answer_and_a_refusal(up, page, watch):
     watch.expect("409", "ERR_TIMED_OUT")
     await up.claim("patient")
@@ -204,6 +205,7 @@ async def test_the_agents_are_paused_and_resumed(up, page):
         assert not (await board.read()).rules.paused
 
 
+@pytest.mark.extended
 async def test_usage_tells_unknown_from_zero_and_budgets_are_changed(up, page, watch):
     watch.expect("400")
     for name, usage in (("priced", Usage(9_000, 1_000, cost_micros=2_000_000)), ("unpriced", Usage(400, 100))):
@@ -238,6 +240,7 @@ def review_bar(page):
     return page.get_by_role("region", name="Review")
 
 
+@pytest.mark.extended
 async def test_two_submissions_are_reviewed_by_keyboard_alone(up, page):
     async with up.board() as board:
         accepted(await board.configure(replace((await board.read()).rules, check="echo 6 times 7 is $((6 * 7))")))

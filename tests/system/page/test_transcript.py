@@ -42,6 +42,7 @@ def steps(first, last):
     return (Message(f"step {number}.") for number in range(first, last))
 
 
+@pytest.mark.extended
 async def test_it_grows_and_follows_the_end_unless_the_reader_has_scrolled_up(up, page):
     await up.claim("growing")
     await visit(page, up, "/tasks/growing/attempts")
