@@ -16,6 +16,7 @@ const maxInteger = 1<<53 - 1
 // U+2028 and U+2029, and does not sort the fields of a struct.
 //
 // Nodes refuse text that is not in Unicode normal form C, which the standard library cannot produce or check.
+// Bytes that are not valid UTF-8 become U+FFFD, as in json.Marshal, and are signed and stored as that.
 func Canonical(value any) ([]byte, error) {
 	encoded, err := json.Marshal(value)
 	if err != nil {
