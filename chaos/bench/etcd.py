@@ -84,10 +84,8 @@ class Etcd(Servers):
         return await self.propose_all(connection, [project])
 
     async def compete(self, connection: Connection, project: Project) -> int:
-        """Transactions until one succeeds."""
-        while not await self.propose(connection, project):
-            pass
-        return 1
+        """One transaction, which fails if another caller was faster."""
+        return await self.propose(connection, project)
 
     async def work(self, connection: Connection, project: Project, agent: int) -> int:
         """One transaction on the agent's own key."""

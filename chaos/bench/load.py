@@ -87,10 +87,13 @@ async def measure(requests: Sequence[Request], servers: Collection[int], seconds
     end = start + seconds
 
     async def call(request: Request) -> None:
-        while (sent := time.perf_counter()) < end:
+        now = sent = time.perf_counter()
+        while now < end:
             operations = await attempt(request)
             now = time.perf_counter()
             answered.append(Answered(now, now - sent, operations))
+            if operations:  # so the latency of an operation includes its refused requests
+                sent = now
 
     async with asyncio.timeout(WARM_UP_SECONDS + seconds + ANSWER_SECONDS), asyncio.TaskGroup() as callers:
         for request in requests:
