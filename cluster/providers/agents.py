@@ -250,6 +250,7 @@ class Agents:
 
     def _missed(self, agent: str, kind: str, reason: str) -> bool:
         self.counts[kind] += 1
+        reason = reason.removeprefix(f"{self.name}: ")  # `/health` names the provider already
         if agent not in self._faults:  # log an outage once, not at every turn
             _log.warning("agent is not reached", agent=agent, reason=reason)
         self._faults[agent] = reason

@@ -430,7 +430,7 @@ async def test_agents_are_asked_only_at_allowed_addresses(street: Street) -> Non
             await street.pass_time(3 * AGAIN_S)
     assert set(street.hosts()) == {"ada"}
     assert street.provider.trouble == (
-        "whoosh:eve: agents: kaching.test:443 matches no address pattern for agents; see whoosh.agents; "
+        "whoosh:eve: kaching.test:443 matches no address pattern for agents; see whoosh.agents; "
         "and 1 more cannot be reached"
     )
     assert street.provider.counts["blocked"] == 2 * street.provider.counts["answered"]
@@ -485,7 +485,7 @@ async def test_without_a_license_no_agent_is_asked(street: Street) -> None:
     async with street.running():
         await street.pass_time(AGAIN_S)
         assert street.asked == []
-        assert "agents: " in (street.provider.trouble or "")
+        assert "license" in (street.provider.trouble or "")
 
 
 # --- leaders come and go ----------------------------------------------------------------------------------------------
