@@ -17,11 +17,10 @@ from pathlib import Path
 import click
 import msgspec
 
-from cluster.agents.actions.goals import AcceptPlan
+from cluster.agents.actions.goals import AcceptPlan, add_goal_once
 from cluster.agents.adapters.registry import installed
 from cluster.agents.home import Home
 from cluster.agents.local import background, records
-from cluster.agents.plans.goals import add_goal
 from cluster.agents.policy import goals, status
 from cluster.agents.policy.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.news import sentence
@@ -183,7 +182,11 @@ class _Planning:
         session, again = self.session, goals.plan_command(self.name)
         if isinstance(wanted, NewGoal):
             try:
-                ask(session.connection, lambda client: add_goal(Board(client, session.project), wanted), session.key)
+                ask(
+                    session.connection,
+                    lambda client: add_goal_once(Board(client, session.project), wanted),
+                    session.key,
+                )
             except ValueError as error:
                 fail(str(error))
         if _find(session, self.name).state in (TaskState.OPEN, TaskState.CLAIMED):

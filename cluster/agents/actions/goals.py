@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty
+from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
 from cluster.agents.policy import proposals
 from cluster.agents.policy.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.views.goal import Draft
+from swoosh.client import Board
 from swoosh.regions.tasks import APPROVE
+from swoosh.state import BoardTask
 
 
 class AddGoal(Action, frozen=True):
@@ -20,8 +22,7 @@ class AddGoal(Action, frozen=True):
             goal = NewGoal.of(self.text, auto_accept=self.auto_accept)
         except ValueError as error:
             raise BadInput(str(error)) from None
-        outcome = await sender.board.add([goal.inputs()], idem_key=sender.idem_key)
-        return Result(outcome, "The goal is added. An agent plans it.", goal.id)
+        return await _add(sender, goal)
 
 
 class AcceptPlan(Action, frozen=True):
@@ -40,3 +41,25 @@ class AcceptPlan(Action, frozen=True):
                 raise ActionError("; ".join(faults))
         outcome = await sender.board.judge(self.task, commit, APPROVE, tasks=tasks, idem_key=sender.idem_key)
         return Result(outcome, "The plan is accepted, and its tasks are on the board.", self.task)
+
+
+async def add_goal_once(board: Board, goal: NewGoal) -> BoardTask:
+    """Add the goal unless the board has it, and return it. With ``auto_accept``, a proposal that waits is accepted.
+
+    Raises:
+        ActionError: the cluster refused that.
+    """
+    sender = Sender(board)
+    known = await sender.find(goal.id)
+    if known is None:
+        require((await _add(sender, goal)).outcome)
+    elif not known.goal:
+        raise ActionError(f"the board has a task {goal.id} that is not a goal; reword the goal")
+    elif goal.auto_accept and awaited_proposal(known):
+        await AcceptPlan(goal.id, known.evidence).perform(sender)
+    return (await board.excerpt(goal.id)).board.tasks[goal.id]
+
+
+async def _add(sender: Sender, goal: NewGoal) -> Result:
+    outcome = await sender.board.add([goal.inputs()], idem_key=sender.idem_key)
+    return Result(outcome, "The goal is added. An agent plans it.", goal.id)

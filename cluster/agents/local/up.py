@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from cluster.agents.actions.goals import add_goal_once
 from cluster.agents.connecting import client_of
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import RepositoryError, SandboxMode
@@ -41,7 +42,6 @@ from cluster.agents.notifications.sending import check_urls
 from cluster.agents.page.address import page_url, token_of
 from cluster.agents.page.context import Page
 from cluster.agents.page.server import serving
-from cluster.agents.plans.goals import add_goal
 from cluster.agents.policy.goals import NewGoal, standing
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.notifications import with_end, with_failure
@@ -216,7 +216,7 @@ class _Run:
             await project.accept_approved(self.client, board, say)
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := start.options.goal:
-            say(standing(goal.id, await add_goal(board, goal)))
+            say(standing(goal.id, await add_goal_once(board, goal)))
         seen = await board.read()
         url = page_url(self.page_port)
         with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
