@@ -90,13 +90,14 @@ async def test_a_tool_call_does_not_write_the_record(run):
     assert record_file(run.home).read_bytes() == stored
 
 
-@pytest.mark.parametrize(("reviewer", "needs"), [("key-ada", [("review", "parser")]), ("key-far", [])])
-async def test_after_the_end_only_reviewers_of_other_processes_count(run, reviewer, needs):
+@pytest.mark.parametrize("reviewer", ["key-ada", "key-far"])
+async def test_after_the_end_no_reviewer_counts(run, reviewer):
+    """The nodes usually end with the run, and then a reviewer of another process cannot work either."""
     run.tasks = {"parser": BoardTask("Write it", state="DONE")}
     run.pools = {reviewer: AgentPool("claude", "review", run.now_ms + 1)}
     run.monitor.observe(AgentStatus("ada", Activity.IDLE, 0, reviews=True))
     await run.monitor.finish(RunState.STOPPED, None)
-    assert await run.needs() == needs
+    assert await run.needs() == [("review", "parser")]
 
 
 async def test_the_report_has_the_warnings_of_mergers_but_not_the_events_of_earlier_runs(run):
@@ -112,4 +113,5 @@ async def test_the_report_has_the_warnings_of_mergers_but_not_the_events_of_earl
     assert report.warnings == ("still so", "just now", "unknown")
     text = "\n".join(report_lines(report))
     assert text.startswith("atlas: all tasks are finished, but something needs you.")
-    assert "Needs you:\n  your commits: Agents go on without main. Fix it.\n    | 1 failed\n" in text
+    until = "This stays listed until the next `swoosh up` checks it again."
+    assert f"Needs you:\n  your commits: Agents go on without main. Fix it. {until}\n    | 1 failed\n" in text
