@@ -451,6 +451,7 @@ async def taken(tmp_path: Path, *, damage: Callable[[KeyValue], None] | None = N
     return [tmp_path / "snapshots" / str(index) for index in (20, told.activation)]
 
 
+@pytest.mark.system
 @pytest.mark.timeout(600)  # that process only runs while the processors have nothing else to do
 async def test_a_separate_process_replays_from_one_snapshot_to_the_next(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -463,6 +464,7 @@ async def test_a_separate_process_replays_from_one_snapshot_to_the_next(
     assert sorted(path.name for path in (tmp_path / "snapshots").iterdir()) == sorted([base.name, target.name])
 
 
+@pytest.mark.system
 @pytest.mark.timeout(600)
 async def test_a_planted_difference_is_found_by_a_replay_alone(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -475,6 +477,7 @@ async def test_a_planted_difference_is_found_by_a_replay_alone(
     assert report is not None and "computed otherwise" in report
 
 
+@pytest.mark.system
 @pytest.mark.timeout(600)
 async def test_a_damaged_snapshot_stops_the_node(tmp_path: Path) -> None:
     head = layout.named("apollo")

@@ -165,6 +165,7 @@ def check_effects(made: Town, *directions: str) -> None:
     assert made.site.ground.standing == ({(PROJECT, "vm-1")} if directions[-1] == "provision" else set())
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("victim", ["leader", "follower", "everybody"])
 @pytest.mark.parametrize("edge", EDGES)
 def test_a_crash_at_any_step_leaves_one_effect_and_no_open_request(edge: str, victim: str) -> None:

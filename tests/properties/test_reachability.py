@@ -65,6 +65,7 @@ def beginning(seed: int, seats: int, source: str, chart: Chart | None = None) ->
     return At(solo, Random(f"{seed}/{seats}/{source}"), seats)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("seed", "seats", "source"), WALKS)
 def test_every_state_has_a_way_to_the_next_window(seed: int, seats: int, source: str) -> None:
     at = beginning(seed, seats, source)
@@ -73,6 +74,7 @@ def test_every_state_has_a_way_to_the_next_window(seed: int, seats: int, source:
             leads_on(at)
 
 
+@pytest.mark.system
 def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     """Every transition is accepted from every phase it lists, on some walk. A new transition changes all walks, so
     this takes as many as it needs."""

@@ -95,6 +95,7 @@ def concert() -> Concert:
     return asyncio.run(play(BAD_LUCK, BEATS_PLAYED))
 
 
+@pytest.mark.extended
 def test_time_gated_transitions_happen_only_in_their_windows(concert: Concert) -> None:
     kept = judge(concert.records, concert.played, the_chart())
     assert not kept.violations, "\n".join(kept.violations)

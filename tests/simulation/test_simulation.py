@@ -42,6 +42,7 @@ def trace_of(output: str) -> str:
     return line.split(",")[0]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", [1, pytest.param(7, marks=pytest.mark.extended)])
 def test_a_seed_gives_the_same_run_with_another_hash_seed(seed: int) -> None:
     first, second = (simulate("again", str(seed), hash_seed=each) for each in ("1", "2"))
@@ -57,6 +58,7 @@ def test_a_run_with_faults_acknowledges_proposals_and_breaks_no_promise(nodes: i
     assert sum(result.faults.values()) >= 5
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("path", PLANS, ids=lambda path: path.stem)
 def test_earlier_failures_stay_fixed(path: Path) -> None:
     result = run(plans.load(path))

@@ -89,6 +89,7 @@ operations = st.one_of(
 queries = st.tuples(families, keys | st.just(b""), keys | st.none(), st.booleans())
 
 
+@pytest.mark.system
 @settings(max_examples=40, deadline=None)
 @given(batches=st.lists(st.lists(operations, max_size=6), max_size=6), asked=st.lists(queries, max_size=4))
 def test_the_store_in_memory_behaves_like_rocksdb(

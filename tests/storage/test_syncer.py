@@ -88,6 +88,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("then", ["await asyncio.sleep(60)", "made.wait()", "made.close()"])
 def test_a_hanging_write_ends_the_process(then: str) -> None:
     command = [sys.executable, "-c", HANGS.format(then=then)]
