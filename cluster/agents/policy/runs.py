@@ -72,6 +72,7 @@ class Run:
             does not count. For a plain command, its last lines have a known message of that kind.
         structured: ``error`` and ``unavailable`` come from the agent's events, and are no guess from its text.
         unanswered: the request for which the program still waited when its time was up.
+        denied: each command that the agent was not permitted to run, in one line, and as often as it has tried.
     """
 
     exit: Exit
@@ -81,6 +82,7 @@ class Run:
     unavailable: Unavailability | None = None
     structured: bool = False
     unanswered: AgentRequest | None = None
+    denied: tuple[str, ...] = ()
 
     @property
     def succeeded(self) -> bool:

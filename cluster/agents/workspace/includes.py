@@ -74,10 +74,21 @@ async def _copy_as_ignored(git: Git, source: Source, names: Sequence[str]) -> No
         await clock.sleep(0)  # there may be very many, and heartbeats must go on
     copied.sort(key=lambda name: name.count("/"))  # secrets lie near the top, and packages deep down
     deep = copied[_EXCLUDED_MAX:]
-    excluded = sorted(set(copied) - set(await ignored_among(git, deep)))
-    patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in excluded)
-    with (git.folder / ".git" / "info" / "exclude").open("ab") as exclude:
-        exclude.writelines(os.fsencode(f"\n/{pattern}\n") for pattern in patterns)
+    exclude(git.folder, sorted(set(copied) - set(await ignored_among(git, deep))))
+
+
+def exclude(workspace: Path, names: Sequence[str]) -> None:
+    """Have git ignore these files of a workspace.
+
+    Raises:
+        OSError: a command there has replaced git's list with a link, which could lead to a file of the user's.
+    """
+    file = workspace.resolve() / ".git" / "info" / "exclude"
+    if file.resolve() != file:
+        raise OSError(f"{file} is a link; change the setup command so that it leaves this file in its place")
+    patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in names)
+    with file.open("ab") as rules:
+        rules.writelines(os.fsencode(f"\n/{pattern}\n") for pattern in patterns)
 
 
 async def ignored_among(git: Git, paths: Collection[str]) -> list[str]:

@@ -121,14 +121,16 @@ class Sandbox:
         """The environment variables that a command does not get."""
         return (*FORGE_VARIABLES, "TMPDIR", "TMP", "TEMP") if self.mode is SandboxMode.STRICT else ()
 
-    def wrap(self, words: Sequence[str] = (), writable: Sequence[Path] = ()) -> tuple[str, ...]:
+    def wrap(
+        self, words: Sequence[str] = (), writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
+    ) -> tuple[str, ...]:
         """A command as it is started in the sandbox. Without ``words``, what has to stand before a command."""
         if self.mode is SandboxMode.OFF:
             return tuple(words)
         is_strict = self.mode is SandboxMode.STRICT
         options = ["--ro-bind", "/", "/", "--dev", "/dev"] if is_strict else ["--dev-bind", "/", "/"]
         options += ["--proc", "/proc"]
-        for path, access in self._mounts(words[:1], writable):
+        for path, access in self._mounts(words[:1], writable, hidden):
             options += self._options(path, access)
         for file, copy in self._settings_without_credentials():
             options += ["--ro-bind", str(copy), str(file)]
@@ -139,11 +141,13 @@ class Sandbox:
             words = ("sh", "-c", 'exec "$@"', "sh", *words)
         return (*_wrapper(options), *words)
 
-    def _mounts(self, programs: Sequence[str], writable: Sequence[Path]) -> list[tuple[Path, Access]]:
+    def _mounts(
+        self, programs: Sequence[str], writable: Sequence[Path], also_hidden: Sequence[Path]
+    ) -> list[tuple[Path, Access]]:
         """The paths that exist, outer ones first, since a mount covers all earlier ones below it."""
         source, is_strict = self.source, self.mode is SandboxMode.STRICT
         credentials = _credentials() if is_strict else () if self.downloads else _forge_tokens()
-        hidden = _existing(*self._keys(), *_browser_profiles(), *self._workspaces(), *credentials)
+        hidden = _existing(*self._keys(), *_browser_profiles(), *self._workspaces(), *credentials, *also_hidden)
         settings = _existing(source.git_folder, source.lfs_folder, hooks_folder(source), *self._git_settings())
         named = _existing(*writable, *map(source.path, source.values("swoosh.writable")))
         paths = {
