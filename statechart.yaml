@@ -614,17 +614,29 @@ project:
       logged: [task]
       effect: extend_claim_v2
       why: The agent's heartbeat. It extends the claim, and reports the usage so far.
+    TASK_SENT_BACK:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, operator]
+      guards: [task_held, another_try_left]
+      inputs: FailedTry
+      entry: entries.task
+      unseen: true
+      logged: [task]
+      effect: count_failed_try
+      why: The work has failed the check or its acceptance command before the review. That costs a try, and the same agent goes on.
     TASK_DONE:
       region: tasks
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
       guards: [task_held, attempt_current, messages_read, proposal_fits]
-      inputs: TaskSubmission
+      inputs: SubmissionWithEvidence
       entry: entries.task
       unseen: true
       logged: [task, commit]
-      effect: finish_task_v2
+      effect: finish_task_with_evidence
       why: The agent hands in its work, as a commit or as a link to the result.
     TASK_DONE_LATE:
       region: tasks

@@ -31,6 +31,8 @@ from swoosh.state import (
     Choice,
     ConflictSource,
     Delivery,
+    EvidenceRun,
+    Finding,
     LineComment,
     MergeQueue,
     MergeWarning,
@@ -383,6 +385,8 @@ class Board:
         note: str = "",
         holds: Sequence[str] = (),
         remarks: Sequence[str] = (),
+        findings: Sequence[Finding] = (),
+        runs: Sequence[EvidenceRun] = (),
         report: Report | None = None,
         proposal: Sequence[ProposedTask] = (),
         idem_key: str | None = None,
@@ -390,12 +394,17 @@ class Board:
         """Report the work: a commit, or the address of a result that is in no repository.
 
         With ``holds``, only a person can approve it, for these reasons. ``remarks`` are shown to its reviewer.
+        ``runs`` says how it was tested, and ``findings`` what that has shown.
         The result of a goal is a ``proposal``, with an ``evidence`` that differs from one proposal to the next.
         """
         more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
-        more |= _given(proposal=_dicts(proposal))
+        more |= _given(proposal=_dicts(proposal), findings=_dicts(findings), runs=_dicts(runs))
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
         return await self._signed_step("TASK_DONE", idem_key, statements.submission(self.project, task, commit), inputs)
+
+    async def send_back(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
+        """Count a failed try, and keep the claim in order to fix the work. Refused if it was the task's last try."""
+        return await self._step("TASK_SENT_BACK", idem_key, task=task, reason=reason)
 
     async def give_back(self, task: str, reason: str, *, failed: bool = False, idem_key: str | None = None) -> Outcome:
         """Open a claimed task for others. After several failures it waits for a person."""

@@ -114,4 +114,6 @@ def finish_task_late(c: Context) -> Mapping[str, Any]:
         checks=UNSET,
         check_failure=UNSET,
         signature=UNSET,
+        findings=UNSET,
+        runs=UNSET,
     )

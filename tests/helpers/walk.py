@@ -357,6 +357,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASK_EDITED": _on_board("TASK_EDITED", "OPEN", "TASKS_ADDED", "op", title="other work"),
     "TASK_CLAIMED": _claim_task,
     "TASK_RENEWED": _on_board("TASK_RENEWED", "CLAIMED", "TASK_CLAIMED", lease_ms=60_000),
+    "TASK_SENT_BACK": _on_board("TASK_SENT_BACK", "CLAIMED", "TASK_CLAIMED", reason="a test fails"),
     "TASK_DONE": _on_board("TASK_DONE", "CLAIMED", "TASK_CLAIMED", commit="1" * 40),
     "TASK_RETURNED": _on_board("TASK_RETURNED", "CLAIMED", "TASK_CLAIMED", reason="no idea", failed=True),
     "TASK_ATTEMPT_RECORDED": _on_board(

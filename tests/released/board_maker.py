@@ -33,6 +33,8 @@ from swoosh.state import (
     Choice,
     ConflictSource,
     Delivery,
+    EvidenceRun,
+    Finding,
     Identity,
     LineComment,
     MergeWarning,
@@ -166,11 +168,12 @@ async def fill_forge(board: Board) -> None:
 
 
 async def fill_causes(board: Board) -> None:
-    """An issue's details, a conflict and a delay with their causes, and a warning."""
+    """An issue's details, findings, a conflict and a delay with their causes, and a warning."""
     issue = {"labels": ["Bug"], "priority": "high"}
     steps = [await board.add([{"id": "issue-1", "title": "A task from an issue", "issue": issue}])]
     steps.append(await board.claim("issue-1", agent="ada", seconds=3600))
-    steps.append(await board.done("issue-1", commit=WORK))
+    findings, runs = [Finding("tests_lost", ("test_empty",), 2)], [EvidenceRun("submission", "passed", 12, 1, 800)]
+    steps.append(await board.done("issue-1", commit=WORK, findings=findings, runs=runs))
     steps.append(await board.judge("issue-1", WORK, "approve"))
     source = ConflictSource("files", FOREIGN)
     steps.append(await board.reopen("issue-1", "it conflicts", commit=WORK, conflict=True, source=source))

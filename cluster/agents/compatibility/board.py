@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from cluster.agents.policy.findings import sentence
 from cluster.agents.policy.refusals import is_chart_too_old
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.outcome import Code
-from swoosh.state import AttemptOutcome, SteeringAction
+from swoosh.regions.attempts import NOTES_MAX
+from swoosh.state import AttemptOutcome, Finding, SteeringAction
 
 Inputs = dict[str, Any]
 Fallback = Callable[[Inputs], Inputs]
@@ -37,11 +39,22 @@ def _plain_return(inputs: Inputs) -> Inputs:
     return {"task": inputs["task"], "reason": inputs["reason"], "failed": failed}
 
 
+def _findings_as_remarks(inputs: Inputs) -> Inputs:
+    """Statechart 5 has no findings, so the reviewer gets them as sentences."""
+    older = without("findings", "runs")(inputs)
+    if said := [sentence(Finding(**each)) for each in inputs.get("findings", ())]:
+        older["remarks"] = [*said, *inputs.get("remarks", ())][:NOTES_MAX]
+    return older
+
+
 _plain_heartbeat = without("usage", "messages", "withdraws")
 
 FALLBACKS: Mapping[str, Sequence[Fallback]] = {
     "TASK_RENEWED": [_plain_heartbeat],
-    "TASK_DONE": [without("remarks", "attempt", "signature")],  # not `holds`: agents could then approve held work
+    "TASK_DONE": [
+        _findings_as_remarks,
+        without("remarks", "attempt", "signature"),  # not `holds`: agents could then approve held work
+    ],
     "TASK_RETURNED": [_plain_return],
     "TASK_DELAYED": [without("cause")],
     "TASK_MERGED": [without("check", "pull_request")],

@@ -24,6 +24,7 @@ _VERBS = {
     "TASKS_REVISED": "revised",
     "TASK_CLAIMED": "claimed",
     "TASK_RENEWED": "still works on",
+    "TASK_SENT_BACK": "used up a try, and goes on with",
     "TASK_DONE": "submitted",
     "TASK_DONE_LATE": "submitted",
     "TASK_RETURNED": "gave back",
