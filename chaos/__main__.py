@@ -25,17 +25,19 @@ import uvloop
 from chaos import replay
 from chaos.bench import agents, audit, core, floods, pages, steady, throughput, workspaces
 from chaos.demo import book, dashboards, links
-from chaos.live import beats, failover, faults, fuzz, growth, rehearsal, report
+from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
-from chaos.live.plan import BadPlan, load, names
-from chaos.live.programs import Trouble, Unfit
+from chaos.live.plans import load, names
 from chaos.live.run import RUN, conduct, judged_again
-from chaos.output import Ending, append
+from chaos.output import append, tell
 from chaos.power import scenario as power
 from chaos.power.disk import KINDS
 from chaos.soak import scenario as soak
 from chaos.soak.acts import DEFAULT_RELEASE
 from chaos.whoosh_traffic import scenario as whoosh_traffic
+from cluster.chaos.plan import BadPlan
+from cluster.chaos.programs import Trouble, Unfit
+from cluster.chaos.result import Ending
 
 Options = argparse.Namespace
 MEASURED = ("bench", "floods", "pages", "steady")
@@ -95,7 +97,7 @@ async def _plans(options: Options, directory: Path) -> Ending:
     seed = random.randrange(10**6) if options.seed is None else options.seed
     print(f"{plan.name}, seed {seed}: {plan.why}", flush=True)
     result = await conduct(plan, directory, seed=seed, proxies=options.proxies)
-    return report.tell(result)
+    return tell(result)
 
 
 async def _screenshots(options: Options, directory: Path) -> Ending:
@@ -114,7 +116,7 @@ async def _judge(options: Options, directory: Path) -> Ending:
     result = judged_again(options.kept)
     if result.plan.name == soak.NAME:
         return soak.tell(result, options.kept, again=True)
-    return report.tell(result, again=options.kept)
+    return tell(result, again=options.kept)
 
 
 async def _soak(options: Options, directory: Path) -> Ending:

@@ -1,36 +1,17 @@
-"""How a long run ends, and where it leaves what it measured: ``out/``, which git ignores."""
+"""Where a long run leaves what it measured: ``out/``, which git ignores."""
 
 from __future__ import annotations
 
 import datetime
-import sys
 from collections.abc import Sequence
-from enum import IntEnum
 from pathlib import Path
 
 import msgspec
 
+from cluster.chaos.report import page
+from cluster.chaos.result import Ending, Result
+
 OUT = Path(__file__).resolve().parent.parent / "out"
-
-
-class Ending(IntEnum):
-    """Also the exit code of the run. INVALID: too little happened, so the run proves nothing."""
-
-    HELD = 0
-    VIOLATED = 1
-    INVALID = 3
-
-
-class Teller:
-    """Tells what happens during a run, line by line."""
-
-    def tell(self, text: str) -> None:
-        """What was done."""
-        print(f"  {text}", flush=True)
-
-    def warn(self, text: str) -> None:
-        """What went wrong."""
-        print(f"  {text}", file=sys.stderr, flush=True)
 
 
 def markdown_table(head: Sequence[str], alignments: str, body: Sequence[Sequence[str]]) -> list[str]:
@@ -47,3 +28,22 @@ def append(kind: str, measured: object) -> None:
     OUT.mkdir(exist_ok=True)
     with (OUT / f"{kind}.jsonl").open("ab") as file:
         file.write(msgspec.json.encode({"time": time, **msgspec.to_builtins(measured)}) + b"\n")
+
+
+def tell(result: Result, pictures: str = "", more: str = "", *, again: Path | None = None) -> Ending:
+    """Print how a run ended, add it to ``out/chaos.jsonl``, and write its `page`.
+
+    ``again``: the run was told before, and this new page is for its directory.
+    """
+    summary = result.summary()
+    file = (again or OUT / "chaos") / f"{result.plan.name}-{result.seed}.html"
+    if again is None:
+        append("chaos", summary)
+        file.parent.mkdir(exist_ok=True)
+    file.write_text(page(result, pictures, more), encoding="utf-8")
+    for line in (*result.wrong, *result.thin, *(f"skipped: {reason}" for reason in result.skipped)):
+        print(f"  {line}")
+    print(f"  {summary['answers']}")
+    print(f"  latency {summary['latency_ms']} ms, gaps {summary['gap_s']} s, recovery {summary['recovery_s']} s")
+    print(f"{result.plan.name}: {result.ending.name}; report in {file}")
+    return result.ending

@@ -21,10 +21,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from chaos.live.programs import Program, Trouble, Unfit, free_port, git
-from chaos.output import Ending
+from chaos.live.tools import git
 from cluster.agents.home import home_of
 from cluster.agents.policy.text import clean, one_line
+from cluster.chaos.programs import Program, Trouble, Unfit, free_port
+from cluster.chaos.result import Ending
 from swoosh.client import Accepted, Board
 from swoosh.client.tasks import Seen
 from swoosh.state import AttemptRole, TaskState

@@ -160,13 +160,15 @@ class Place:
 
 METRICS = ("cluster/telemetry/metrics.py", "cluster/from_whoosh/plugin.py")
 """The second is a plugin, which the first does not know."""
+CHAOS = "cluster/chaos/"
+"""It tests real processes in real time, so it is never simulated."""
 WALL_CLOCK = r"(?:\w+\.)?date(?:time)?\.(?:now|utcnow|today)"
 LOOP = r"(?:.*\.)?(?:_?loop|get_(?:running|event)_loop\(\))"
 PLACES = (
     Place(
         thing="opening a port",
         names=rf"{LOOP}\.create_server|asyncio\.start_server|web\.TCPSite",
-        homes=("cluster/network/opening.py",),
+        homes=("cluster/network/opening.py", CHAOS),
         advice="call open_port, whose port loses no connection while the process is busy",
     ),
     Place(
@@ -178,8 +180,8 @@ PLACES = (
     Place(
         thing="YAML",
         names="yaml",
-        homes=("swoosh/chart.py", "cluster/agents/plans/front_matter.py"),
-        advice="let chart.py read it; only the front matter of other tools' files has a reader of its own",
+        homes=("swoosh/chart.py", "cluster/agents/plans/front_matter.py", "cluster/chaos/plan.py"),
+        advice="let chart.py read it; only other tools' front matter and chaos plans have readers of their own",
     ),
     Place(
         thing="the error of decoding",
@@ -190,19 +192,19 @@ PLACES = (
     Place(
         thing="time",
         names=rf"time|{WALL_CLOCK}",
-        homes=("cluster/runtime/clock.py", "cluster/runtime/system.py", "swoosh/client/"),
+        homes=("cluster/runtime/clock.py", "cluster/runtime/system.py", "swoosh/client/", CHAOS),
         advice="take a Clock; in swoosh/ take the stamp of the entry",
     ),
     Place(
         thing="timers",
         names=rf"asyncio\.(?:sleep|timeout|timeout_at|wait_for)|{LOOP}\.(?:call_later|call_at|time)",
-        homes=("cluster/runtime/clock.py", "swoosh/client/"),
+        homes=("cluster/runtime/clock.py", "swoosh/client/", CHAOS),
         advice="use the Clock you were handed: sleep, call_later",
     ),
     Place(
         thing="randomness",
         names=r"random|secrets|uuid|os\.urandom",
-        homes=("cluster/runtime/randomness.py", "swoosh/client/"),
+        homes=("cluster/runtime/randomness.py", "swoosh/client/", CHAOS),
         advice="take an Entropy",
     ),
     Place(
@@ -242,6 +244,7 @@ PLACES = (
             "cluster/cli/known_clusters.py",
             "cluster/cli/acting.py",
             "cluster/agents/",
+            CHAOS,
         ),
         advice="add a key to cluster/config/file.py and take it as an argument",
     ),
@@ -300,7 +303,7 @@ PLACES = (
         homes=(
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
             *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/transport.py"),
-            *("cluster/telemetry/logs.py", "cluster/runtime/system.py"),
+            *("cluster/telemetry/logs.py", "cluster/runtime/system.py", CHAOS),
         ),
         advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
     ),

@@ -18,7 +18,9 @@ import msgspec
 from chaos.bench import agents_measurements as measure
 from chaos.bench.agents_measurements import Costs, Pace, Throughput
 from chaos.bench.agents_project import BATCHED, SERIAL
-from chaos.output import Ending, Teller, append, markdown_table
+from chaos.output import append, markdown_table
+from cluster.chaos.faults import Teller
+from cluster.chaos.result import Ending
 
 ROUNDS = 3
 POOLS = (5, 20, 100)

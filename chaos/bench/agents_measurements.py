@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from chaos.bench.agents_project import BATCHED, CHANGELOG, Project, task
-from chaos.live.programs import git
+from chaos.live.tools import git
 from cluster.agents.policy.target import TARGET
 from swoosh.state import TaskState
 

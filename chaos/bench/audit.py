@@ -14,11 +14,11 @@ from typing import IO
 
 import msgspec
 
-from chaos.live.programs import SWOOSH, Trouble
-from chaos.output import Ending
 from chaos.workload import receipts
 from cluster.agents.policy.target import TARGET
 from cluster.agents.receipts.audit import MERGER_EMAIL
+from cluster.chaos.programs import SWOOSH, Trouble
+from cluster.chaos.result import Ending
 
 BATCH, FILES = 8, 100
 SECONDS_FOR_EACH_MERGE_MAX = 60 / 10_000

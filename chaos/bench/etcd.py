@@ -19,7 +19,7 @@ from chaos.bench.connection import Connection
 from chaos.bench.load import Unavailable
 from chaos.bench.peer import Project
 from chaos.bench.servers import Servers
-from chaos.live.programs import free_ports
+from cluster.chaos.programs import free_ports
 from swoosh import canonical
 
 TRANSACTION_MAX = 256  # operations: 64 transitions write 192 keys

@@ -29,8 +29,9 @@ from chaos.bench.flood_callers import Caller, FireAndForgetCaller, NoWaitCaller,
 from chaos.bench.load import percentile
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Project
-from chaos.live.programs import require
-from chaos.output import Ending, append, markdown_table
+from chaos.live.tools import require
+from chaos.output import append, markdown_table
+from cluster.chaos.result import Ending
 from swoosh.client import Key
 
 OTHERS, FLOODING, KEYS = 64, 900, 64

@@ -11,7 +11,7 @@ from chaos.bench.requests import RequestForm, Requests
 from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from chaos.live.outside import Haproxy
-from chaos.live.programs import LOOPBACK
+from cluster.chaos.programs import LOOPBACK
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER
 

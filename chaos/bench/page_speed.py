@@ -21,13 +21,15 @@ from playwright.async_api import Browser, Page, async_playwright
 from chaos.bench.agents_project import PATIENCE_SECONDS, Project, task
 from chaos.demo.screenshots import HEIGHT, WIDTH
 from chaos.live.browser import launch
-from chaos.live.programs import git, require
-from chaos.output import Ending, Teller, append
+from chaos.live.tools import git, require
+from chaos.output import append
 from cluster.agents.git.branches import task_branch
 from cluster.agents.git.command import AGENTS_AT
 from cluster.agents.home import Home, home_of
 from cluster.agents.page.address import page_url, stored_port, token_of
 from cluster.agents.transcripts import files
+from cluster.chaos.faults import Teller
+from cluster.chaos.result import Ending
 from swoosh.client import Accepted, Board, Outcome
 
 CHANGE_GOAL, LOAD_GOAL = 0.5, 2.0

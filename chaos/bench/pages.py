@@ -17,7 +17,8 @@ from chaos.bench.connection import connected
 from chaos.bench.load import Figures, Request, cpu, measure
 from chaos.bench.nodes import Nodes
 from chaos.bench.simulated_pages import opened
-from chaos.output import Ending, append
+from chaos.output import append
+from cluster.chaos.result import Ending
 
 CALLERS = 32
 LOSS_MAX = 0.05

@@ -16,7 +16,7 @@ from chaos.bench.ratios import Comparison, Load, Ratio, compare
 from chaos.bench.requests import BARE
 from chaos.bench.whoosh_requests import WhooshRequests
 from chaos.bench.workloads import AGENTS, ONE_CALLER, OWN_PROJECTS, READS, Kind, Workload, callers
-from chaos.live.programs import lacks
+from chaos.live.tools import lacks
 from chaos.whoosh_traffic.issues import repository_of
 
 WHOOSH = "WHOOSH's task routes"

@@ -22,7 +22,8 @@ from chaos.bench.peer import Project
 from chaos.bench.restate_service import CLUSTER
 from chaos.bench.servers import Servers
 from chaos.bench.steps import Outcome, Steps, learn
-from chaos.live.programs import free_ports, lacks
+from chaos.live.tools import lacks
+from cluster.chaos.programs import free_ports
 from swoosh import canonical
 from swoosh.client import Key
 from swoosh.hashing import GENESIS

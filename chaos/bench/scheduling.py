@@ -14,12 +14,13 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 
-from chaos.output import Ending, append, markdown_table
+from chaos.output import append, markdown_table
 from chaos.simulation.agents import schedules
 from chaos.simulation.agents.schedules import CONFLICTS, FINISH_SECONDS, TASK_SECONDS
 from chaos.simulation.many import run_all
 from chaos.simulation.mutants import wrap
 from chaos.simulation.plan import Plan
+from cluster.chaos.result import Ending
 from swoosh.client import task_order
 from swoosh.state import PRIORITY_NORMAL
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from chaos.bench.load import Unavailable
-from chaos.live.programs import Program, Trouble
+from cluster.chaos.programs import Program, Trouble
 
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.1

@@ -28,7 +28,8 @@ from chaos.bench.pace import PacedResult, describe, paced
 from chaos.bench.peer import Project
 from chaos.live import usage
 from chaos.live.host import Host
-from chaos.output import Ending, append
+from chaos.output import append
+from cluster.chaos.result import Ending
 
 CALLERS, EXCESS_CALLERS = 512, 2_700
 """Each node takes at most 1,024 connections."""

@@ -20,7 +20,7 @@ from chaos.bench.load import Figures, Unavailable, cpu, measure
 from chaos.bench.nodes import Nodes
 from chaos.bench.peer import Peer, Project
 from chaos.bench.workloads import PROJECTS, WORKLOADS, callers
-from chaos.live.programs import lacks
+from chaos.live.tools import lacks
 
 POLL_SECONDS = 0.02
 ATTEMPT_SECONDS = 0.5

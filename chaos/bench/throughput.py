@@ -15,7 +15,8 @@ from chaos.bench import request_paths, scaling, systems
 from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
 from chaos.bench.workloads import AGENTS
-from chaos.output import Ending, append, markdown_table
+from chaos.output import append, markdown_table
+from cluster.chaos.result import Ending
 
 BUSY_CORES = 0.2
 RATIOS_MIN = {

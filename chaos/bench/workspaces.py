@@ -16,10 +16,11 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.live.programs import SWOOSH, Program, Trouble, free_port, git
-from chaos.output import Ending
+from chaos.live.tools import git
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
+from cluster.chaos.programs import SWOOSH, Program, Trouble, free_port
+from cluster.chaos.result import Ending
 from swoosh.client import Board, Event
 from swoosh.hlc import HLC
 

@@ -17,10 +17,10 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
-from chaos.live.cluster import LiveCluster
-from chaos.live.programs import SWOOSH, Program, Trouble, free_ports
-from chaos.output import Ending
 from cluster.agents.home import home_of
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import SWOOSH, Program, Trouble, free_ports
+from cluster.chaos.result import Ending
 from swoosh.client import Board, Client, Rejected, Unavailable
 from swoosh.client.tasks import Seen
 

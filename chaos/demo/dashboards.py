@@ -7,9 +7,9 @@ from contextlib import ExitStack, closing
 from itertools import count
 from pathlib import Path
 
-from chaos.live.cluster import LiveCluster
 from chaos.live.outside import Grafana, Prometheus
-from chaos.live.programs import lacks, require
+from chaos.live.tools import lacks, require
+from cluster.chaos.live_cluster import LiveCluster
 from swoosh.client import Accepted, Refused
 
 

@@ -17,9 +17,10 @@ from pathlib import Path
 from typing import Any
 
 from chaos.demo import scripted_agent
-from chaos.live.programs import SWOOSH, Program, Trouble, free_ports, git
-from chaos.output import Ending
+from chaos.live.tools import git
 from cluster.agents.home import Home, home_of
+from cluster.chaos.programs import SWOOSH, Program, Trouble, free_ports
+from cluster.chaos.result import Ending
 from swoosh.client import Accepted, Board, Rejected, Unavailable
 from swoosh.client.tasks import Snapshot
 from swoosh.state import Budget

@@ -8,9 +8,9 @@ from playwright.async_api import Page, async_playwright
 
 from chaos.demo.links import Demo, running
 from chaos.live.browser import launch
-from chaos.live.programs import require
-from chaos.output import Ending
+from chaos.live.tools import require
 from cluster.agents.page.address import page_url, stored_port, token_of
+from cluster.chaos.result import Ending
 from swoosh.client.tasks import Snapshot
 from swoosh.state import TaskState
 

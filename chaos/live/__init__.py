@@ -4,7 +4,7 @@
 faults, and judges what happened.
 """
 
-from chaos.live.cluster import LiveCluster
-from chaos.live.programs import Program, Trouble, Unfit, free_base_port, free_port, is_free, swoosh
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Program, Trouble, Unfit, free_base_port, free_port, is_free, swoosh
 
 __all__ = ["LiveCluster", "Program", "Trouble", "Unfit", "free_base_port", "free_port", "is_free", "swoosh"]

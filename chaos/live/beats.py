@@ -2,7 +2,7 @@
 
 Three nodes, a ``nats-server``, and a source of beats whose frames come late, twice, out of order or not at all, and
 whose tempo changes. One project repeats its execution loop; its callers propose without waiting for a window. After a
-third of the beats the broker restarts, after two thirds the leader is killed. Then `chaos.checker.beats` compares the
+third of the beats the broker restarts, after two thirds the leader is killed. Then beat_checks.py compares the
 project's WAL records, guard outcomes included, with the beats as they were sent.
 """
 
@@ -15,14 +15,14 @@ from typing import Any
 
 import msgspec
 
-from chaos.checker.beats import CLASSES, judge
 from chaos.live import scripted
-from chaos.live.cluster import LiveCluster
-from chaos.live.plan import Do, Plan, Step, To
-from chaos.live.programs import require
+from chaos.live.beat_checks import CLASSES, judge
 from chaos.live.run import world
 from chaos.live.scripted import ARTIFACT, PLAN, PROJECT, ROLES, TASKS, ScriptedProject
-from chaos.output import Ending
+from chaos.live.tools import require
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import Do, Plan, Step, To
+from cluster.chaos.result import Ending
 from cluster.config import packaged_chart
 from cluster.providers.beats import PHASES
 from cluster.runtime.clock import SystemClock

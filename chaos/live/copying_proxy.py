@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Literal, get_args
 from urllib.parse import urlsplit
 
-from chaos.live.cluster import LiveCluster
 from chaos.live.outside import DEPLOY
-from chaos.live.programs import LOOPBACK, SWOOSH, Program, free_ports, lacks
+from chaos.live.tools import lacks
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import LOOPBACK, SWOOSH, Program, free_ports
 
 Kind = Literal["haproxy", "nginx"]
 KINDS: tuple[Kind, ...] = get_args(Kind)

@@ -16,10 +16,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from chaos.checker.history import Attempt, Read, Verdict
-from chaos.checker.recording import Journal
 from chaos.live.ballot import certificate
-from chaos.live.cluster import LiveCluster
+from cluster.chaos.checker.history import Attempt, Read, Verdict
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.live_cluster import LiveCluster
 from swoosh import canonical, hlc, quorum
 from swoosh.client import Key, retry
 from swoosh.client.transport import HttpTransport, Lost, NotSent, Reply

@@ -20,8 +20,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from chaos.live.plan import File
-from chaos.live.programs import Unfit
+from cluster.chaos.plan import File
+from cluster.chaos.programs import Unfit
 from cluster.storage.snapshot_install import CURRENT_NAME, current_store
 
 SHUTDOWN = (2 << 30) | (4 << 16) | (ord("X") << 8) | 125

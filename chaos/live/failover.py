@@ -15,13 +15,13 @@ from pathlib import Path
 import msgspec
 
 from chaos.live import legacy
-from chaos.live.cluster import LiveCluster
 from chaos.live.legacy import Call, Crowd
 from chaos.live.nemesis import Nemesis
 from chaos.live.outside import Haproxy
-from chaos.live.plan import Do, Step, To
-from chaos.live.programs import require
-from chaos.output import Ending
+from chaos.live.tools import require
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import Do, Step, To
+from cluster.chaos.result import Ending
 
 CALLERS = 32
 CALM_SECONDS = 2.0

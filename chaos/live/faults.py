@@ -14,11 +14,12 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
-from chaos.live.cluster import LiveCluster
-from chaos.live.nemesis import HOUR_MS, Fault, Nemesis
-from chaos.live.plan import Do, File, Plan, Step, To
-from chaos.live.programs import Unfit
+from chaos.live.nemesis import HOUR_MS, Nemesis
 from chaos.live.run import world
+from cluster.chaos.faults import Fault
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import Do, File, Plan, Step, To
+from cluster.chaos.programs import Unfit
 from cluster.cli.inspect import STATUS_SECONDS, Verdict, known_members, survey
 from cluster.runtime.exits import ExitCode
 

@@ -16,9 +16,9 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.live.cluster import LiveCluster
-from chaos.live.programs import Trouble
-from chaos.output import Ending
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Trouble
+from cluster.chaos.result import Ending
 
 CHECKS = (
     *("not_a_server_error", "status_code_conformance", "content_type_conformance"),

@@ -11,8 +11,8 @@ from contextlib import closing
 from itertools import cycle, islice
 from pathlib import Path
 
-from chaos.live.programs import Trouble
 from cluster import config
+from cluster.chaos.programs import Trouble
 from cluster.config import Config
 from cluster.integrity import stored
 from cluster.integrity.keep_history import keep

@@ -20,9 +20,10 @@ from typing import Any
 import msgspec
 
 from chaos.bench.load import cpu
-from chaos.live.cluster import LiveCluster, resident_bytes, size_of
 from chaos.live.generator import fill, name_of
-from chaos.live.programs import Trouble, ordered
+from chaos.live.sizes import resident_bytes, size_of
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Trouble, ordered
 from cluster.cli import snapshot
 from cluster.storage.history import History
 from swoosh.client import Client

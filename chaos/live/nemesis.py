@@ -7,13 +7,12 @@ unchanged.
 from __future__ import annotations
 
 import asyncio
-import random
 import resource
 import shutil
 import signal
 import sys
 import time
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -21,15 +20,17 @@ from pathlib import Path
 import msgspec
 
 from chaos.live import disk
-from chaos.live.cluster import LiveCluster
 from chaos.live.disk import Disk
-from chaos.live.network import Network, Proxies
+from chaos.live.network import Network
 from chaos.live.outside import NatsServer
-from chaos.live.plan import CUTS, EXIT_CODES, Do, File, Step, To
-from chaos.live.programs import Program, Trouble, Unfit
 from chaos.live.servers import Server
-from chaos.output import Teller
 from cluster import config
+from cluster.chaos.faults import READY_WITHIN_SECONDS, Fault
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.local_faults import LocalFaults
+from cluster.chaos.plan import EXIT_CODES, Do, File, Step
+from cluster.chaos.programs import Program, Trouble, Unfit
+from cluster.chaos.proxies import Proxies
 from cluster.cli.keys import RECIPIENTS, replace
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.exits import ExitCode
@@ -38,40 +39,9 @@ from cluster.security.certificates import KeyPair
 from cluster.security.tls import PeerName
 
 ENDS_WITHIN_SECONDS = 30.0
-READY_WITHIN_SECONDS = 60.0
 NOTICED_WITHIN_SECONDS = 120.0
 HOUR_MS = 3_600_000
 LISTEN = "import signal, socket, sys; s = socket.create_server((sys.argv[1], int(sys.argv[2]))); signal.pause()"
-
-
-class Fault(msgspec.Struct):
-    """One fault. Times are seconds of the monotonic clock.
-
-    Attributes:
-        said: what exactly was done.
-        exits: the exit codes of nodes that ended by themselves.
-        effective: False if it had no visible effect, so that the run proves nothing about it.
-        wrong: the expected reactions of nodes that did not happen.
-    """
-
-    do: Do
-    nodes: list[str]
-    start: float
-    end: float = 0.0
-    said: str = ""
-    exits: dict[str, str] = {}
-    effective: bool = True
-    wrong: str = ""
-
-    @property
-    def violation(self) -> str:
-        """The promise that nodes broke meanwhile; empty for none."""
-        return f"{self.do}: {self.wrong}" if self.wrong else ""
-
-    @property
-    def shortfall(self) -> str:
-        """Why it proves nothing; empty if it does."""
-        return "" if self.effective else f"{self.do} of {', '.join(self.nodes)} took no effect"
 
 
 class Tools(msgspec.Struct, frozen=True):
@@ -97,119 +67,20 @@ class Tools(msgspec.Struct, frozen=True):
         return self.flags / f"{node}.sync-delay"
 
 
-class Nemesis:
-    """What breaks one cluster.
-
-    Each fault has a method of its name, which causes it before its ``yield`` and ends it after that.
-    """
+class Nemesis(LocalFaults):
+    """Adds the faults of disks, clocks, certificates and outside systems."""
 
     def __init__(self, cluster: LiveCluster, tools: Tools | None = None, seed: int = 0) -> None:
         """Without ``tools``, it can do what needs no preparation."""
-        self.cluster, self._chance = cluster, random.Random(seed)
         self.tools = tools or Tools(Proxies(), {}, cluster.directory)
-        self.faults: list[Fault] = []
-        self.skipped: list[str] = []
-        """Steps this machine cannot do, with the reason."""
-        self.teller = Teller()
-        self._open: dict[int, AsyncIterator[None]] = {}
+        super().__init__(cluster, self.tools.network, seed)
 
-    async def run(self, steps: Sequence[Step]) -> None:
-        """Every step, one after another."""
-        for step in steps:
-            for number in range(step.times):
-                await asyncio.sleep(step.after)
-                await self.once(step, number)
-
-    async def once(self, step: Step, number: int = 0) -> None:
-        """Cause a fault, let it last, and end it. ``number``: how often this step was done before."""
-        try:
-            fault = await self.cause(step, number)
-        except Unfit as reason:
-            self.skip(step.do, reason)
-            return
-        self.teller.tell(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
-        try:
-            await asyncio.sleep(step.hold)
-            if step.do in CUTS:
-                fault.effective = await self._somebody_is_missed()
-            elif step.do in _SCARCE:
-                fault.effective = not set(fault.nodes) & set((await self.cluster.survey()).reports)
-        finally:
-            await self.end(fault)
-        if step.settle:
-            await self.cluster.ready(READY_WITHIN_SECONDS)
-
-    def skip(self, what: str, reason: Unfit) -> None:
-        """Note what this machine cannot do."""
-        self.skipped.append(f"{what}: {reason}")
-        self.teller.tell(f"skipped {self.skipped[-1]}")
-
-    async def cause(self, step: Step, number: int = 0) -> Fault:
-        """Cause a fault, which lasts until `end`.
-
-        Raises:
-            Unfit: this machine cannot do that.
-        """
-        fault = Fault(step.do, await self._targets(step, number), time.monotonic())
-        lasting: AsyncIterator[None] = getattr(self, f"_{step.do.name.lower()}")(step, fault)
-        await anext(lasting)
-        self.faults.append(fault)
-        self._open[id(fault)] = lasting
-        return fault
-
-    async def end(self, fault: Fault) -> None:
-        """Repair what `cause` did."""
-        await anext(self._open.pop(id(fault)), None)
-        fault.end = time.monotonic()
-        for complaint in filter(None, (fault.violation, fault.shortfall)):
-            self.teller.warn(complaint)
-
-    async def _targets(self, step: Step, number: int) -> list[str]:
-        leader = await self.cluster.ready(READY_WITHIN_SECONDS)
-        nodes = self.cluster.running
-        followers = [node for node in nodes if node != leader]
-        match step.to:
-            case To.LEADER:
-                return [leader]
-            case To.FOLLOWER:
-                return [self._chance.choice(followers)]
-            case To.ANY:
-                return [self._chance.choice(nodes)]
-            case To.IN_TURN:
-                return [nodes[number % len(nodes)]]
-            case To.MAJORITY:
-                return [leader, *followers[: len(self.cluster.nodes) // 2]]
-            case To.ALL:
-                return nodes
+    async def _has_effect(self, fault: Fault) -> bool:
+        if fault.do in _SCARCE:
+            return not set(fault.nodes) & set((await self.cluster.survey()).reports)
+        return await super()._has_effect(fault)
 
     # --- processes ----------------------------------------------------------------------------------------------------
-
-    async def _kill(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        self.cluster.kill(*fault.nodes)
-        yield
-        await self._start(*fault.nodes)
-
-    async def _start(self, *nodes: str) -> None:
-        """Start those that do not run. A fault ends when their processes answer: the time an interpreter takes to load
-        does not count."""
-        if missing := [node for node in nodes if node not in self.cluster.running]:
-            self.cluster.start(*missing)
-        await self.cluster.up(*nodes)
-
-    async def _stop(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        for node in fault.nodes:
-            code = await asyncio.to_thread(self.cluster.stop, node)
-            if code:
-                fault.wrong = f"{node} ended with {code} when told to stop"
-        yield
-        await self._start(*fault.nodes)
-
-    async def _pause(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        for node in fault.nodes:
-            self.cluster.pause(node)
-        yield
-        for node in fault.nodes:
-            self.cluster.resume(node)
 
     async def _die(self, step: Step, fault: Fault) -> AsyncIterator[None]:
         """Restart nodes that then kill themselves, at a place where it hurts most."""
@@ -244,51 +115,6 @@ class Nemesis:
     def _restart(self, node: str, *options: str, **environment: str) -> None:
         self.cluster.kill(*{node} & set(self.cluster.running))
         self.cluster.start(node, options=options, environment=environment)
-
-    # --- links --------------------------------------------------------------------------------------------------------
-
-    async def _cut(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        links = grudge(step.do, fault.nodes, list(self.cluster.nodes), self._chance)
-        fault.said = f"({len(links)} directed links)"
-        for link in links:
-            self.tools.network.cut(*link)
-        yield
-        for link in links:
-            self.tools.network.mend(*link)
-
-    _isolate = _mute = _deafen = _halve = _bridge = _cut
-
-    async def _flap(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        links = grudge(Do.ISOLATE, fault.nodes, list(self.cluster.nodes), self._chance)
-        fault.said = f"every {step.period:g} s"
-
-        async def flapping() -> None:
-            while True:
-                for act in (self.tools.network.cut, self.tools.network.mend):
-                    for link in links:
-                        act(*link)
-                    await asyncio.sleep(step.period)
-
-        task = asyncio.create_task(flapping())
-        yield
-        task.cancel()
-        with suppress(asyncio.CancelledError):
-            await task
-        for link in links:
-            self.tools.network.mend(*link)
-
-    async def _slow(self, step: Step, fault: Fault) -> AsyncIterator[None]:
-        fault.said = f"{step.rate_kbit} kbit/s, {step.delay_ms} ms"
-        for node in fault.nodes:
-            self.tools.network.slow(node, step.rate_kbit, step.delay_ms)
-        yield
-        for node in fault.nodes:
-            self.tools.network.normal(node)
-
-    async def _somebody_is_missed(self) -> bool:
-        """Whether any node reports that it cannot reach another one."""
-        reports = (await self.cluster.survey()).reports.values()
-        return any(not peer["reachable"] for report in reports for peer in report["consensus"]["peers"])
 
     # --- disks --------------------------------------------------------------------------------------------------------
 
@@ -549,35 +375,6 @@ class Nemesis:
         body = {"license_id": "development", "status": status, "valid_until": until}
         async with self.cluster.client("provider") as client:
             await client.fact("license", self.cluster.cluster_id, body, valid_ms=HOUR_MS)
-
-
-def grudge(do: Do, targets: Sequence[str], nodes: Sequence[str], chance: random.Random) -> list[tuple[str, str]]:
-    """The links to cut, as (source, target) pairs."""
-    others = [node for node in nodes if node not in targets]
-    match do:
-        case Do.MUTE:
-            return [(target, other) for target in targets for other in others]
-        case Do.DEAFEN:
-            return [(other, target) for target in targets for other in others]
-        case Do.BRIDGE:
-            return between(*halves(others, chance))
-        case Do.HALVE:
-            fewer = (len(nodes) - 1) // 2
-            with_it = chance.sample(others, max(0, fewer - len(targets)))
-            return between([*targets, *with_it], [other for other in others if other not in with_it])
-        case _:
-            return between(targets, others)
-
-
-def between(some: Sequence[str], others: Sequence[str]) -> list[tuple[str, str]]:
-    """Every directed link between two groups."""
-    return [pair for a in some for b in others for pair in ((a, b), (b, a))]
-
-
-def halves(nodes: Sequence[str], chance: random.Random) -> tuple[list[str], list[str]]:
-    """Two groups of about the same size."""
-    shuffled = chance.sample(list(nodes), len(nodes))
-    return shuffled[: len(nodes) // 2], shuffled[len(nodes) // 2 :]
 
 
 def few_files(_pid: int) -> int:

@@ -1,8 +1,7 @@
 """Networks whose links can be cut and slowed one direction at a time.
 
 `Namespaces` gives every node a network of its own: a namespace, a virtual cable and a bridge, with the kernel's own
-routes and queues. It needs root. `Proxies` works without root, with one loopback TCP proxy per directed link. Data sent
-on a cut link stays in the proxy's socket.
+routes and queues. It needs root. `Proxies` works without root, with one loopback TCP proxy per directed link.
 
 Only links between nodes are changed, not those of callers: an isolated node can still be asked, and must give correct
 answers.
@@ -12,48 +11,25 @@ Links are cut with routes, since nftables, netem and the device mapper are missi
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from chaos.live.cluster import LiveCluster
-from chaos.live.programs import LOOPBACK, Unfit
-from cluster.network.closing import close_port
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Unfit
+from cluster.chaos.proxies import Proxies, addresses_of, replace_addresses
 
 PREFIX = "swx"
-CHUNK = 64 * 1024
 DAY = 24 * 3600
-_Link = tuple[str, str]
-"""The sending and the receiving node."""
-_Accepted = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
 
 def rewritten(directory: Path, addresses: dict[str, str]) -> None:
     """Replace addresses in the configuration that ``swoosh init`` wrote, in every file that names them."""
     for path in [directory / "cluster.json", *directory.glob("*/swoosh.toml")]:
         replace_addresses(path, addresses)
-
-
-def replace_addresses(path: Path, addresses: dict[str, str]) -> None:
-    """The same in one file."""
-    text = path.read_text("utf-8")
-    for old, new in addresses.items():
-        text = text.replace(old, new)
-    path.write_text(text, "utf-8")
-
-
-def addresses_of(directory: Path) -> dict[str, tuple[str, str]]:
-    """{node: (http, peer)} as ``host:port``."""
-    document = json.loads((directory / "cluster.json").read_text("utf-8"))
-    return {node["id"]: (node["http"].removeprefix("http://"), node["peer"]) for node in document["nodes"]}
-
-
-# --- with root --------------------------------------------------------------------------------------------------------
 
 
 class Namespaces:
@@ -175,123 +151,6 @@ def _ip(*arguments: str) -> str:
 def _run(*command: str) -> str:
     """Raises subprocess.CalledProcessError with the output of the command."""
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout
-
-
-# --- without root -----------------------------------------------------------------------------------------------------
-
-
-class Proxies:
-    """One loopback proxy for each ordered pair of nodes: A reaches B at an address that only A uses.
-
-    Members may use one connection for both directions, so a directed link is one direction of the data, whichever node
-    opened the connection.
-    """
-
-    host = LOOPBACK
-
-    def __init__(self) -> None:
-        self._servers: list[asyncio.Server] = []
-        self._targets: dict[str, str] = {}
-        self._passable: dict[_Link, asyncio.Event] = {}
-        self._delay: dict[str, tuple[float, float]] = {}
-        self._carrying: set[asyncio.Task[None]] = set()
-        self._is_closed = False
-
-    def attach(self, cluster: LiveCluster) -> LiveCluster:
-        """Addresses of the proxies are written by ``open``, which knows their ports."""
-        self._directory = cluster.directory
-        self._targets = {node: peer for node, (_, peer) in addresses_of(cluster.directory).items()}
-        return cluster
-
-    async def open(self) -> None:
-        for source, target in self._links():
-            self._passable[source, target] = asyncio.Event()
-            self._passable[source, target].set()
-        for source in self._targets:
-            told = {}
-            for target in self._targets:
-                if target != source:
-                    server = await asyncio.start_server(self._serve(source, target), "127.0.0.1", 0)
-                    self._servers.append(server)
-                    told[self._targets[target]] = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
-            replace_addresses(self._directory / source / "swoosh.toml", told)
-
-    def _links(self) -> Iterator[_Link]:
-        return ((a, b) for a in self._targets for b in self._targets if a != b)
-
-    def cut(self, source: str, target: str) -> None:
-        self._passable[source, target].clear()
-
-    def mend(self, source: str, target: str) -> None:
-        self._passable[source, target].set()
-
-    def slow(self, node: str, rate_kbit: int, delay_ms: int) -> None:
-        self._delay[node] = delay_ms / 1000, rate_kbit * 1000 / 8
-
-    def normal(self, node: str) -> None:
-        self._delay.pop(node, None)
-
-    async def close(self) -> None:
-        self._is_closed = True
-        for server in self._servers:
-            await close_port(server)
-        for task in self._carrying:
-            task.cancel()
-        await asyncio.gather(*self._carrying, return_exceptions=True)
-
-    def _serve(self, dialler: str, listener: str) -> _Accepted:
-        def accepted(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            """No coroutine: one that is cancelled before it starts would leave the connection open."""
-            if self._is_closed:  # a connection may arrive while its server closes
-                writer.close()
-                return
-
-            def end(task: asyncio.Task[None]) -> None:
-                self._carrying.discard(task)
-                writer.close()
-
-            task = asyncio.create_task(self._connect(dialler, listener, reader, writer))
-            self._carrying.add(task)
-            task.add_done_callback(end)
-
-        return accepted
-
-    async def _connect(
-        self, dialler: str, listener: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-    ) -> None:
-        host, _, port = self._targets[listener].rpartition(":")
-        try:
-            onward_reader, onward_writer = await asyncio.open_connection(host, int(port))
-        except OSError:
-            return
-        ways = [
-            asyncio.create_task(self._carry(dialler, listener, reader, onward_writer)),
-            asyncio.create_task(self._carry(listener, dialler, onward_reader, writer)),
-        ]
-        try:
-            await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            for way in ways:
-                way.cancel()
-            await asyncio.gather(*ways, return_exceptions=True)
-            onward_writer.close()
-
-    async def _carry(
-        self, source: str, target: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-    ) -> None:
-        """Carry one direction of a connection until it ends. A cut link does not pass on the end either."""
-        with suppress(OSError):
-            while True:
-                data = await reader.read(CHUNK)
-                await self._passable[source, target].wait()
-                if not data:
-                    return
-                delay, rate = self._delay.get(source, (0.0, 0.0))
-                if rate:
-                    await asyncio.sleep(delay + len(data) / rate)
-                await self._passable[source, target].wait()
-                writer.write(data)
-                await writer.drain()
 
 
 Network = Namespaces | Proxies

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import aiohttp
 import yaml
 
-from chaos.live.programs import LOOPBACK, Program, free_port, free_ports
+from cluster.chaos.programs import LOOPBACK, Program, free_port, free_ports
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 HAPROXY, CLUSTERS = DEPLOY / "haproxy" / "haproxy.cfg", DEPLOY / "haproxy" / "clusters.cfg"

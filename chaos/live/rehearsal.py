@@ -25,10 +25,10 @@ import aiohttp
 import msgspec
 
 from chaos.live import copying_proxy, scripted
-from chaos.live.cluster import LiveCluster
-from chaos.live.programs import Trouble, free_ports, ordered
 from chaos.live.scripted import TOOL, TOOL_VERSION, ScriptedProject
-from chaos.output import Ending
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Trouble, free_ports, ordered
+from cluster.chaos.result import Ending
 from cluster.from_whoosh.parts import PARTS, part_of
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER

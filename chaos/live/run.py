@@ -7,45 +7,40 @@ error.
 from __future__ import annotations
 
 import asyncio
-import os
-import platform
-import time
-import traceback
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
-from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
-from chaos.checker import recording
-from chaos.checker.agreement import Dump
-from chaos.checker.recording import Journal, exported
-from chaos.live import disk, result
-from chaos.live.cluster import LiveCluster
+from chaos.live import disk
 from chaos.live.crowd import Crowd
 from chaos.live.disk import Disk
 from chaos.live.nemesis import Nemesis, Tools
-from chaos.live.network import Namespaces, Network, Proxies
+from chaos.live.network import Namespaces, Network
 from chaos.live.outside import NatsServer
-from chaos.live.plan import LINKS, MOUNTED, Do, Plan
-from chaos.live.programs import Trouble, Unfit, lacks
-from chaos.live.result import Result, Run, Sample, accepted, next_acknowledged, roles_of
 from chaos.live.servers import SERVERS, Sink
-from chaos.live.traffic import BRIEFLY, Traffic
+from chaos.live.tools import lacks
+from cluster.chaos import result
+from cluster.chaos.checker import recording
+from cluster.chaos.checker.agreement import Dump
+from cluster.chaos.checker.recording import Journal, exported
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import LINKS, MOUNTED, Do, Plan
+from cluster.chaos.programs import Trouble, Unfit
+from cluster.chaos.proxies import Proxies
+from cluster.chaos.result import Result, Run
+from cluster.chaos.run import observe, working
+from cluster.chaos.traffic import Traffic
 from cluster.providers.broker import Access
 from cluster.providers.nats import Nats
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import end_all
 from cluster.standins.backbeat import Score, Span, play
-from swoosh.client import Policy
 
 RUN, HISTORY, RECORDS = "run.json", "history.jsonl", "records"
 """What a run leaves in its directory, and is judged by."""
-SAMPLE_SECONDS = 0.5
-RECOVERY_SECONDS_MAX = 60.0
-CALM_SECONDS = 3.0
-"""Seconds of traffic after the last fault, so that there is something to measure."""
 SCORE = Score(tempo_bpm=60.0, bar=4)
 """What a broker carries, where there is one."""
 
@@ -72,51 +67,31 @@ async def conduct(
         cluster = nemesis.cluster
         cluster.start()
         await cluster.ready()
-        samples: list[Sample] = []
-        troubles: list[str] = []
-        accidents: list[str] = []
-        started = time.monotonic()
-        async with at_work(cluster, directory / HISTORY, plan, seed) as journal:
-            sampling = asyncio.create_task(_sample(cluster, samples))
-            try:
-                accidents = await _accidents(drive(nemesis, journal) if drive else nemesis.run(plan.steps), nemesis)
-                await _until_acknowledged(journal, _mended(nemesis))
-                await cluster.ready()
-                await asyncio.sleep(CALM_SECONDS)
-            except Trouble as trouble:
-                troubles.append(_told(trouble, nemesis))
-            finally:
-                sampling.cancel()
-        ended, mended = time.monotonic(), _mended(nemesis)
-        dumps: dict[str, Dump] = {}
-        if troubles:  # those that are left can still show that nothing was lost
-            cluster.kill(*(node for node in cluster.running if cluster.exit_code(node) is not None))
-        try:
-            dumps = await dumped(cluster)
-            if isinstance(sink := nemesis.tools.servers.get(Do.STOP_SINK), Sink):
-                await sink.until_it_has(next(iter(dumps.values())))
-        except Trouble as trouble:
-            troubles.append(_told(trouble, nemesis))
-        run = Run(
-            plan=plan,
-            seed=seed,
-            date=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
-            machine=machine(),
+        observed = await observe(
+            plan,
+            nemesis,
+            callers=at_work(cluster, directory / HISTORY, plan, seed),
+            faults=lambda journal: drive(nemesis, journal) if drive else nemesis.run(plan.steps),
+            records=partial(_records, nemesis),
             network=type(nemesis.tools.network).__name__.lower(),
             command=command or f"make chaos PLAN={plan.name} SEED={seed}",
-            started=started,
-            mended=mended,
-            ended=ended,
-            nodes=list(cluster.nodes),
-            faults=nemesis.faults,
-            samples=samples,
-            skipped=nemesis.skipped,
-            troubles=troubles,
-            accidents=accidents,
         )
-        recording.keep(dumps, directory / RECORDS)
-        (directory / RUN).write_bytes(msgspec.json.encode(run))
-        return result.judge(run, journal.events, dumps)
+        recording.keep(observed.dumps, directory / RECORDS)
+        (directory / RUN).write_bytes(msgspec.json.encode(observed.run))
+        return result.judge(*observed)
+
+
+async def _records(nemesis: Nemesis, troubles: list[str]) -> dict[str, Dump]:
+    cluster = nemesis.cluster
+    if troubles:  # those that are left can still show that nothing was lost
+        cluster.kill(*(node for node in cluster.running if cluster.exit_code(node) is not None))
+    dumps = await dumped(cluster)
+    if isinstance(sink := nemesis.tools.servers.get(Do.STOP_SINK), Sink):
+        try:
+            await sink.until_it_has(next(iter(dumps.values())))
+        except Trouble as trouble:
+            troubles.append(str(trouble))
+    return dumps
 
 
 def judged_again(directory: Path) -> Result:
@@ -128,18 +103,10 @@ def judged_again(directory: Path) -> Result:
 @asynccontextmanager
 async def at_work(cluster: LiveCluster, history: Path, plan: Plan, seed: int = 0) -> AsyncIterator[Journal]:
     """The callers of a plan work during the block. Each request and its answer is in the history."""
-    journal, over = Journal(history), asyncio.Event()
-    patience = Policy() if plan.answered else BRIEFLY
-    try:
-        async with asyncio.TaskGroup() as group:
-            group.create_task(Traffic(cluster, journal, plan, seed, patience).run(over))
-            group.create_task(Crowd(cluster, journal, plan.crowd, seed, plan.proposals).run(over))
-            try:
-                yield journal
-            finally:
-                over.set()
-    finally:
-        journal.close()
+    journal = Journal(history)
+    traffic = Traffic(cluster, cluster.key("operator"), journal, plan, seed)
+    async with working(journal, traffic.run, Crowd(cluster, journal, plan.crowd, seed, plan.proposals).run):
+        yield journal
 
 
 async def dumped(cluster: LiveCluster) -> dict[str, Dump]:
@@ -151,46 +118,6 @@ async def dumped(cluster: LiveCluster) -> dict[str, Dump]:
     agreement = (await cluster.agreed(nodes=len(cluster.running))).agreement()
     assert agreement is not None
     return {node: await exported(cluster.nodes[node], agreement.at_index) for node in cluster.running}
-
-
-async def _accidents(faults: Awaitable[None], nemesis: Nemesis) -> list[str]:
-    """Let the faults happen. An error in their code ends them, but must not cost the verdict on the hours before it."""
-    try:
-        await faults
-    except Trouble:
-        raise
-    except Exception as error:
-        accident = f"the run's own code failed: {error!r}"
-        nemesis.teller.warn(f"{accident}\n{traceback.format_exc()}")
-        return [accident]
-    return []
-
-
-def _mended(nemesis: Nemesis) -> float:
-    """The time of the last repair; now if there was no fault, or it could not be repaired."""
-    return max((fault.end for fault in nemesis.faults), default=0.0) or time.monotonic()
-
-
-async def _until_acknowledged(journal: Journal, moment: float) -> None:
-    deadline = time.monotonic() + RECOVERY_SECONDS_MAX
-    while next_acknowledged(accepted(journal.events), moment) is None and time.monotonic() < deadline:
-        await asyncio.sleep(SAMPLE_SECONDS)
-
-
-async def _sample(cluster: LiveCluster, samples: list[Sample]) -> None:
-    nodes = list(cluster.nodes)
-    while True:
-        at = time.monotonic()
-        reports = (await cluster.survey(within=SAMPLE_SECONDS)).reports
-        term = max((report["consensus"]["term"] for report in reports.values()), default=0)
-        samples.append(Sample(at, roles_of(reports, nodes), term))
-        await asyncio.sleep(max(0.0, at + SAMPLE_SECONDS - time.monotonic()))
-
-
-def _told(trouble: Trouble, nemesis: Nemesis) -> str:
-    """The first line, for the report. The rest has the logs of the nodes."""
-    nemesis.teller.warn(str(trouble))
-    return str(trouble).partition("\n")[0]
 
 
 # --- the environment of a run -----------------------------------------------------------------------------------------
@@ -292,8 +219,3 @@ def _equip(plan: Plan, cluster: LiveCluster, tools: Tools) -> None:
             environment["CHAOS_SYNC_DELAY"] = str(tools.sync_delay(node))
         if Do.SWAP in plan.faults:
             disk.keep(cluster.home(node), tools.flags / f"as-initialised-{node}")
-
-
-def machine() -> str:
-    """A description of the machine, for the report."""
-    return f"{os.cpu_count()} cores, {platform.system()} {platform.release()}, Python {platform.python_version()}"

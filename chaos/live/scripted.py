@@ -11,8 +11,8 @@ from contextlib import AsyncExitStack
 from typing import Any
 
 from chaos.live.ballot import certificate
-from chaos.live.cluster import LiveCluster
-from chaos.live.programs import Trouble
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Trouble
 from swoosh import quorum
 from swoosh.client import Accepted, Client, Refused
 from swoosh.hashing import digest

@@ -14,9 +14,9 @@ from contextlib import AsyncExitStack
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from chaos.checker.agreement import Dump
-from chaos.live.plan import Do
-from chaos.live.programs import Trouble, free_port
+from cluster.chaos.checker.agreement import Dump
+from cluster.chaos.plan import Do
+from cluster.chaos.programs import Trouble, free_port
 from cluster.http.connections import listening
 from cluster.runtime.clock import SystemClock
 from cluster.security.node_key import NodeKey

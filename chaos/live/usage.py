@@ -19,8 +19,9 @@ from statistics import fmean, mean, median
 
 import msgspec
 
-from chaos.live.cluster import LiveCluster, resident_bytes, size_of
 from chaos.live.host import Host
+from chaos.live.sizes import resident_bytes, size_of
+from cluster.chaos.live_cluster import LiveCluster
 
 FILE = "usage.jsonl"
 LOOK_SECONDS = 10.0

@@ -16,8 +16,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from chaos.live.disk import run, unmount
-from chaos.live.programs import Unfit, require
+from chaos.live.tools import require
 from chaos.power.recorder import MARK
+from cluster.chaos.programs import Unfit
 
 SECTOR = 512
 SIZE_MB = 768

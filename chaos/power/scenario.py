@@ -20,10 +20,11 @@ from typing import NamedTuple
 
 from chaos.live import LiveCluster
 from chaos.live.disk import run, unmount
-from chaos.live.programs import Unfit
-from chaos.output import Ending, append
+from chaos.output import append
 from chaos.power.disk import RecordedDisk, cuts, mount, writes
 from cluster import config
+from cluster.chaos.programs import Unfit
+from cluster.chaos.result import Ending
 from cluster.integrity import store_files
 from cluster.raft.journal import Journal
 from cluster.storage.kv import RocksKeyValue

@@ -11,8 +11,6 @@ from typing import Any
 
 import msgspec
 
-from chaos.checker.agreement import check
-from chaos.checker.history import Event
 from chaos.simulation import board, restores
 from chaos.simulation.context import Context
 from chaos.simulation.http import reply_of
@@ -21,6 +19,8 @@ from chaos.simulation.node import NodeHost, NodeObserver, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.process import Process, Stop
 from chaos.simulation.virtual_time import EPOCH_US
+from cluster.chaos.checker.agreement import check
+from cluster.chaos.checker.history import Event
 from cluster.integrity import stored, verify
 from cluster.raft.driver import Role
 from cluster.raft.journal import META_KEY, decode_meta

@@ -14,13 +14,13 @@ from typing import Any
 
 import msgspec
 
-from chaos.checker.history import Attempt, Event, Read, Verdict
 from chaos.simulation import board
 from chaos.simulation.context import Context, node_key
 from chaos.simulation.http_callers import ClientHttp
 from chaos.simulation.node import KEY_SECONDS
 from chaos.simulation.plan import Step
 from chaos.workload.solo import next_chart
+from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Client

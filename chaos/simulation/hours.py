@@ -14,10 +14,10 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from types import FunctionType, ModuleType
 
-from chaos.output import Ending
 from chaos.simulation.node import NodeHost, NodeProcess
 from chaos.simulation.plan import Draft, Plan, add_calls
 from chaos.simulation.run import Simulation
+from cluster.chaos.result import Ending
 from cluster.storage.kv import MemoryKeyValue
 
 SEED, NODES, CALLS_A_SECOND = 1, 3, 0.1

@@ -16,7 +16,6 @@ from typing import Any
 
 import msgspec
 
-from chaos.checker.history import tally
 from chaos.simulation import plan as plans
 from chaos.simulation.checks import Checks, Violation
 from chaos.simulation.clients import Clients
@@ -38,6 +37,7 @@ from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.process import ProcessEnded, owned_task, restart_current, stop_current
 from chaos.simulation.virtual_time import VirtualLoop
+from cluster.chaos.checker.history import tally
 from cluster.raft import pysyncobj_internals
 from cluster.runtime import exits
 

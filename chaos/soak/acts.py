@@ -14,10 +14,11 @@ from collections.abc import Awaitable, Callable, Mapping
 import msgspec
 
 from chaos.live import disk
-from chaos.live.cluster import LiveCluster
 from chaos.live.nemesis import Nemesis
-from chaos.live.plan import CUTS, LEAVES_DAMAGE, MOUNTED, Do, Step, To, load, names
-from chaos.live.programs import Unfit, ordered
+from chaos.live.plans import load, names
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import CUTS, LEAVES_DAMAGE, MOUNTED, Do, Step, To
+from cluster.chaos.programs import Unfit, ordered
 from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Key
 

@@ -7,11 +7,11 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from chaos.live import usage
-from chaos.live.report import WIDTH, axis, x_of
-from chaos.live.result import Result, percentiles
 from chaos.live.usage import Use
 from chaos.soak.progress import Said
 from chaos.soak.visitors import Served
+from cluster.chaos.report import WIDTH, axis, x_of
+from cluster.chaos.result import Result, percentiles
 
 HEIGHT, TOP, BOTTOM = 110, 12, 85
 POINTS = 200

@@ -16,11 +16,11 @@ from typing import TextIO
 
 import msgspec
 
-from chaos.checker.recording import Journal
 from chaos.live.nemesis import Nemesis
-from chaos.live.result import accepted
-from chaos.output import Teller
 from chaos.soak import promises
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.faults import Teller
+from cluster.chaos.result import accepted
 
 LOG = "log.jsonl"
 LOOK_SECONDS = 5.0

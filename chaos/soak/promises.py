@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from chaos.checker.history import Attempt
-from chaos.live.nemesis import Fault
-from chaos.live.result import next_acknowledged
+from cluster.chaos.checker.history import Attempt
+from cluster.chaos.faults import Fault
+from cluster.chaos.result import next_acknowledged
 
 AVAILABLE = 0.999
 """The share of seconds without a fault in which at least one step is accepted."""

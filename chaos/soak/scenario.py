@@ -13,18 +13,19 @@ from collections.abc import Sequence
 from math import ceil
 from pathlib import Path
 
-from chaos.checker.recording import Journal
-from chaos.live import report, usage
+from chaos import output
+from chaos.live import usage
 from chaos.live.host import Host
 from chaos.live.nemesis import Nemesis
-from chaos.live.plan import Do, Minimum, Plan, Step, To
-from chaos.live.programs import Unfit, unpacked
-from chaos.live.result import Result, elections_in, too_seldom
 from chaos.live.run import conduct as carry_out_plan
-from chaos.output import Ending
+from chaos.live.tools import unpacked
 from chaos.soak import own_pauses, picture, promises, visitors
 from chaos.soak.acts import BESIDE, DEFAULT_RELEASE, OPERATORS, RELEASE_FOLDER, beside, carry_out, steps
 from chaos.soak.progress import CALM, LOG, Progress, read
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.plan import Do, Minimum, Plan, Step, To
+from cluster.chaos.programs import Unfit
+from cluster.chaos.result import Ending, Result, elections_in, too_seldom
 from cluster.runtime.together import until_one_ends
 
 NAME = "soak"
@@ -101,7 +102,7 @@ def tell(result: Result, directory: Path, *, again: bool = False) -> Ending:
     if costs := [f"{ms:.1f}" for ms in usage.step_ms_over_time(uses, accepted_at, COST_MINUTES * 60)]:
         print(f"  a node's processor time for a step, every {COST_MINUTES} minutes: {', '.join(costs)} ms")
     more = picture.visits(served) + picture.log(result, read(directory / LOG))
-    return report.tell(result, picture.over_time(result, uses), more, again=directory if again else None)
+    return output.tell(result, picture.over_time(result, uses), more, again=directory if again else None)
 
 
 def rounds(hours: float) -> int:

@@ -19,11 +19,11 @@ from typing import Any
 import aiohttp
 import msgspec
 
-from chaos.checker.history import Attempt
-from chaos.checker.recording import Journal
 from chaos.live import legacy
-from chaos.live.cluster import LiveCluster
-from chaos.live.traffic import SHARED, told
+from cluster.chaos.checker.history import Attempt
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.traffic import SHARED, told
 from swoosh.client import Accepted, Client, ClientError, Outcome
 from swoosh.client.tasks import Board, FinishedCheck
 from swoosh.proposal import inputs_hash

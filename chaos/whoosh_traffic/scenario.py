@@ -19,15 +19,16 @@ import aiohttp
 import msgspec
 
 from chaos.bench.load import cpu
-from chaos.live.cluster import LiveCluster
 from chaos.live.outside import Haproxy
-from chaos.live.programs import Trouble, require
-from chaos.output import Ending
+from chaos.live.tools import require
 from chaos.whoosh_traffic import checks
 from chaos.whoosh_traffic.api import Api, bearer
 from chaos.whoosh_traffic.callers import Agents, Forge
 from chaos.whoosh_traffic.checks import Document, Failover, Violation
 from chaos.whoosh_traffic.issues import Issue
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.programs import Trouble
+from cluster.chaos.result import Ending
 
 BURST_MAX = 100
 BACKLOG = 100

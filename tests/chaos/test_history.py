@@ -16,15 +16,14 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from chaos.checker.agreement import Kind, Violation, check
-from chaos.checker.history import Attempt, Event, Read, Verdict
-from chaos.checker.recording import Journal, keep
-from chaos.live.nemesis import Fault
-from chaos.live.plan import Do, Minimum, Plan
-from chaos.live.result import Run
 from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
-from chaos.output import Ending
 from chaos.workload.solo import Solo, the_chart
+from cluster.chaos.checker.agreement import Kind, Violation, check
+from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
+from cluster.chaos.checker.recording import Journal, keep
+from cluster.chaos.faults import Fault
+from cluster.chaos.plan import Do, Minimum, Plan
+from cluster.chaos.result import Ending, Run
 from swoosh import wal
 from swoosh.hlc import HLC
 from swoosh.outcome import Code

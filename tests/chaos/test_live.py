@@ -22,18 +22,19 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from chaos.checker.agreement import Findings, Kind, Violation
-from chaos.checker.history import Attempt, Event, Verdict
-from chaos.checker.recording import Journal
-from chaos.live import faults, nemesis, plan, report, result
-from chaos.live.cluster import LiveCluster
+from chaos.live import faults, nemesis, plans
 from chaos.live.disk import flip, keep, put_back, tidy, wipe
-from chaos.live.nemesis import Fault
-from chaos.live.network import Proxies
-from chaos.live.plan import BadPlan, Do, File, Minimum, Step, To
-from chaos.live.programs import Unfit
-from chaos.live.result import Result, Sample
-from chaos.live.traffic import told
+from cluster.chaos import local_faults, plan, report, result
+from cluster.chaos.checker.agreement import Findings, Kind, Violation
+from cluster.chaos.checker.history import Attempt, Event, Verdict
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.faults import Fault
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import BadPlan, Do, File, Minimum, Step, To
+from cluster.chaos.programs import Unfit
+from cluster.chaos.proxies import Proxies
+from cluster.chaos.result import Result, Sample
+from cluster.chaos.traffic import told
 from cluster.storage.snapshot_install import CURRENT_NAME
 from swoosh.client import Accepted, Refused, Unknown
 from swoosh.outcome import Code
@@ -45,15 +46,15 @@ QUIET_SECONDS = 0.2
 # --- plans ------------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("name", plan.names())
+@pytest.mark.parametrize("name", plans.names())
 def test_every_plan_is_valid(name: str) -> None:
-    found = plan.load(name)
+    found = plans.load(name)
     assert found.name == name
     assert found.why.endswith(".")
 
 
 def test_every_kind_of_fault_is_caused_by_a_plan_or_for_the_manual() -> None:
-    steps = [*chain.from_iterable(plan.load(name).steps for name in plan.names()), *(row.step for row in faults.ROWS)]
+    steps = [*chain.from_iterable(plans.load(name).steps for name in plans.names()), *(row.step for row in faults.ROWS)]
     assert {step.do for step in steps} == set(Do)
     assert {step.file for step in steps if step.do is Do.FLIP} == set(File)
     assert all(hasattr(nemesis.Nemesis, f"_{do.name.lower()}") for do in Do)
@@ -75,17 +76,17 @@ WRONG = {
 def test_an_invalid_plan_is_refused(tmp_path: Path, text: str, said: str) -> None:
     (tmp_path / "wrong.yaml").write_text(text)
     with pytest.raises(BadPlan, match=said):
-        plan.load("wrong", tmp_path)
+        plans.load("wrong", tmp_path)
 
 
 def test_a_missing_plan_gives_an_error_with_all_names() -> None:
     with pytest.raises(BadPlan, match="kill-leader"):
-        plan.load("kill-laeder")
+        plans.load("kill-laeder")
 
 
 def test_a_step_is_read_from_its_written_form(tmp_path: Path) -> None:
     (tmp_path / "one.yaml").write_text("why: x.\nsteps: [{do: pause, to: in turn, for: 2.5}]")
-    [step] = plan.load("one", tmp_path).steps
+    [step] = plans.load("one", tmp_path).steps
     assert (step.do, step.to, step.hold) == (Do.PAUSE, To.IN_TURN, 2.5)
 
 
@@ -95,7 +96,7 @@ FIVE = [f"node-{number}" for number in range(1, 6)]
 
 
 def grudge(do: Do, nodes: list[str]) -> set[tuple[str, str]]:
-    return set(nemesis.grudge(do, nodes[:1], nodes, random.Random(1)))
+    return set(local_faults.grudge(do, nodes[:1], nodes, random.Random(1)))
 
 
 def test_each_fault_cuts_the_right_links() -> None:
@@ -464,4 +465,9 @@ def test_a_failed_run_shows_it_first_in_its_exit_code_and_in_one_line(run: Resul
     assert [int(each.ending) for each in runs] == [0, 3, 1]
     assert "proves nothing" in report.page(runs[1]) and wrong[0] in report.page(runs[2])
     line = json.loads(json.dumps(run.summary()))
-    assert (line["ending"], line["ops_per_s"], line["gap_s"]["p50"], line["latency_ms"]["p99"]) == ("held", 10, 1.5, 50)
+    assert (line["verdict"], line["ops_per_s"], line["gap_s"]["p50"], line["latency_ms"]["p99"]) == (
+        "held",
+        10,
+        1.5,
+        50,
+    )

@@ -2,7 +2,7 @@
 
 import pytest
 
-from chaos.live import programs
+from cluster.chaos import programs
 from cluster.cli.init import PEER_PORT_OFFSET
 
 

@@ -19,15 +19,16 @@ import aiohttp
 import pytest
 from msgspec.structs import replace
 
-from chaos.checker.history import Attempt, Verdict
 from chaos.live import disk, servers, usage
-from chaos.live.cluster import LiveCluster
-from chaos.live.nemesis import Fault, Nemesis
-from chaos.live.plan import Do, Minimum, Plan, Step, To
-from chaos.live.programs import LOOPBACK, Trouble, Unfit
-from chaos.live.result import Sample, elections_in
+from chaos.live.nemesis import Nemesis
 from chaos.soak import acts, own_pauses, picture, progress, promises, scenario, visitors
 from chaos.soak.progress import Progress
+from cluster.chaos.checker.history import Attempt, Verdict
+from cluster.chaos.faults import Fault
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.plan import Do, Minimum, Plan, Step, To
+from cluster.chaos.programs import LOOPBACK, Trouble, Unfit
+from cluster.chaos.result import Sample, elections_in
 from cluster.runtime.exits import ExitCode
 
 KILL = Fault(Do.KILL, ["node-1"], 100.0, 105.0)

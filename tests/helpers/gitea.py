@@ -23,9 +23,9 @@ from urllib.parse import quote
 
 import pytest
 
-from chaos.live.programs import answers, free_port
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.registry import forge_of
+from cluster.chaos.programs import answers, free_port
 from cluster.runtime.clock import SystemClock
 from swoosh.state import ForgeKind
 

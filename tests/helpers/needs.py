@@ -2,7 +2,7 @@
 
 import pytest
 
-from chaos.live.programs import lacks
+from chaos.live.tools import lacks
 
 
 def needs(*programs: str) -> pytest.MarkDecorator:

@@ -13,9 +13,9 @@ import aiohttp
 import pytest
 
 from chaos.live import Program, free_port, swoosh
-from chaos.live.programs import SWOOSH
 from cluster.agents.home import Home
 from cluster.agents.page.address import page_url, stored_port, token_of
+from cluster.chaos.programs import SWOOSH
 from swoosh.client import Accepted, Board
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository

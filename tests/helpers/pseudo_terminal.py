@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from chaos.live.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH
 from tests.helpers.page import SECONDS
 
 

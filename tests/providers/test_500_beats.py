@@ -1,7 +1,7 @@
 """500 beats with jitter, loss, repeats, disorder, changes of tempo, a Pulse that forgets its count, and new leaders.
 
 Callers propose the next step of a project at any moment and in any window. Afterwards the log is replayed, and the
-guard outcomes in its records are compared with the beats that were really sent (chaos/checker/beats.py).
+guard outcomes in its records are compared with the beats that were really sent (chaos/live/beat_checks.py).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from itertools import islice
 import msgspec
 import pytest
 
-from chaos.checker.beats import CLASSES, Kept, judge
+from chaos.live.beat_checks import CLASSES, Kept, judge
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.providers.beats import PHASES

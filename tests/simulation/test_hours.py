@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from chaos.output import Ending
 from chaos.simulation import hours
+from cluster.chaos.result import Ending
 from cluster.raft.driver import Raft
 
 HOURS = 0.02

@@ -15,7 +15,7 @@ from typing import Any, Protocol, TypeVar, cast, overload
 import pytest
 
 from chaos.live import LiveCluster, Program
-from chaos.live.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH
 from swoosh.client import Accepted
 
 Found = Callable[..., LiveCluster]

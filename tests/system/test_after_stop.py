@@ -6,10 +6,10 @@ import signal
 import pytest
 
 from chaos.live import free_port
-from chaos.live.programs import answers, free_ports
 from cluster.agents.connecting import is_stopped
 from cluster.agents.home import Home
 from cluster.agents.names import is_held
+from cluster.chaos.programs import answers, free_ports
 from tests.helpers.gits import Repository
 from tests.helpers.machines import machine, until
 

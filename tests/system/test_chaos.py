@@ -19,12 +19,13 @@ from shutil import which
 import pytest
 from msgspec.structs import replace
 
-from chaos.live import report, swoosh
+from chaos.live import swoosh
 from chaos.live.disk import Disk
-from chaos.live.plan import load
-from chaos.live.programs import Unfit
+from chaos.live.plans import load
 from chaos.live.run import conduct, judged_again
-from chaos.output import Ending
+from cluster.chaos import report
+from cluster.chaos.programs import Unfit
+from cluster.chaos.result import Ending
 from swoosh.outcome import Code
 
 SEED = int(os.environ.get("SEED", "640715"))

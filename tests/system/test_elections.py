@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from chaos.live import LiveCluster, usage
-from chaos.live.plan import Do, Plan, Step
 from chaos.live.run import world
 from chaos.live.servers import SERVERS
+from cluster.chaos.plan import Do, Plan, Step
 from swoosh.client import Accepted
 from swoosh.client.answers import ClientError
 

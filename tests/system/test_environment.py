@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from chaos.live import Program, free_port
-from chaos.live.programs import SWOOSH
 from chaos.live.scripted import CONTENT, PROJECT, ScriptedProject, boot, ingest
+from cluster.chaos.programs import SWOOSH
 from tests.system.conftest import Found, Start
 
 ASSETS = ("db", "vm-1", "vm-2")

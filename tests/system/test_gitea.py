@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from chaos.live.programs import free_base_port
+from cluster.chaos.programs import free_base_port
 from cluster.runtime import system
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until

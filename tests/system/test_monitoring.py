@@ -13,8 +13,8 @@ from chaos.demo.dashboards import propose_for_ever
 from chaos.live import LiveCluster
 from chaos.live.nemesis import HOUR_MS
 from chaos.live.outside import DEPLOY, Prometheus
-from chaos.live.plan import Do, Plan, Step, To
 from chaos.live.run import world
+from cluster.chaos.plan import Do, Plan, Step, To
 from swoosh.client import Accepted, Board, Refused
 from swoosh.state import Budget, Usage
 from tests.helpers.needs import needs

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 
 from chaos.live import LiveCluster
-from chaos.live.programs import ordered
+from cluster.chaos.programs import ordered
 from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Key
 from tests.cli.test_policy import POLICY

@@ -5,8 +5,8 @@ from pathlib import PurePosixPath
 import pytest
 
 from chaos import replay
-from chaos.live.programs import Unfit
-from chaos.output import Ending
+from cluster.chaos.programs import Unfit
+from cluster.chaos.result import Ending
 from tests.helpers.gits import Repository
 
 

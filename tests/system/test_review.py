@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from chaos.live.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Choice, LineComment
 from tests.helpers.page import Up, accepted

@@ -16,9 +16,10 @@ from subprocess import CompletedProcess
 import pytest
 
 from chaos.live import LiveCluster, faults
-from chaos.live.nemesis import HOUR_MS, Fault, Nemesis
-from chaos.live.plan import Do, File, Plan, Step, To
+from chaos.live.nemesis import HOUR_MS, Nemesis
 from chaos.live.run import world
+from cluster.chaos.faults import Fault
+from cluster.chaos.plan import Do, File, Plan, Step, To
 from tests.docs.pages import section
 
 pytestmark = pytest.mark.extended

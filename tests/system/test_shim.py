@@ -14,7 +14,7 @@ import pytest
 from chaos.live import Program, free_port, legacy
 from chaos.live.failover import tried
 from chaos.live.legacy import Ask, Crowd
-from chaos.live.programs import SWOOSH
+from cluster.chaos.programs import SWOOSH
 from swoosh.client.shim import Shim
 from swoosh.hlc import HLC
 from tests.system.conftest import Found, Start

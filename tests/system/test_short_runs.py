@@ -9,11 +9,11 @@ import pytest
 
 from chaos.live import LiveCluster, rehearsal
 from chaos.live.beats import SCORE, conduct
-from chaos.live.plan import Do, Plan, Step
-from chaos.live.programs import Unfit
 from chaos.live.run import world
-from chaos.output import Ending
 from chaos.power import scenario as power
+from cluster.chaos.plan import Do, Plan, Step
+from cluster.chaos.programs import Unfit
+from cluster.chaos.result import Ending
 from tests.helpers.needs import needs
 
 pytestmark = pytest.mark.extended

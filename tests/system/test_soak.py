@@ -9,12 +9,11 @@ import msgspec
 import pytest
 
 from chaos import output
-from chaos.checker import recording
-from chaos.live import report
-from chaos.live.result import Run, judge
 from chaos.live.run import HISTORY, RECORDS, RUN, judged_again
-from chaos.output import Ending
 from chaos.soak import scenario, visitors
+from cluster.chaos import report
+from cluster.chaos.checker import recording
+from cluster.chaos.result import Ending, Run, judge
 
 TASKS = 2
 

@@ -17,11 +17,12 @@ import msgspec
 import pytest
 
 from chaos.live import LiveCluster, swoosh
-from chaos.live.plan import Plan
-from chaos.live.programs import Unfit, unpacked
-from chaos.live.result import unanswered
 from chaos.live.run import at_work
+from chaos.live.tools import unpacked
 from chaos.workload.solo import CHART, next_chart, next_text
+from cluster.chaos.plan import Plan
+from cluster.chaos.programs import Unfit
+from cluster.chaos.result import unanswered
 from swoosh import canonical
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.genesis import Genesis

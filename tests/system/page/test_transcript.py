@@ -7,7 +7,6 @@ import shlex
 import pytest
 from playwright.async_api import expect
 
-from chaos.live.programs import SWOOSH
 from cluster.agents.adapters.events import (
     Answered,
     Asked,
@@ -22,6 +21,7 @@ from cluster.agents.adapters.events import (
     ToolResult,
 )
 from cluster.agents.transcripts import files
+from cluster.chaos.programs import SWOOSH
 from swoosh.client.tasks import Report
 from swoosh.state import AgentRequest, Choice
 from tests.helpers.page import accepted, assert_accessible, visit

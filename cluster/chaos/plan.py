@@ -1,7 +1,7 @@
-"""Reads the plans in chaos/plans, which list the faults of a run.
+"""Reads a plan, which lists the faults of a run. It never contains a command, so it is safe to share.
 
 A plan is a list of steps, carried out one after another while callers propose. Each step causes a fault, waits, and
-repairs it. nemesis.py carries them out.
+repairs it. faults.py carries them out.
 """
 
 from __future__ import annotations
@@ -13,8 +13,7 @@ import msgspec
 import yaml
 
 from cluster.runtime.exits import ExitCode
-
-FOLDER = Path(__file__).parents[1] / "plans"
+from swoosh import text
 
 
 class Do(StrEnum):
@@ -158,7 +157,7 @@ class Plan(_Document, frozen=True, kw_only=True):
         disk_mb: size of a node's own file system, where it has one.
     """
 
-    why: str
+    why: str = "Nothing that was acknowledged is lost, and all answers fit one order of events."
     steps: tuple[Step, ...]
     name: str = ""
     nodes: int = 3
@@ -181,34 +180,30 @@ class BadPlan(Exception):
     """Not a plan. The text says where and why."""
 
 
-def load(name: str, folder: Path = FOLDER) -> Plan:
-    """The plan of this name.
+def read(path: Path) -> Plan:
+    """The plan in a YAML or JSON file.
 
     Raises:
-        BadPlan: no such plan, or not of this form.
+        BadPlan: it cannot be read, or is not a plan.
     """
-    path = folder / f"{name}.yaml"
     try:
-        found = msgspec.convert(yaml.safe_load(path.read_text("utf-8")), Plan)
-    except FileNotFoundError:
-        raise BadPlan(f"no plan {name!r}; there are {', '.join(names(folder))}") from None
-    except (yaml.YAMLError, msgspec.ValidationError) as error:
+        found = msgspec.convert(yaml.SafeLoader(text.decode(path.read_bytes())).get_single_data(), Plan)
+    except (OSError, ValueError, yaml.YAMLError, msgspec.ValidationError) as error:
         raise BadPlan(f"{path}: {error}") from None
     faults = list(_contradictions(found))
     if faults:
         raise BadPlan(f"{path}: {'; '.join(faults)}")
-    return msgspec.structs.replace(found, name=name)
-
-
-def names(folder: Path = FOLDER) -> list[str]:
-    """The names of all plans."""
-    return sorted(path.stem for path in folder.glob("*.yaml"))
+    return msgspec.structs.replace(found, name=path.stem)
 
 
 def _contradictions(plan: Plan) -> list[str]:
     wrong = []
     if not plan.steps:
         wrong.append("a plan without steps")
+    if plan.nodes not in (3, 5):
+        wrong.append("nodes is 3 or 5, since a single node serves nobody during a fault")
+    if plan.callers < 0 or plan.pause < 0:
+        wrong.append("callers and pause are not negative")
     for number, step in enumerate(plan.steps, start=1):
         unknown = set(step.ends_with) - set(EXIT_CODES)
         if unknown:

@@ -7,9 +7,9 @@ from functools import cached_property
 from math import inf
 from typing import NamedTuple
 
-from chaos.checker.chain import Copies, merge, whole_copies
-from chaos.checker.history import Attempt, Event, Intent, Read, Verdict
-from chaos.checker.order import Operation, contradictions
+from cluster.chaos.checker.chain import Copies, merge, whole_copies
+from cluster.chaos.checker.history import Attempt, Event, Intent, Read, Verdict
+from cluster.chaos.checker.order import Operation, contradictions
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import GENESIS_HASH

@@ -8,22 +8,30 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from enum import IntEnum
 
 import msgspec
 
-from chaos.checker.agreement import Dump, Findings, check
-from chaos.checker.history import Attempt, Event, Verdict, tally
-from chaos.live.nemesis import Fault
-from chaos.live.plan import Do, Minimum, Plan
-from chaos.output import Ending
+from cluster.chaos.checker.agreement import Dump, Findings, check
+from cluster.chaos.checker.history import Attempt, Event, Verdict, tally
+from cluster.chaos.faults import Fault
+from cluster.chaos.plan import Do, Minimum, Plan
 from cluster.config import packaged_chart
 
 PERCENTILES = (50, 90, 99, 100)
 UNRECORDED = {
-    *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED"),
+    *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED", "PROJECT_CLOSED"),
     *(name for name in packaged_chart().project.transitions if name.startswith("TASK")),
 }
 """Transitions that operators propose with the command line, and those of boards. They are not in the history."""
+
+
+class Ending(IntEnum):
+    """Also the exit code of the run. INVALID: too little happened, so the run proves nothing."""
+
+    HELD = 0
+    VIOLATED = 1
+    INVALID = 3
 
 
 class Sample(msgspec.Struct, frozen=True):
@@ -47,7 +55,7 @@ class Run(msgspec.Struct, kw_only=True):
         mended: when the last fault was over.
         skipped: what this machine could not do.
         troubles: what nodes should have done and did not, so that the run ended early.
-        accidents: errors of the run's own code. What happened before one is still judged.
+        accidents: why else it ended early, such as a failed command. All but the recovery is still judged.
     """
 
     plan: Plan
@@ -107,7 +115,7 @@ class Result(Run, kw_only=True):
         """The run in one JSON line."""
         return {
             "plan": self.plan.name,
-            "ending": self.ending.name.lower(),
+            "verdict": self.ending.name.lower(),
             "seed": self.seed,
             "machine": self.machine,
             "network": self.network,
@@ -116,9 +124,9 @@ class Result(Run, kw_only=True):
             "faults": len(self.faults),
             "skipped": self.skipped,
             "exits": sorted({code for fault in self.faults for code in fault.exits.values()}),
-            "wrong": self.wrong,
-            "thin": self.thin,
-            "told": self.told,
+            "violations": self.wrong,
+            "invalid_because": self.thin,
+            "answers": self.told,
             "checked": self.counts,
             "ops_per_s": round(len(self.steps) / max(self.ended - self.started, 0.1), 1),
             "latency_ms": {f"p{at}": round(value * 1000, 1) for at, value in percentiles(self.latencies).items()},
@@ -138,7 +146,7 @@ def judge(run: Run, history: Sequence[Event], dumps: Mapping[str, Dump]) -> Resu
         **msgspec.structs.asdict(run),
         wrong=[
             *run.troubles,
-            *violations(found, run.faults, recovery, run.plan.recovered_within),
+            *violations(found, run.faults, 0.0 if run.accidents else recovery, run.plan.recovered_within),
             *(unanswered(history) if run.plan.answered else ()),
         ],
         thin=[*run.accidents, *shortfalls(history, run.faults, run.plan.minimum, run.started)],

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import msgspec
 
-from chaos.checker.agreement import Dump
-from chaos.checker.history import Event
+from cluster.chaos.checker.agreement import Dump
+from cluster.chaos.checker.history import Event
 from swoosh.client.transport import HttpTransport
 
 PAGE = 1_000
@@ -64,9 +64,11 @@ def kept(directory: Path) -> dict[str, Dump]:
     }
 
 
-async def exported(endpoint: str, index: int) -> dict[str, bytes]:
-    """Every project's WAL as one node holds it, one record per line, once that node has applied ``index``."""
-    transport = HttpTransport()
+async def exported(
+    endpoint: str, index: int, only: Sequence[str] | None = None, token: str | None = None
+) -> dict[str, bytes]:
+    """The WAL of every project, or ``only`` of these, as one node holds it once it has applied ``index``."""
+    transport = HttpTransport(bearer=token)
 
     async def get(path: str) -> bytes:
         headers = {"Accept": "application/x-ndjson, application/json"}
@@ -82,7 +84,7 @@ async def exported(endpoint: str, index: int) -> dict[str, bytes]:
             projects += [row["project"] for row in listed["projects"]]
             after = listed["next"]
         found: dict[str, bytes] = {}
-        for project in projects:
+        for project in (each for each in projects if only is None or each in only):
             pages = [b""]
             while pages[-1] or len(pages) == 1:
                 start = sum(page.count(b"\n") for page in pages) + 1

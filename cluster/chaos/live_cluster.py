@@ -1,54 +1,43 @@
 """A real cluster on this machine, with processes, disks and sockets, made with the commands an operator uses.
 
 It only does what an operator can do: start, kill and ask nodes. It never changes a node's internals. The nodes' logs
-are in the cluster's directory. ``close`` ends all processes. The caller decides on which network and disk a node runs:
-see network.py and disk.py.
+are in the cluster's directory. ``close`` ends all processes. The caller decides on which network and disk a node runs.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
-import os
 import signal
 import subprocess
-import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
-from dataclasses import replace
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any, TypeVar, overload
+from typing import Any
 
-from chaos.live.programs import SWOOSH, Program, Trouble, free_base_port, ordered, swoosh
-from cluster.cli.inspect import Report, Survey, survey
+from cluster.chaos.nodes import Nodes
+from cluster.chaos.programs import SWOOSH, Program, Trouble, free_base_port, ordered, swoosh
 from cluster.cli.keys import RECIPIENTS
 from cluster.cli.keys import replace as replace_file
 from cluster.security import secret_files
 from swoosh.client import Client, Key
 
-ASK_SECONDS = 0.2
-ASKED_WITHIN_SECONDS = 2.0
 STOP_SECONDS = 20.0
 
-T = TypeVar("T")
 
-
-class LiveCluster:
+class LiveCluster(Nodes):
     """Nodes of one cluster, each a process of its own, running or not."""
 
     def __init__(self, directory: Path) -> None:
         """Use a cluster that ``swoosh init`` made in ``directory``. Starts nothing."""
         self.directory = directory
         document = json.loads((directory / "cluster.json").read_text())
-        self.cluster_id: str = document["cluster_id"]
-        self.nodes: dict[str, str] = {node["id"]: node["http"] for node in document["nodes"]}
+        super().__init__(document["cluster_id"], {node["id"]: node["http"] for node in document["nodes"]})
         self.keys = directory / "keys"
         self.commands: dict[str, list[str]] = {node: [] for node in self.nodes}
         """A command prefix for each node, used when it starts."""
         self.environment: dict[str, dict[str, str]] = {node: {} for node in self.nodes}
         """Environment variables of each node, used whenever it starts."""
-        self.patience = 0.0
-        """No wait for a node is shorter than so many seconds. With a long history, a new store takes minutes."""
         self.apart = True
         """As for a `Program`."""
         self._configs = {node["id"]: directory / node["config"] for node in document["nodes"]}
@@ -63,11 +52,6 @@ class LiveCluster:
         return cls(directory)
 
     # --- processes ----------------------------------------------------------------------------------------------------
-
-    @property
-    def endpoints(self) -> list[str]:
-        """The base URL of every node."""
-        return list(self.nodes.values())
 
     @property
     def running(self) -> list[str]:
@@ -191,92 +175,3 @@ class LiveCluster:
         endpoints = [self.nodes[node] for node in via or self.nodes]
         async with Client(endpoints, key=self.key(key) if key else None) as client:
             yield client
-
-    async def survey(self, project: str = "default", *, within: float = ASKED_WITHIN_SECONDS) -> Survey:
-        """The current status report of every node. While one is down, a node of another cluster may have its port."""
-        found = await survey(self.endpoints, within, project)
-        ours = {node: report for node, report in found.reports.items() if report["cluster_id"] == self.cluster_id}
-        return replace(found, reports=ours)
-
-    async def report(self, node: str) -> Report:
-        """The status report of one node. A busy one may need several attempts."""
-
-        async def told() -> Report | None:
-            return (await self.survey()).reports.get(node)
-
-        return await self.wait_for(f"{node} to answer", told)
-
-    async def ready(self, timeout: float = 60.0) -> str:
-        """Wait until every running node serves and follows the same running leader. Returns the leader."""
-
-        async def settled() -> str | None:
-            found = await self.survey()
-            reports = [found.reports.get(node) for node in self.running]
-            leaders = {report["consensus"]["leader"] for report in reports if report and not report["missing"]}
-            all_serve = all(report and not report["missing"] for report in reports)
-            leader: str | None = leaders.pop() if all_serve and len(leaders) == 1 else None
-            return leader if leader in self._running else None
-
-        return await self.wait_for("every running node to be ready", settled, timeout)
-
-    async def up(self, *nodes: str, timeout: float = 60.0) -> None:
-        """Wait until these newly started nodes answer requests."""
-
-        async def up() -> bool:
-            return set(nodes) <= set((await self.survey()).reports)
-
-        await self.wait_for(f"{', '.join(nodes)} to answer", up, timeout)
-
-    async def agreed(self, timeout: float = 60.0, *, nodes: int | None = None) -> Survey:
-        """Wait until ``nodes`` nodes have the same state at the same index. The default is all, including stopped
-        ones."""
-        wanted = len(self.nodes) if nodes is None else nodes
-
-        async def agreed() -> Survey | None:
-            found = await self.survey()
-            agreement = found.agreement()
-            return found if agreement and agreement.agreeing >= wanted else None
-
-        return await self.wait_for(f"{wanted} nodes to agree", agreed, timeout)
-
-    @overload
-    async def wait_for(self, what: str, condition: Callable[[], bool], timeout: float = 60.0) -> bool: ...
-
-    @overload
-    async def wait_for(self, what: str, condition: Callable[[], Awaitable[T | None]], timeout: float = 60.0) -> T: ...
-
-    async def wait_for(self, what: str, condition: Callable[[], Any], timeout: float = 60.0) -> Any:
-        """Ask until there is an answer other than None, False or nothing.
-
-        Raises:
-            Trouble: a node ended by itself, or there was none in time.
-        """
-        timeout = max(timeout, self.patience)
-        deadline = time.monotonic() + timeout
-        while True:
-            answer = condition()
-            if isinstance(answer, Awaitable):
-                answer = await answer
-            if answer:
-                return answer
-            ended = {node: code for node in self.running if (code := self.exit_code(node)) is not None}
-            if ended:
-                raise Trouble(f"waiting for {what}: ended by themselves with {ended}{self.logs()}")
-            if time.monotonic() > deadline:
-                raise Trouble(f"waited {timeout:g} s for {what}{self.logs()}")
-            await asyncio.sleep(ASK_SECONDS)
-
-
-def size_of(path: Path) -> int:
-    """Bytes of a file, or of all files below a directory. Snapshots share most files with the store."""
-    sizes = {}
-    for each in path.rglob("*") if path.is_dir() else [path]:
-        with suppress(FileNotFoundError):  # a node deletes some meanwhile
-            found = each.stat()
-            sizes[found.st_ino] = found.st_size if each.is_file() else 0
-    return sum(sizes.values())
-
-
-def resident_bytes(pid: int) -> int:
-    """The memory that a process holds."""
-    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")

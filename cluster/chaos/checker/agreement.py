@@ -17,9 +17,9 @@ from itertools import chain, islice, pairwise
 from math import inf
 from typing import NamedTuple
 
-from chaos.checker.history import Attempt, Event, Intent, Read
-from chaos.checker.order import Operation, contradictions
-from chaos.checker.project import Conditions, Project, applied_intent, intent_of, is_judged_on_state
+from cluster.chaos.checker.history import Attempt, Event, Intent, Read
+from cluster.chaos.checker.order import Operation, contradictions
+from cluster.chaos.checker.project import Conditions, Project, applied_intent, intent_of, is_judged_on_state
 from swoosh import wal
 from swoosh.hlc import HLC
 from swoosh.proposal import RESERVED_KEYS

@@ -1,12 +1,10 @@
-"""Every program but the nodes: outside systems, agents, workers, simulators. Each can be killed and started again."""
+"""Processes on this machine that can be killed and started again, and free ports for them."""
 
 from __future__ import annotations
 
-import compileall
 import os
 import random
 import re
-import shutil
 import signal
 import socket
 import subprocess
@@ -26,14 +24,6 @@ COMMAND_SECONDS = 180.0
 LOOPBACK = "127.0.0.1"
 START_SECONDS, END_SECONDS = 30.0, 60.0
 LOOK_SECONDS = 0.02
-SOURCES = {
-    "nginx": "Debian: nginx-light",
-    "etcd": "Debian: etcd-server",
-    "promtool": "Debian: prometheus",
-    "systemd-analyze": "Debian: systemd",
-    "restate-server": "npm install --global @restatedev/restate-server",
-}
-"""Where a program comes from, if not from the Debian package of its name."""
 BASE_PORTS = [base for base in range(20_000, FIRST_WORKSPACE_PORT, 10) if base // PEER_PORT_OFFSET % 2 == 0]
 """Each stands for the ten ports after it. Every other hundred is left out for their peer ports."""
 MAX_RESERVATIONS = 24
@@ -46,19 +36,6 @@ class Trouble(Exception):
 
 class Unfit(Exception):
     """This machine cannot do that; the text says what it lacks."""
-
-
-def lacks(program: str) -> str:
-    """Why a program cannot be started here; empty where it can."""
-    if shutil.which(program):
-        return ""
-    return f"{program} is not installed ({SOURCES.get(program, f'Debian: {program}')})"
-
-
-def require(program: str) -> None:
-    """Raises Unfit: this program is not installed."""
-    if reason := lacks(program):
-        raise Unfit(reason)
 
 
 def swoosh(
@@ -84,34 +61,6 @@ def ordered(*words: object, **how: Any) -> str:
     if done.returncode:
         raise Trouble(f"swoosh {' '.join(map(str, words[:2]))}: {done.stdout}{done.stderr}")
     return done.stdout
-
-
-def git(folder: Path, *words: str | Path, send: bytes = b"") -> bytes:
-    """What a git command prints. ``send`` is its standard input.
-
-    Raises:
-        Unfit: it failed.
-    """
-    done = subprocess.run(["git", "-C", folder, *words], input=send, capture_output=True, check=False)
-    if done.returncode:
-        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
-    return done.stdout
-
-
-def unpacked(commit: str, folder: Path) -> Path:
-    """Put an earlier version into a new folder, from which nodes can run with today's packages.
-
-    Raises:
-        Unfit: this repository does not have it.
-    """
-    command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml"]
-    done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
-    if done.returncode:
-        raise Unfit(f"the repository has no commit {commit}")
-    folder.mkdir()
-    subprocess.run(["tar", "-x", "-C", str(folder)], input=done.stdout, check=True)
-    compileall.compile_dir(folder, quiet=1)  # every start would compile it again where no bytecode may be written
-    return folder
 
 
 class Program:

@@ -5,10 +5,8 @@ from __future__ import annotations
 import html
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count, pairwise
-from pathlib import Path
 
-from chaos.live.result import Result, Sample, percentiles
-from chaos.output import OUT, Ending, append
+from cluster.chaos.result import Ending, Result, Sample, percentiles
 
 WIDTH, LABEL, LANE, BAR, CURVE = 960, 90, 34, 10, 90
 COLOURS = {"leader": "#2a7", "follower": "#9cb", "candidate": "#fb4", "cold": "#bbb", "silent": "#eee"}
@@ -30,25 +28,6 @@ svg text { font: 11px system-ui, sans-serif; fill: #444 } svg { display: block; 
 """
 
 
-def tell(result: Result, pictures: str = "", more: str = "", *, again: Path | None = None) -> Ending:
-    """Print how a run ended, add it to ``out/chaos.jsonl``, and write its `page`.
-
-    ``again``: the run was told before, and this new page is for its directory.
-    """
-    summary = result.summary()
-    file = (again or OUT / "chaos") / f"{result.plan.name}-{result.seed}.html"
-    if again is None:
-        append("chaos", summary)
-        file.parent.mkdir(exist_ok=True)
-    file.write_text(page(result, pictures, more), encoding="utf-8")
-    for line in (*result.wrong, *result.thin, *(f"skipped: {reason}" for reason in result.skipped)):
-        print(f"  {line}")
-    print(f"  {summary['told']}")
-    print(f"  latency {summary['latency_ms']} ms, gaps {summary['gap_s']} s, recovery {summary['recovery_s']} s")
-    print(f"{result.plan.name}: {result.ending.name}; report in {file}")
-    return result.ending
-
-
 def page(result: Result, pictures: str = "", more: str = "") -> str:
     """The whole document. ``pictures`` is HTML that goes below the first picture, ``more`` at the end."""
     name, colour, says = ENDINGS[result.ending]
@@ -57,10 +36,10 @@ def page(result: Result, pictures: str = "", more: str = "") -> str:
         f'<h1>{_e(result.plan.name)} <span class=verdict style="background:{colour}">{name}</span></h1>',
         f"<p>{_e(result.plan.why)}</p><p>{says}</p>",
         _items([*result.wrong, *result.thin]),
-        "<h2>What happened when</h2>",
+        "<h2>Timeline</h2>",
         timeline(result),
         pictures,
-        "<h2>What was done</h2>",
+        "<h2>Faults</h2>",
         _faults(result),
         _items([f"skipped: {reason}" for reason in result.skipped]),
         "<h2>What callers were told</h2>",
@@ -71,9 +50,9 @@ def page(result: Result, pictures: str = "", more: str = "") -> str:
         spread([latency * 1000 for latency in result.latencies], "ms"),
         "<h2>From each fault to the next acknowledgement</h2>",
         spread([gap for gap in result.gaps if gap is not None], "s"),
-        f"<p>From the last mending to the next acknowledgement: {_seconds(result.recovery)}.</p>",
+        f"<p>From the last repair to the next acknowledgement: {_seconds(result.recovery)}.</p>",
         more,
-        "<h2>Again</h2>",
+        "<h2>To repeat this run</h2>",
         f"<p><code>{_e(result.command)}</code></p>",
         f"<p>{_e(result.date)}, {_e(result.machine)}, {_e(result.network)}</p>",
     ]
@@ -84,11 +63,11 @@ def page(result: Result, pictures: str = "", more: str = "") -> str:
 
 
 def timeline(result: Result) -> str:
-    """Nodes as lanes, faults as bars, acknowledgements a second as a curve, new leaders as marks."""
-    height = CURVE + LANE * len(result.nodes) + 30
+    """Nodes as lanes, faults as bars, rate and latency as curves, new leaders as marks."""
+    height = 2 * CURVE + LANE * len(result.nodes) + 30
     return (
         f'<svg viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}" role="img">'
-        + "".join((*_curve(result), *_lanes(result), *_bars(result), *_new_leaders(result), *axis(result, height)))
+        + "".join((*_curves(result), *_lanes(result), *_bars(result), *_new_leaders(result), *axis(result, height)))
         + "</svg>"
         + "<p>"
         + " ".join(f'<span style="background:{colour}">&emsp;</span> {role}' for role, colour in COLOURS.items())
@@ -103,7 +82,7 @@ def x_of(result: Result, at: float) -> float:
 
 
 def _y(result: Result, node: str) -> int:
-    return CURVE + LANE * result.nodes.index(node)
+    return 2 * CURVE + LANE * result.nodes.index(node)
 
 
 def _lanes(result: Result) -> Iterator[str]:
@@ -143,18 +122,29 @@ def _new_leaders(result: Result) -> Iterator[str]:
                 yield f'<text x="{x_of(result, after.at) - 4}" y="{_y(result, node) - 1}">▼</text>'
 
 
-def _curve(result: Result) -> Iterator[str]:
-    seconds = max(1, int(result.ended - result.started))
-    rates = [0] * seconds
-    for at in result.acknowledged_at:
-        rates[min(seconds - 1, max(0, int(at - result.started)))] += 1
-    most = max(rates) or 1
-    points = " ".join(
-        f"{x_of(result, result.started + second + 0.5)},{round(CURVE - 16 - (CURVE - 30) * rate / most, 1)}"
-        for second, rate in enumerate(rates)
+def _curves(result: Result) -> Iterator[str]:
+    """Above the lanes: how many writes were acknowledged, and how long the slowest of them took."""
+    seconds = max(1.0, result.ended - result.started)
+    slots: list[list[float]] = [[] for _ in range(min(int(seconds), WIDTH))]
+    width = seconds / len(slots)
+    for step in result.steps:
+        slots[min(len(slots) - 1, max(0, int((step.end - result.started) / width)))].append(step.end - step.start)
+    curves: Sequence[tuple[str, str, str, Sequence[float | None]]] = (
+        ("writes", "/s", "#36a", [len(slot) / width for slot in slots]),
+        ("worst latency", " ms", "#a5c", [1000 * max(slot) if slot else None for slot in slots]),
     )
-    yield f'<polyline points="{points}" fill="none" stroke="#36a" stroke-width="1.5"/>'
-    yield f'<text x="0" y="14">{most}/s</text><text x="0" y="{CURVE - 14}">0/s</text>'
+    for number, (name, unit, colour, values) in enumerate(curves):
+        top, most = number * CURVE + 14, max(filter(None, values), default=1)
+        bottom = top + CURVE - 36
+        points = " ".join(
+            f"{x_of(result, result.started + (slot + 0.5) * width)},{bottom - (bottom - top) * value / most:.1f}"
+            for slot, value in enumerate(values)
+            if value is not None
+        )
+        yield f'<path d="M{LABEL} {top}V{bottom}H{WIDTH}" fill="none" stroke="#ddd"/>'
+        yield f'<polyline points="{points}" fill="none" stroke="{colour}" stroke-width="1.5"/>'
+        yield f'<text x="0" y="{top + 4}">{most:,.0f}{unit}</text><text x="0" y="{bottom + 4}">0</text>'
+        yield f'<text x="0" y="{(top + bottom) // 2 + 4}" style="fill:{colour}">{name}</text>'
 
 
 def axis(result: Result, height: int) -> Iterator[str]:
@@ -177,7 +167,7 @@ def _rectangle(start: float, y: float, end: float, height: float, colour: str, t
 
 def spread(values: Sequence[float], unit: str) -> str:
     """How many values there are, and their percentiles."""
-    marks = (f"{'most' if at == 100 else f'p{at}'} {value:.4g} {unit}" for at, value in percentiles(values).items())
+    marks = (f"{'max' if at == 100 else f'p{at}'} {value:.4g} {unit}" for at, value in percentiles(values).items())
     return f"<p>{len(values)} values: {', '.join(marks) or 'none'}</p>"
 
 
@@ -191,7 +181,7 @@ def _faults(result: Result) -> str:
         f"<td class=n>{_seconds(gap)}"
         for fault, gap in zip(result.faults, result.gaps, strict=True)
     )
-    head = "<tr><th>at<th>what<th>whom<th>how<th>ended by itself<th>next acknowledgement after"
+    head = "<tr><th>at<th>fault<th>nodes<th>details<th>ended by itself<th>next acknowledgement after"
     return f"<table>{head}{''.join(rows)}</table>"
 
 

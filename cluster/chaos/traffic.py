@@ -14,13 +14,14 @@ import random
 import time
 from collections import deque
 from contextlib import AsyncExitStack
+from functools import partial
 from typing import Any, NamedTuple
 
-from chaos.checker.history import Attempt, Read, Verdict
-from chaos.checker.recording import Journal
-from chaos.live.cluster import LiveCluster
-from chaos.live.plan import Plan
-from swoosh.client import Accepted, Client, ClientError, Outcome, Policy, Refused, Unknown
+from cluster.chaos.checker.history import Attempt, Read, Verdict
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.nodes import Nodes
+from cluster.chaos.plan import Plan
+from swoosh.client import Accepted, Client, ClientError, Key, Outcome, Policy, Refused, Unknown
 from swoosh.outcome import Code
 from swoosh.proposal import inputs_hash
 from swoosh.state import GENESIS_HASH
@@ -47,55 +48,56 @@ class Operation(NamedTuple):
     inputs: dict[str, str]
 
 
-class Traffic:
-    """Runs several callers until it is stopped."""
+def project_names(plan: Plan, prefix: str) -> list[str]:
+    """The project that all callers share, and then each caller's own. None gets a council or a task."""
+    return [prefix + SHARED, *(f"{prefix}c{number}" for number in range(plan.callers))]
 
-    def __init__(
-        self, cluster: LiveCluster, journal: Journal, plan: Plan, seed: int = 0, patience: Policy = BRIEFLY
-    ) -> None:
-        self._cluster, self._patience, self._pause = cluster, patience, plan.pause
+
+class Traffic:
+    """Runs several callers, who sign with an operator's key. The names of their projects begin with ``prefix``."""
+
+    def __init__(self, cluster: Nodes, key: Key, journal: Journal, plan: Plan, seed: int = 0, prefix: str = "") -> None:
+        self._cluster, self._key, self._pause = cluster, key, plan.pause
+        self._patience = Policy() if plan.answered else BRIEFLY
         nodes = list(cluster.nodes)
+        shared, *own = project_names(plan, prefix)
         self._callers = [
-            Caller(f"c{number}", nodes[number % len(nodes)], journal, random.Random(f"{seed}/{number}"))
-            for number in range(plan.callers)
+            Caller(name, shared, nodes[number % len(nodes)], journal, random.Random(f"{seed}/{number}"))
+            for number, name in enumerate(own)
         ]
 
     async def run(self, until: asyncio.Event) -> None:
         """Run each caller in its own loop."""
         async with AsyncExitStack() as stack, asyncio.TaskGroup() as crowd:
             for caller in self._callers:
-                await caller.connect(self._cluster, stack, self._patience)
+                await caller.connect(self._cluster, self._key, stack, self._patience)
                 crowd.create_task(caller.run(until, self._pause))
 
 
 class Caller:
     """One caller. It has a home node, which it asks first."""
 
-    def __init__(self, name: str, home: str, journal: Journal, chance: random.Random) -> None:
-        self._name, self._home, self._journal, self._chance = name, home, journal, chance
-        self._heads: dict[str, str | None] = {name: None, SHARED: None}
+    def __init__(self, name: str, shared: str, home: str, journal: Journal, chance: random.Random) -> None:
+        self._name, self._shared, self._home, self._journal, self._chance = name, shared, home, journal, chance
+        self._heads: dict[str, str | None] = {name: None, shared: None}
         self._paused = dict.fromkeys(self._heads, False)
         self._index = 0
         self._serial = 0
         self._done: deque[Operation] = deque(maxlen=50)
 
-    async def connect(self, cluster: LiveCluster, stack: AsyncExitStack, patience: Policy) -> None:
+    async def connect(self, cluster: Nodes, key: Key, stack: AsyncExitStack, patience: Policy) -> None:
         """Open the clients: an operator's for all nodes, and a reader's for the home node only."""
-        others = [url for node, url in cluster.nodes.items() if node != self._home]
-        mine, key = cluster.nodes[self._home], cluster.key("operator")
-        about = {"cluster_id": cluster.cluster_id, "policy": patience}
-        self._client = await stack.enter_async_context(Client([mine, *others], key=key, **about))  # type: ignore[arg-type]
-        self._creator = await stack.enter_async_context(
-            Client([mine, *others], key=cluster.key("proposer"), **about)  # type: ignore[arg-type]
-        )
-        self._reader = await stack.enter_async_context(Client([mine], **about))  # type: ignore[arg-type]
+        mine, others = cluster.nodes[self._home], [url for node, url in cluster.nodes.items() if node != self._home]
+        client = partial(Client, cluster_id=cluster.cluster_id, token=cluster.token, policy=patience)
+        self._client = await stack.enter_async_context(client([mine, *others], key=key))
+        self._reader = await stack.enter_async_context(client([mine]))
 
     async def run(self, until: asyncio.Event, pause: float) -> None:
         """Do one operation after another."""
         await self._create(self._name)
-        await self._create(SHARED)
+        await self._create(self._shared)
         while not until.is_set():
-            project = SHARED if self._chance.random() < SHARED_SHARE else self._name
+            project = self._shared if self._chance.random() < SHARED_SHARE else self._name
             if self._heads[project] is None or self._chance.random() < READ_SHARE:
                 await self._read(project)
             elif self._done and self._chance.random() < REPEAT_SHARE:
@@ -106,7 +108,7 @@ class Caller:
 
     async def _create(self, project: str) -> None:
         operation = Operation(project, f"create:{project}", "PROJECT_CREATED", {"brief": "chaos"})
-        await self._ask(operation, self._creator)
+        await self._ask(operation)
 
     def _next(self, project: str) -> Operation:
         self._serial += 1
@@ -128,11 +130,11 @@ class Caller:
                 self._heads[operation.project] = None
                 return
 
-    async def _ask(self, operation: Operation, client: Client | None = None) -> Outcome:
+    async def _ask(self, operation: Operation) -> Outcome:
         start = time.monotonic()
         outcome: Outcome
         try:
-            outcome = await (client or self._client).propose(
+            outcome = await self._client.propose(
                 operation.transition,
                 inputs=operation.inputs,
                 project=operation.project,

@@ -1,0 +1,22 @@
+"""How much disk and memory a node uses."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path
+
+
+def size_of(path: Path) -> int:
+    """Bytes of a file, or of all files below a directory. Snapshots share most files with the store."""
+    sizes = {}
+    for each in path.rglob("*") if path.is_dir() else [path]:
+        with suppress(FileNotFoundError):  # a node deletes some meanwhile
+            found = each.stat()
+            sizes[found.st_ino] = found.st_size if each.is_file() else 0
+    return sum(sizes.values())
+
+
+def resident_bytes(pid: int) -> int:
+    """The memory that a process holds."""
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")

@@ -1,0 +1,60 @@
+"""Programs that a run needs from this machine, and earlier versions of SWOOSH."""
+
+from __future__ import annotations
+
+import compileall
+import shutil
+import subprocess
+from pathlib import Path
+
+from cluster.chaos.programs import Unfit
+
+SOURCES = {
+    "nginx": "Debian: nginx-light",
+    "etcd": "Debian: etcd-server",
+    "promtool": "Debian: prometheus",
+    "systemd-analyze": "Debian: systemd",
+    "restate-server": "npm install --global @restatedev/restate-server",
+}
+"""Where a program comes from, if not from the Debian package of its name."""
+
+
+def lacks(program: str) -> str:
+    """Why a program cannot be started here; empty where it can."""
+    if shutil.which(program):
+        return ""
+    return f"{program} is not installed ({SOURCES.get(program, f'Debian: {program}')})"
+
+
+def require(program: str) -> None:
+    """Raises Unfit: this program is not installed."""
+    if reason := lacks(program):
+        raise Unfit(reason)
+
+
+def git(folder: Path, *words: str | Path, send: bytes = b"") -> bytes:
+    """What a git command prints. ``send`` is its standard input.
+
+    Raises:
+        Unfit: it failed.
+    """
+    done = subprocess.run(["git", "-C", folder, *words], input=send, capture_output=True, check=False)
+    if done.returncode:
+        raise Unfit(f"git {words[0]} failed in {folder}: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout
+
+
+def unpacked(commit: str, folder: Path) -> Path:
+    """Put an earlier version into a new folder, from which nodes can run with today's packages.
+
+    Raises:
+        Unfit: this repository does not have it.
+    """
+    command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml"]
+    done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
+    if done.returncode:
+        raise Unfit(f"the repository has no commit {commit}")
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", str(folder)], input=done.stdout, check=True)
+    compileall.compile_dir(folder, quiet=1)  # every start would compile it again where no bytecode may be written
+    return folder
