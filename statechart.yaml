@@ -543,8 +543,8 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, agent, operator]
-      guards: [tasks_fit_v2, follow_ups_allowed]
-      inputs: AddedTasks
+      guards: [tasks_fit_v2, follow_ups_allowed, acceptance_from_operator]
+      inputs: TasksWithCommands
       unseen: true
       logged: [tasks.id]
       effect: add_tasks_v3
@@ -566,11 +566,11 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [revisions_fit]
-      inputs: Revisions
+      guards: [revisions_fit, acceptance_from_operator]
+      inputs: RevisionsWithCommands
       unseen: true
       logged: [tasks.id]
-      effect: revise_tasks
+      effect: revise_tasks_v2
       why: Updates tasks to match a changed plan. Tasks on which work has begun are neither reworded nor dropped.
     TASKS_CONFIGURED:
       region: tasks
@@ -692,11 +692,11 @@ project:
       to: OPEN
       by: [agent, operator]
       guards: [verdict_awaited, judged_by_another, judged_by_no_author, plan_fits]
-      inputs: SignedVerdict
+      inputs: VerdictWithCommands
       entry: entries.task
       unseen: true
       logged: [task, verdict]
-      effect: judge_task_v3
+      effect: judge_task_v4
       why: A reviewer approves or rejects the submission. Except for operators, nobody may judge work that they wrote part of.
     TASK_DELAYED:
       region: tasks

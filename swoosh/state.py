@@ -644,6 +644,7 @@ class ProposedTask(Item, frozen=True):
     priority: int = PRIORITY_NORMAL
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
+    acceptance: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Goal(Item, frozen=True):
@@ -887,6 +888,10 @@ class BoardTask(Item, frozen=True):
     Statechart 6 adds the details of its ``issue``. ``free_retries`` counts how often it was opened again without the
     cost of a try. ``delay_cause`` is the reason code of ``delay``, and means nothing while there is no delay.
     ``findings`` and ``runs`` are what its worker has learned about the submission. They stay until the next one.
+
+    ``acceptance`` is an operator's shell command that must fail before the work and pass after it. One that only a
+    planner has named is its ``proposed_acceptance``, and is not run. ``earlier_summary`` is the ``note`` of a
+    submission that was sent back, until the next one.
     """
 
     title: str
@@ -943,6 +948,9 @@ class BoardTask(Item, frozen=True):
     delay_cause: str | msgspec.UnsetType = msgspec.UNSET
     findings: tuple[Finding, ...] | msgspec.UnsetType = msgspec.UNSET
     runs: tuple[EvidenceRun, ...] | msgspec.UnsetType = msgspec.UNSET
+    acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    proposed_acceptance: str | msgspec.UnsetType = msgspec.UNSET
+    earlier_summary: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def effective_priority(self) -> int:

@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
-import msgspec
 
 from cluster.agents.actions.goals import AcceptPlan, add_goal_once
 from cluster.agents.adapters.registry import installed
@@ -25,6 +24,7 @@ from cluster.agents.policy import goals, status
 from cluster.agents.policy.goals import NewGoal, awaited_proposal
 from cluster.agents.policy.news import sentence
 from cluster.agents.policy.proposal_text import proposal_text
+from cluster.agents.policy.proposals import members_of
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.task_status import Asked, Asking, awaited_input
 from cluster.agents.policy.text import short_line
@@ -241,7 +241,9 @@ class _Planning:
         board = self.session.read()
         added = [(name, board.tasks[name]) for name in task.goal.added]
         tasks = [
-            ProposedTask(name, it.title, it.text, it.after, it.effective_priority, it.labels or (), it.files or ())
+            ProposedTask(
+                name, it.title, it.text, it.after, it.effective_priority, it.labels or (), it.files or (), it.acceptance
+            )
             for name, it in added
         ]
         self._print(task, tasks, proposal_text(tasks))
@@ -251,7 +253,7 @@ class _Planning:
         if not self.session.connection.as_json:
             click.echo(text)
             return
-        listed = [msgspec.structs.asdict(each) for each in tasks]
+        listed = [members_of(each) for each in tasks]
         print_json({"goal": self.name, "proposal": task.evidence, "accepted": task.is_finished, "tasks": listed})
 
     async def _until_it_needs_the_user(self, client: Client) -> BoardTask:

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import click
-from msgspec.structs import asdict
 
 from cluster.agents.actions.base import Action
 from cluster.agents.actions.goals import AcceptPlan
@@ -20,7 +19,7 @@ from cluster.agents.home import Home
 from cluster.agents.plans.proposal_notation import FILE, from_checklist, to_checklist
 from cluster.agents.policy.goals import awaited_proposal, for_the_board
 from cluster.agents.policy.proposal_text import proposal_text
-from cluster.agents.policy.proposals import Proposal, faults
+from cluster.agents.policy.proposals import Proposal, faults, members_of
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.goal import Draft
 from cluster.cli.choices import Choice, choose
@@ -107,8 +106,10 @@ class PlanReview:
             say(str(error))
 
     def _accept(self, tasks: Sequence[ProposedTask]) -> bool:
-        changed = None if tasks == awaited_proposal(self.task) else tuple(Draft(**asdict(each)) for each in tasks)
-        if not self.perform(AcceptPlan(self.name, self.task.evidence, changed)):
+        """An acceptance command is run only if the approval contains it."""
+        is_plain = tasks == awaited_proposal(self.task) and not any(each.acceptance for each in tasks)
+        sent = None if is_plain else tuple(Draft(**members_of(each)) for each in tasks)
+        if not self.perform(AcceptPlan(self.name, self.task.evidence, sent)):
             return False
         self._edits.unlink(missing_ok=True)
         return True

@@ -208,7 +208,8 @@ def _known(members: Mapping[str, Any]) -> dict[str, Any]:
 def _dicts(items: Iterable[msgspec.Struct]) -> list[dict[str, Any]]:
     """Values of the state as inputs. Members that are empty by default are left out: a proposal may have only 1,000."""
     named = (msgspec.structs.asdict(item).items() for item in items)
-    return [{name: list(v) if isinstance(v, tuple) else v for name, v in each if v != ()} for each in named]
+    empty = ((), msgspec.UNSET)
+    return [{name: list(v) if isinstance(v, tuple) else v for name, v in each if v not in empty} for each in named]
 
 
 def _figures(amounts: Usage | Budget) -> dict[str, Any]:
@@ -298,7 +299,8 @@ class Board:
 
         Each has an ``id`` and a ``title``, and may have ``text``, ``after`` (ids of tasks that come first), ``source``
         (an address) and ``outside`` (a stranger may have written it). Statechart 5 also knows ``priority``, ``labels``,
-        ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``.
+        ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``. With statechart 6, an operator may name an
+        ``acceptance`` command.
         """
         return await self._step("TASKS_ADDED", idem_key, tasks=list(tasks))
 
@@ -307,7 +309,8 @@ class Board:
 
         Each revision has an ``id``, and may have ``priority``, ``labels``, ``files``, ``order`` and ``origin``. For an
         open or stuck task it may also have ``title``, ``text``, ``after`` and ``drop``, and for a dropped one
-        ``reopen``. The last two give a reason.
+        ``reopen``. The last two give a reason. With statechart 6, an operator may set the ``acceptance`` command of an
+        open or stuck task, or remove it with an empty one.
         """
         return await self._step("TASKS_REVISED", idem_key, tasks=list(revisions))
 

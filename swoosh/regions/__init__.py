@@ -5,6 +5,7 @@ one's state, not its code. The board is one region in several files: tasks, and 
 """
 
 from swoosh.regions import (
+    acceptance,
     attempts,
     boot,
     control,
@@ -29,6 +30,7 @@ from swoosh.regions import (
 )
 
 __all__ = [
+    "acceptance",
     "attempts",
     "boot",
     "control",

@@ -17,7 +17,7 @@ from msgspec.structs import asdict, replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, Text, Word, check_distinct
-from swoosh.regions import attempts, tasks
+from swoosh.regions import acceptance, attempts, tasks
 from swoosh.state import EvidenceRun, Finding
 
 Subject = Annotated[str, Meta(min_length=1, max_length=limits.FINDING_SUBJECT_CHARS_MAX)]
@@ -50,6 +50,7 @@ class SubmissionWithEvidence(attempts.TaskSubmission, frozen=True):
     ``proposal`` is the plan for a goal.
     """
 
+    proposal: acceptance.Proposal = ()
     findings: Annotated[tuple[NewFinding, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
     runs: Annotated[tuple[NewRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
 
@@ -73,7 +74,7 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
     is needed. So does a proposed plan, unless its goal accepts it unreviewed."""
     findings = tuple(Finding(**asdict(each)) for each in c.inputs.findings)
     runs = tuple(EvidenceRun(**asdict(each)) for each in c.inputs.runs)
-    return attempts.amended(c, attempts.finish_task_v2(c), findings=findings or UNSET, runs=runs or UNSET)
+    return attempts.amended(c, acceptance.submitted(c), findings=findings or UNSET, runs=runs or UNSET)
 
 
 @guard

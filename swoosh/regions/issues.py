@@ -18,7 +18,7 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Word
 from swoosh.regions import attempts, plans, tasks
-from swoosh.state import IssueDetails
+from swoosh.state import IssueDetails, Tasks
 
 # --- what is sent -----------------------------------------------------------------------------------------------------
 
@@ -37,13 +37,6 @@ class AddedTask(plans.PlannedTask, frozen=True):
 
 
 @inputs
-class AddedTasks(plans.PlannedTasks, frozen=True):
-    """Tasks to add to the board. They may depend on each other."""
-
-    tasks: Annotated[tuple[AddedTask, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
-
-
-@inputs
 class EditedTask(tasks.TaskText, frozen=True):
     """What a task says from now on. Without ``issue``, it keeps the labels and the priority of its issue."""
 
@@ -53,16 +46,14 @@ class EditedTask(tasks.TaskText, frozen=True):
 # --- labels and priority ----------------------------------------------------------------------------------------------
 
 
-@effect
-def add_tasks_v3(c: Context) -> Mapping[str, Any]:
-    """Put the tasks on the board, with the details of their issues. Those of an agent are counted, and name it."""
-    board = plans.add_tasks_v2(c)["tasks"]
+def with_details(c: Context, board: Tasks) -> Tasks:
+    """The board to which the sent tasks were just added, with the details of their issues."""
     detailed = (
         (sent.id, replace(board.entries[sent.id], issue=IssueDetails(c.now_ms, sent.issue.labels, sent.issue.priority)))
         for sent in c.inputs.tasks
         if sent.issue
     )
-    return {"tasks": replace(board, entries=board.entries.update(detailed))}
+    return replace(board, entries=board.entries.update(detailed))
 
 
 @effect

@@ -53,7 +53,7 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
     """Open the task again. A conflict costs a try only if the task has had the same one before, and after 30 retries
     that cost none, the task waits for a person. Tasks that fail together name each other. An operator who opens a stuck
     or finished task that has spent its budget gives it a new one."""
-    task, sent, opened = tasks._task(c), c.inputs, attempts.reopen_task_v2(c)
+    task, sent, opened = tasks._task(c), c.inputs, with_summary_kept(c, attempts.reopen_task_v2(c))
     if not sent.conflict:
         return attempts.amended(c, opened, free_retries=UNSET) if signed_by_operator(c) and not sent.failed else opened
     source = ConflictSource(sent.cause, sent.against) if sent.cause else UNSET
@@ -63,9 +63,16 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
         for each in attempts.set_back(task, "failed" if is_repeated else "conflict", sent.reason) or ()
     )
     if is_repeated:
-        failed, authors = tasks._reopened(c, failed=True), attempts.with_owner(task) or UNSET
+        failed, authors = with_summary_kept(c, tasks._reopened(c, failed=True)), attempts.with_owner(task) or UNSET
         return attempts.amended(c, failed, attempts=records, authors=authors, conflicts=sent.files or UNSET)
     return _counted(c, attempts.amended(c, opened, attempts=records or UNSET))
+
+
+def with_summary_kept(c: Context, opened: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The result of a step that opens a task again. The next attempt continues a submission, and gets its summary."""
+    task = tasks._task(c)
+    is_continued = task.state in ("DONE", "ACCEPTED") and task.commit and task.note
+    return attempts.amended(c, opened, earlier_summary=task.note) if is_continued else opened
 
 
 @effect

@@ -240,6 +240,8 @@ def _finish_late(at: At) -> Move:
 
 def _revise(at: At) -> Move:
     revision = {"id": at.one_of(at.r.tasks.entries, "t-0"), "priority": at.rng.randrange(5)}
+    if at.rng.random() < 0.3:
+        revision["acceptance"] = at.rng.choice(["make test", ""])
     return Move("TASKS_REVISED", {"tasks": [revision]}, signer="op") if at.r.tasks.entries else _new_tasks(at)
 
 

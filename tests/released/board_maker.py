@@ -140,11 +140,12 @@ async def fill_plans(board: Board) -> None:
     """A task from a file, a proposed and an accepted plan, a pool, and every member that plans add."""
     origin = {"file": "PLAN.md", "digest": "0badcafe", "phase": "Core"}
     listed = {"id": "listed", "title": "Listed", "priority": 0, "labels": ["rust"], "files": ["a.rs"], "origin": origin}
+    listed["acceptance"] = "cargo test parser"
     goals = [{"id": name, "title": f"A goal that is {name}", "goal": True} for name in ("proposed", "planned")]
     steps = [await board.add([listed, *goals]), await board.revise([{"id": "listed", "order": 7}])]
     for name in ("proposed", "planned"):
         steps.append(await board.claim(name, agent="ada", seconds=3600))
-        proposal = [ProposedTask(f"{name}-part", "A part", files=("a.rs",))]
+        proposal = [ProposedTask(f"{name}-part", "A part", files=("a.rs",), acceptance="cargo test part")]
         steps.append(await board.done(name, evidence="plan:1", proposal=proposal, report=Report(1, kind="claude")))
     steps.append(await board.judge("planned", "plan:1", "approve"))
     steps.append(await board.limit_follow_ups(10))
@@ -173,7 +174,7 @@ async def fill_causes(board: Board) -> None:
     steps = [await board.add([{"id": "issue-1", "title": "A task from an issue", "issue": issue}])]
     steps.append(await board.claim("issue-1", agent="ada", seconds=3600))
     findings, runs = [Finding("tests_lost", ("test_empty",), 2)], [EvidenceRun("submission", "passed", 12, 1, 800)]
-    steps.append(await board.done("issue-1", commit=WORK, findings=findings, runs=runs))
+    steps.append(await board.done("issue-1", commit=WORK, note="Adds a parser.", findings=findings, runs=runs))
     steps.append(await board.judge("issue-1", WORK, "approve"))
     source = ConflictSource("files", FOREIGN)
     steps.append(await board.reopen("issue-1", "it conflicts", commit=WORK, conflict=True, source=source))

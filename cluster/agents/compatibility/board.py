@@ -47,12 +47,20 @@ def _findings_as_remarks(inputs: Inputs) -> Inputs:
     return older
 
 
+def _without_proposed_commands(inputs: Inputs) -> Inputs:
+    """Statechart 5 has no acceptance commands. A plan is still of use without them."""
+    if "proposal" not in inputs:
+        return inputs
+    return inputs | {"proposal": [*map(without("acceptance"), inputs["proposal"])]}
+
+
 _plain_heartbeat = without("usage", "messages", "withdraws")
 
 FALLBACKS: Mapping[str, Sequence[Fallback]] = {
     "TASK_RENEWED": [_plain_heartbeat],
     "TASK_DONE": [
         _findings_as_remarks,
+        _without_proposed_commands,
         without("remarks", "attempt", "signature"),  # not `holds`: agents could then approve held work
     ],
     "TASK_RETURNED": [_plain_return],

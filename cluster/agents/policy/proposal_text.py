@@ -28,6 +28,8 @@ def _entry(number: int, task: ProposedTask) -> Iterator[str]:
         "files": ", ".join(task.files),
     }
     yield from (f"    {name}: {one_line(value)}" for name, value in facts.items() if value)
+    if task.acceptance:
+        yield f"    acceptance command, which SWOOSH will run: {task.acceptance}"
     if task.text:
         yield indent(task.text, "    │ ", lambda _: True).replace("│ \n", "│\n")
 

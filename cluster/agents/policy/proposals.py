@@ -20,7 +20,7 @@ from cluster.agents.policy.text import listed, one_line, short_line
 from swoosh import limits, text
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.merkle import MerkleMap
-from swoosh.regions import plans
+from swoosh.regions import acceptance, plans
 from swoosh.state import PRIORITY_NORMAL, BoardTask, ProposedTask, Tasks
 
 FILE = "swoosh-plan.json"
@@ -59,6 +59,7 @@ class _Written(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     priority: int = PRIORITY_NORMAL
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
+    acceptance_command: str | None = None
 
 
 def read_proposal(data: bytes | None, board: Seen, label_sets: Sequence[Collection[str]] = ()) -> Proposal:
@@ -98,7 +99,8 @@ def _items(data: bytes | None) -> list[Any]:
 def _proposed(task: _Written) -> ProposedTask:
     criteria = "\n- ".join(filter(None, map(one_line, task.acceptance)))
     body = f"{task.text.strip()}\n\n{_CRITERIA}{criteria}" if criteria else task.text
-    return tidied(ProposedTask(task.id, task.title, body, task.after, task.priority, task.labels, task.files))
+    command = task.acceptance_command or msgspec.UNSET
+    return tidied(ProposedTask(task.id, task.title, body, task.after, task.priority, task.labels, task.files, command))
 
 
 def _agents_faults(task: _Written, label_sets: Sequence[Collection[str]]) -> Iterator[str]:
@@ -116,7 +118,7 @@ def as_written(tasks: Iterable[ProposedTask]) -> str:
     for task in tasks:
         body, found, criteria = task.text.rpartition(_CRITERIA)
         members = {"text": body.strip(), "acceptance": criteria.split("\n- ")} if found else {}
-        members = msgspec.structs.asdict(task) | members
+        members = members_of(task) | {"acceptance": (), "acceptance_command": task.acceptance or ()} | members
         lines.append(json.dumps({name: value for name, value in members.items() if value != ()}, ensure_ascii=False))
     return '{"tasks": [\n  ' + ",\n  ".join(lines) + "\n]}"
 
@@ -129,6 +131,11 @@ def label_sets(snapshot: Snapshot, now_ms: int) -> list[tuple[str, ...]]:
 # --- any proposal, also an edited one ---------------------------------------------------------------------------------
 
 
+def members_of(task: ProposedTask) -> dict[str, Any]:
+    """The members that the task has, by their names in requests."""
+    return {name: value for name, value in msgspec.structs.asdict(task).items() if value is not msgspec.UNSET}
+
+
 def tidied(task: ProposedTask) -> ProposedTask:
     """The task without what has no meaning: control characters, empty and repeated list items, ``./`` before a path."""
 
@@ -137,7 +144,8 @@ def tidied(task: ProposedTask) -> ProposedTask:
 
     title, files = for_the_board(one_line(task.title)), words(each.removeprefix("./") for each in task.files)
     name, body = for_the_board(one_line(task.id)), for_the_board(task.text)
-    return ProposedTask(name, title, body, words(task.after), task.priority, words(task.labels), files)
+    command = for_the_board(task.acceptance or "") or msgspec.UNSET
+    return ProposedTask(name, title, body, words(task.after), task.priority, words(task.labels), files, command)
 
 
 def faults(tasks: Sequence[ProposedTask], board: Seen) -> list[str]:
@@ -156,23 +164,25 @@ def faults(tasks: Sequence[ProposedTask], board: Seen) -> list[str]:
 
 
 def _faults_of(task: ProposedTask) -> Iterator[str]:
-    members = msgspec.structs.asdict(task)
     try:
-        msgspec.convert({**members, "title": task.title or "-"}, plans.TaskDraft)
+        msgspec.convert({**members_of(task), "title": task.title or "-"}, acceptance.DraftWithCommand)
     except msgspec.ValidationError as error:
         yield str(error)
     if not task.title:
         yield "it has no title; say what should be done"
+    if task.acceptance and not task.acceptance.isprintable():  # whoever accepts it must see all of it
+        yield "its acceptance command must be one line of printable characters; join commands with &&"
     if outside := [path for path in task.files if path.startswith(("/", "~")) or not is_inside_repository(path)]:
         yield f"name files by their path from the top of the repository, and not {listed(outside, 3)}"
-    if has_secret("\n".join((task.title, task.text, *task.labels, *task.files))):
+    if has_secret("\n".join((task.title, task.text, task.acceptance or "", *task.labels, *task.files))):
         yield "it seems to contain a secret, and the log would keep it for good; say where to find it instead"
 
 
 def _too_large(tasks: Sequence[ProposedTask]) -> Iterator[str]:
     """Counts as the node does: each task, its members but for empty lists, and the items of its lists."""
     lists = [each for task in tasks for each in (task.after, task.labels, task.files) if each]
-    if (more := 5 * len(tasks) + len(lists) + sum(map(len, lists)) - _MEMBERS_MAX) > 0:
+    commands = sum(bool(task.acceptance) for task in tasks)
+    if (more := 5 * len(tasks) + commands + len(lists) + sum(map(len, lists)) - _MEMBERS_MAX) > 0:
         yield (
             f"the plan is too large by {more:,} files or dependencies; name folders instead of their files, and leave "
             "out dependencies that follow from others"

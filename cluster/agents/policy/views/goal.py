@@ -28,6 +28,7 @@ class Draft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     priority: int = PRIORITY_NORMAL
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
+    acceptance: str = ""
 
     @property
     def proposed(self) -> ProposedTask:
@@ -96,7 +97,8 @@ def proposal_view(tasks: Sequence[ProposedTask], board: Seen | None) -> Sliced[P
     items = []
     for task in tasks:
         labels, files = tuple(map(visible, task.labels)), tuple(map(visible, task.files))
-        draft = Draft(task.id, visible(task.title), visible(task.text), task.after, task.priority, labels, files)
+        title, text, command = map(visible, (task.title, task.text, task.acceptance or ""))
+        draft = Draft(task.id, title, text, task.after, task.priority, labels, files, command)
         badges = [*filter(None, [priority_badge(task.priority)]), *map(Badge, labels)]
         items.append(ProposalItem(draft, (yield from markdown_tree(task.text)), badges))
     return ProposalView(items, _graph([each.task for each in items]), proposals.faults(tasks, board) if board else [])
