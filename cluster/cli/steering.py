@@ -32,7 +32,7 @@ from swoosh.client import Board, Key
 from swoosh.client.tasks import Seen
 from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
 
-WITHOUT_HINTS = "leave out --priority, --label and --file"
+WITHOUT_HINTS = "leave out --priority, --label, --file and --acceptance"
 
 
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
@@ -160,8 +160,13 @@ def ask_about_dependents(task: str, board: Seen) -> Dependents | None:
 
 
 def hint_options(command: Command) -> Command:
-    """The options that say when a task should begin, and which agent should take it."""
+    """The options that say when a task should begin, which agent should take it, and when it is done."""
     for option in (
+        click.option(
+            "--acceptance",
+            metavar="COMMAND",
+            help="A shell command that fails now, and must pass once the task is done. '' for none.",
+        ),
         click.option(
             "--file",
             "files",
@@ -185,9 +190,13 @@ def hint_options(command: Command) -> Command:
     return command
 
 
-def hints(priority: int | None, labels: tuple[str, ...], files: tuple[str, ...]) -> dict[str, Any]:
+def hints(
+    priority: int | None, labels: tuple[str, ...], files: tuple[str, ...], acceptance: str | None
+) -> dict[str, Any]:
     """The members of a task for those ``hint_options`` that are given."""
     found: dict[str, Any] = {} if priority is None else {"priority": priority}
+    if acceptance is not None:
+        found["acceptance"] = acceptance.strip()
     for name, values, most in (("labels", labels, limits.LABELS_MAX), ("files", files, limits.FILE_HINTS_MAX)):
         if values:
             found[name] = tuple(dict.fromkeys(filter(None, values)))
@@ -214,13 +223,15 @@ def edit(
     priority: int | None,
     labels: tuple[str, ...],
     files: tuple[str, ...],
+    acceptance: str | None,
 ) -> None:
-    """Change a task's title, text, priority, labels or files.
+    """Change a task's title, text, priority, labels, files or acceptance command.
 
-    Without an option, this opens title and text in your editor. Title and text can be changed only while the task is
-    open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier ones.
+    Without an option, this opens title and text in your editor. Title, text and acceptance command can be changed only
+    while the task is open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier
+    ones.
     """
-    revision = hints(priority, labels, files)
+    revision = hints(priority, labels, files, acceptance)
     if text == "-":
         text = sys.stdin.read().strip()
     uses_editor = title is None and text is None and not revision

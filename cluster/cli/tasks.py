@@ -168,6 +168,7 @@ def _transcript(home: Home | None, file_name: str) -> Path | None:
 @click.option(
     "--from", "path", type=PLAN, help="Add the open items of this plan (a file or a folder) instead of one task."
 )
+@click.option("--tag", metavar="NAME", help="With --from, add only this tag of a Task Master file.")
 @steering.hint_options
 @project_option
 @your_key
@@ -181,9 +182,11 @@ def add(
     after: tuple[str, ...],
     name: str | None,
     path: Path | None,
+    tag: str | None,
     priority: int | None,
     labels: tuple[str, ...],
     files: tuple[str, ...],
+    acceptance: str | None,
 ) -> None:
     """Add a task, or all tasks of a plan file.
 
@@ -192,16 +195,22 @@ def add(
     """
     if (title is None) == (path is None):
         raise click.UsageError("say what should be done, or name a file with --from")
-    hints = steering.hints(priority, labels, files)
+    if tag and not path:
+        raise click.UsageError("--tag chooses a part of a Task Master file; name that with --from, or use --label")
+    if acceptance and path:
+        raise click.UsageError("an acceptance command is for one task; write it into that task's item in the plan")
+    hints = steering.hints(priority, labels, files, acceptance)
     if path:
-        added = _add_plan(connection, project, key, path, hints)
+        added = _add_plan(connection, project, key, path, tag, hints)
         say(f"Added {', '.join(added)}." if len(added) <= status.MANY else f"Added {len(added)} tasks.")
     else:
         new = Add(title or "", text, after, name or "", **hints)
         say(act(connection, project, key, new, until_upgraded=steering.WITHOUT_HINTS).message)
 
 
-def _add_plan(connection: Connection, project: str, key: Key, path: Path, hints: dict[str, Any]) -> list[str]:
+def _add_plan(
+    connection: Connection, project: str, key: Key, path: Path, tag: str | None, hints: dict[str, Any]
+) -> list[str]:
     """Add the open items that the board lacks, each with these hints. Returns their ids."""
     from cluster.agents.plans.applying import add_items
     from cluster.agents.plans.reading import read_plan
@@ -210,7 +219,7 @@ def _add_plan(connection: Connection, project: str, key: Key, path: Path, hints:
 
     home, replace = home_here(), msgspec.structs.replace
     try:
-        plan = read_plan(path, home.top if home else Path.cwd())
+        plan = read_plan(path, home.top if home else Path.cwd(), tag)
         plan = replace(plan, items=tuple(replace(item, **hints) for item in plan.items))
         for line in how_read(plan, all_notes=True):
             say(line)

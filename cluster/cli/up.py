@@ -56,6 +56,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     help="A file or folder of tasks, such as a Markdown checklist with lines like `- [ ] Do this`. Later edits to "
     "it reach the board. See docs/plans.md for other formats. May be repeated.",
 )
+@click.option("--tag", metavar="NAME", help="Follow only this tag of a Task Master file. Default: all its tags.")
 @click.option(
     "--forge/--no-forge",
     default=None,
@@ -205,6 +206,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
 def up(
     repository: Path,
     lists: tuple[Path, ...],
+    tag: str | None,
     forge: bool | None,
     forge_token_file: Path | None,
     forge_api: str | None,
@@ -290,20 +292,20 @@ def up(
         fail(str(error))
     at_forge = ForgeOptions(forge, forge_token_file, forge_api)
     if dry_run:
-        _dry_run(repository, lists, base, at_forge)
+        _dry_run(repository, lists, tag, base, at_forge)
         return
     rules = RuleOptions(
         base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
     )
     mode = SandboxMode(sandbox) if sandbox else None
     request = Request(
-        repository, lists, rules, cluster, agents, mode, detach, page_port,
+        repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
     )  # fmt: skip
     _run(request)
 
 
-def _dry_run(repository: Path, plans: tuple[Path, ...], base: str | None, forge: ForgeOptions) -> None:
+def _dry_run(repository: Path, plans: tuple[Path, ...], tag: str | None, base: str | None, forge: ForgeOptions) -> None:
     from cluster.agents.local.dry_run import dry_run, forge_dry_run
     from cluster.agents.local.up import EXPECTED_ERRORS
 
@@ -313,7 +315,7 @@ def _dry_run(repository: Path, plans: tuple[Path, ...], base: str | None, forge:
         if forge.wanted:
             click.echo(plain("\n".join(run(forge_dry_run(repository, base, forge, SystemClock())))))
         if plans:
-            click.echo(plain("\n".join(run(dry_run(repository, plans, base, SystemClock())))))
+            click.echo(plain("\n".join(run(dry_run(repository, plans, base, SystemClock(), tag)))))
     except EXPECTED_ERRORS as error:
         fail(str(error))
 

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.agents.plans.notation import write_checklist
 from cluster.agents.plans.reading import parse_plan, plan_files, read_plan
-from cluster.agents.policy.plan import PlanFormat
+from cluster.agents.policy.plan import PlanError, PlanFormat
 from cluster.agents.policy.plan_validation import validate
 
 SAMPLES = Path(__file__).parent / "plan_samples"
@@ -57,7 +58,8 @@ def test_spec_kit_runs_item_by_item_except_for_neighbours_with_p():
         "t008 t002 t005 t006 t007",
         "t009 t008",
     ]
-    assert [note.text.partition(":")[0] for note in plan.notes] == ["'All contracts have tests' is left out"]
+    assert [note.text.partition(":")[0] for note in plan.notes[1:]] == ["'All contracts have tests' is left out"]
+    assert [(group.task, len(group.items)) for group in plan.groups] == [("001-loans-t008", 5)]
 
 
 def test_a_spec_kit_item_keeps_its_phase_story_steps_and_paths():
@@ -337,3 +339,45 @@ def test_each_example_in_the_manual_is_read_as_the_manual_says():
     assert {plan.format for plan in plans} == set(PlanFormat)
     for plan, (_, _, sentence) in zip(plans, examples, strict=True):
         assert re.findall("`(.*?)`", sentence) == [item.id for item in validate([plan]) if item.is_open]
+
+
+def open_items(document, tag=None):
+    plan = parse_plan(json.dumps(document), "tasks.json", tag)
+    return {item.id: item.after for item in validate([plan]) if item.is_open}
+
+
+def test_one_tag_of_task_master_can_be_chosen():
+    fees, fines = {"id": 1, "title": "Fees"}, {"id": 2, "title": "Fines", "dependencies": [1]}
+    tags = {
+        "master": {"tasks": [fees | {"status": "deferred"}, {"id": 2, "title": "Loans"}]},
+        "v2": {"tasks": [fees, fines]},
+    }
+    assert open_items(tags, "master") == {"master-2": ()}
+    assert open_items(tags, "v2") == {"master-1": (), "v2-2": ("master-1",)}
+    with pytest.raises(PlanError, match="no tag 'v3'; choose one of master, v2"):
+        open_items(tags, "v3")
+
+
+def test_subtasks_of_task_master_may_repeat_their_ids():
+    numbers = [(1, []), ("7.2", [1]), (1, []), (2, [1]), (7, [7]), (7, [7])]
+    parts = [{"id": own, "title": "A part", "dependencies": after} for own, after in numbers]
+    found = open_items({"tasks": [{"id": 7, "title": "Fees", "subtasks": parts}]})
+    assert len(found.pop("master-7")) == len(parts)
+    assert {name: after for name, after in found.items() if after} == {
+        "master-7-2": ("master-7-1",),
+        "master-7-2-2": ("master-7-1-2",),
+    }
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '- [ ] Fees {#fees acceptance="grep -E \'a{1,2}|\\"\' <fees.txt"}\n',
+        "---\nid: fees\ntitle: Fees\nstatus: open\nacceptance_command: grep -E 'a{1,2}|\"' <fees.txt\n---\n",
+        '{"tasks": [{"id": 1, "title": "Fees", "acceptanceCommand": "grep -E \'a{1,2}|\\"\' <fees.txt"}]}',
+    ],
+)
+def test_a_plan_gives_an_acceptance_command(text):
+    (item,) = parse_plan(text, "plan").items
+    assert (item.title, item.acceptance) == ("Fees", "grep -E 'a{1,2}|\"' <fees.txt")
+    assert parse_plan(write_checklist([item]), "plan").items[0].acceptance == item.acceptance

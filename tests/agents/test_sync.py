@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from chaos.workload.solo import the_chart
-from cluster.agents.policy.plan import ItemState, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plan import ItemGroup, ItemState, Plan, PlanError, PlanFormat, PlanItem
 from cluster.agents.policy.sync import Change, Checkout, follow, only_add
 from cluster.agents.policy.sync_steps import StepKind, closing_circles, in_steps, new_orders
 from swoosh import canonical, limits
@@ -353,3 +353,28 @@ def check_follows(desk, items, sync):
             assert task.is_finished or name in named
     orders = [tasks[name].effective_order for name in still_open if not tasks[name].is_finished]
     assert orders == sorted(set(orders))
+
+
+def test_an_acceptance_command_follows_the_file_until_work_begins(desk):
+    desk.sync("Otter")
+    desk.before = {name: tuple(filter(None, hashes)) for name, hashes in desk.before.items()}  # as 0.7.0 stored them
+    assert not desk.decide("Otter").steps
+    desk.sync(item("Otter", acceptance="make otter"))
+    assert desk.tasks["otter"].acceptance == "make otter"
+    desk.sync("Otter")
+    assert not desk.tasks["otter"].acceptance
+    desk.claim("otter")
+    assert desk.sync(item("Otter", acceptance="true")).waiting == ["otter"]
+    assert not desk.tasks["otter"].acceptance
+
+
+def test_tasks_that_wait_for_their_failing_tests_are_joined_with_them(desk):
+    items = item("Test"), item("Code", "test"), item("Docs", "test", "code")
+    desk.sync(*items)
+    plan = replace(plan_of(items), groups=(ItemGroup(("test", "code"), ("test",)),))
+    sync = follow([plan], desk.tasks, Checkout(desk.name, desk.before))
+    for step in sync.steps:
+        desk.take(step)
+    assert desk.states == {"test": "DROPPED", "code": "OPEN", "docs": "OPEN"} and not sync.remarks
+    assert (desk.tasks["code"].title, desk.tasks["docs"].after) == ("Code, with its tests", ("code",))
+    assert not follow([plan], desk.tasks, Checkout(desk.name, sync.versions)).steps

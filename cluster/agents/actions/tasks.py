@@ -29,12 +29,14 @@ class Add(Action, frozen=True):
     priority: int = PRIORITY_NORMAL
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
+    acceptance: str = ""
 
     async def _propose(self, sender: Sender) -> Result:
         title = not_empty(self.title, "title")
         name, priority = task_id(self.id.strip() or title), None if self.priority == PRIORITY_NORMAL else self.priority
         task = _given(id=name, title=title, text=self.text, after=[*map(task_id, self.after)])
         task |= _given(priority=priority, labels=self.labels or None, files=self.files or None)
+        task |= _given(acceptance=self.acceptance.strip() or None)
         return Result(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
 
 
@@ -47,10 +49,12 @@ class Edit(Action, frozen=True):
     priority: int | None = None
     labels: tuple[str, ...] | None = None
     files: tuple[str, ...] | None = None
+    acceptance: str | None = None
 
     async def _propose(self, sender: Sender) -> Result:
         board, title = sender.board, None if self.title is None else not_empty(self.title, "title")
-        if hints := _given(priority=self.priority, labels=self.labels, files=self.files):
+        command = self.acceptance and self.acceptance.strip()
+        if hints := _given(priority=self.priority, labels=self.labels, files=self.files, acceptance=command):
             revision = _given(id=self.task, title=title, text=self.text) | hints
             outcome = await board.revise([revision], idem_key=sender.idem_key)
         else:

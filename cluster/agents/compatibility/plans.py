@@ -17,13 +17,13 @@ async def add_tasks(board: Board, sync: Sync) -> Refused | Unknown | None:
     """Take the steps of a sync that only adds tasks. Returns the outcome of the first that is not accepted.
 
     Raises:
-        PlanError: a task has more dependencies than the cluster's statechart allows.
+        PlanError: a task has an acceptance command, or more dependencies than the cluster's statechart allows.
     """
     is_older = False
     for _, tasks in sync.steps:
         outcome = await board.add(tasks)
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID:  # they are valid for the newest one
-            _check_dependencies(sync)
+            _check_items(sync)
         if is_chart_too_old(outcome):
             is_older = True
             outcome = await board.add({name: task[name] for name in _MEMBERS if name in task} for task in tasks)
@@ -36,7 +36,11 @@ async def add_tasks(board: Board, sync: Sync) -> Refused | Unknown | None:
     return None
 
 
-def _check_dependencies(sync: Sync) -> None:
+def _check_items(sync: Sync) -> None:
+    for item in sync.items:
+        if item.acceptance and item.id in sync.changes[Change.ADDED]:
+            cause = f"{item.id} has an acceptance command, and this cluster's statechart is too old for that"
+            raise PlanError(item.file, item.line, f"{cause}; remove it, or run `swoosh upgrade activate`")
     for item in sync.items:
         if len(item.after) > _DEPENDENCIES_MAX and item.id in sync.changes[Change.ADDED]:
             cause = f"{item.id} has {len(item.after)} dependencies, and this cluster's statechart allows"

@@ -15,7 +15,9 @@ from cluster.agents.policy.text import short_line
 from cluster.runtime.clock import Clock
 
 
-async def dry_run(repository: Path, paths: Sequence[Path], base: str | None, clock: Clock) -> list[str]:
+async def dry_run(
+    repository: Path, paths: Sequence[Path], base: str | None, clock: Clock, tag: str | None = None
+) -> list[str]:
     """The lines to show.
 
     Raises:
@@ -23,7 +25,7 @@ async def dry_run(repository: Path, paths: Sequence[Path], base: str | None, clo
         RepositoryError: there is no repository.
     """
     home = await home_of(repository)
-    plans = await PlanSync.read(await PlanCheckout.of(home), paths, base, clock)
+    plans = await PlanSync.read(await PlanCheckout.of(home, tag), paths, base, clock)
     lines = plans.how_read(all_notes=True)
     if not home.file.exists():
         return [*lines, *plans.preview({})]

@@ -97,11 +97,13 @@ class PlanCheckout:
     home: Home
     git: Git
     git_folder: Path
+    tag: str | None = None
+    """The one of Task Master's tags that is followed."""
 
     @classmethod
-    async def of(cls, home: Home) -> PlanCheckout:
+    async def of(cls, home: Home, tag: str | None = None) -> PlanCheckout:
         git = Git(home.top, variables={"GIT_OPTIONAL_LOCKS": "0", "GIT_LITERAL_PATHSPECS": "1"})
-        return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")))
+        return cls(home, git, Path(await git("rev-parse", "--absolute-git-dir")), tag)
 
     @property
     def has_board(self) -> bool:
@@ -120,7 +122,7 @@ class PlanCheckout:
             draft.write_bytes(data)
 
     def read(self, path: Path) -> Plan:
-        return read_plan(path, self.home.top)
+        return read_plan(path, self.home.top, self.tag)
 
     def stamp(self, plans: Iterable[Path]) -> list[object]:
         paths = [self.git_folder / name for name in ("HEAD", "logs/HEAD", *_OPERATIONS)]

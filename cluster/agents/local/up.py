@@ -69,7 +69,7 @@ EXPECTED_ERRORS = (RepositoryError, NodeFailed, OSError, ValueError)
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What the user has asked for. ``plans`` are the files and folders with tasks.
+    """What the user has asked for. ``plans`` are the files and folders with tasks, and ``tag`` one of Task Master's.
 
     ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
     ``notify`` are the URLs for notifications, which hold secrets. With ``plan_only``, the id of a goal, one agent plans
@@ -89,6 +89,7 @@ class Request:
     goal: NewGoal | None = None
     plan_only: str | None = None
     forge: ForgeOptions = field(default_factory=ForgeOptions)
+    tag: str | None = None
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -103,7 +104,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     if request.notify:
         await check_urls(request.notify, clock)
     on_sandbox = list[str]()
-    plans = await PlanSync.read(await PlanCheckout.of(home), request.plans, request.rules.base, clock)
+    plans = await PlanSync.read(await PlanCheckout.of(home, request.tag), request.plans, request.rules.base, clock)
     base = await project.default_base(home, request.rules.base)
     sandbox = await choose(
         request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, on_sandbox.append
@@ -231,6 +232,7 @@ class _Run:
             tasks=seen.tasks,
             options=agents.options(self.request.sandbox) if agents else (),
             plans=last_run.plans if last_run else self.plans.names,
+            tag=last_run.tag if last_run else self.request.tag,
             warnings=(*self.log.warnings, *tried.warnings),
         )
 

@@ -73,8 +73,9 @@ def _draft(issue: Record, titles: Mapping[str, str], notes: list[Note]) -> Draft
     )
     priority = issue.priority(notes)
     item = PlanItem(
-        item_id, titles[item_id], text, tuple(after), priority, state=state, file=issue.file, line=issue.line
-    )
+        item_id, titles[item_id], text, tuple(after), priority, state=state, file=issue.file, line=issue.line,
+        acceptance=issue.command(),
+    )  # fmt: skip
     return Draft(item, parent)
 
 

@@ -25,6 +25,7 @@ _KEYS = {
     "labels": "label",
     "file": "files",
     "files": "files",
+    "acceptance": "acceptance",
 }
 _KEY = rf"(?i:{'|'.join(_KEYS)})\s*="
 _QUOTED = r'"(?:[^"\\\n]|\\.)*"'
@@ -47,6 +48,7 @@ class Mark(NamedTuple):
     priority: int | None = None
     labels: tuple[str, ...] = ()
     files: tuple[str, ...] = ()
+    acceptance: str = ""
 
 
 def split_mark(paragraph: str) -> tuple[str, Mark, list[str]]:
@@ -85,7 +87,10 @@ def _mark(name: str | None, settings: str) -> Mark:
     if priority and priority.lower() not in PRIORITIES:
         raise ValueError(f"the priority {priority[:20]!r} cannot be read; write 0 (most urgent) to {PRIORITY_LOWEST}")
     after, labels, files = (tuple(dict.fromkeys(filter(None, values[key]))) for key in ("after", "label", "files"))
-    return Mark(name, tuple(map(task_id, after)), PRIORITIES.get(priority.lower()), labels, files)
+    if len(values["acceptance"]) > 1:
+        raise ValueError('an item has one acceptance command; write it in quotes, as in acceptance="make a && make b"')
+    command = "".join(values["acceptance"]).strip()
+    return Mark(name, tuple(map(task_id, after)), PRIORITIES.get(priority.lower()), labels, files, command)
 
 
 def _unquoted(value: str) -> str:
@@ -98,9 +103,10 @@ def _unquoted(value: str) -> str:
 
 
 def write_mark(item: PlanItem) -> str:
-    """The mark that gives an item its id, dependencies, priority, labels and files."""
+    """The mark that gives an item its id, dependencies, priority, labels, files and acceptance command."""
     priority = () if item.priority == PRIORITY_NORMAL else (str(item.priority),)
     settings = {"after": item.after, "priority": priority, "label": item.labels, "files": item.files}
+    settings["acceptance"] = (item.acceptance,) if item.acceptance else ()
     words = [f"{key}={','.join(map(_quoted, values))}" for key, values in settings.items() if values]
     return f"{{{' '.join([f'#{item.id}', *words])}}}"
 

@@ -124,6 +124,7 @@ def read_item(
         document.name,
         box.line,
         None if former_id == item_id else former_id,
+        mark.acceptance,
     )
     return Parsed(item, mark.name is not None)
 

@@ -6,26 +6,36 @@ Dependencies that the plan states win over all of that: an implied order never m
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
+from cluster.agents.policy.plan import ItemGroup, ItemState, Note, Plan, PlanError, PlanFormat, PlanItem
 from cluster.agents.policy.text import listed
 from swoosh import limits
 
 _ANCESTORS_MAX = 50
 _AFTER_PARTS = "The parts of this task are tasks of their own, and come first. Do what they have left open."
+_FAILING_TESTS = re.compile(
+    r"\[RED\]|(?i:\b(?:write|add|create) (?:an? |the )?failing (?:[\w-]+ ){0,3}tests?\b"
+    r"|\btests?\b.{0,200}\b(?:must|should) fail (?:first|initially|before implement))"
+)
+_WITH_ITS_CODE = re.compile(r"\b(?:and|then) (?:fix|implement|make (?:it|them) pass)\b", re.IGNORECASE)
 
 
 @dataclass(slots=True)
 class Draft:
-    """An item with only its stated dependencies, the id of its parent, and the ids of the items that it follows."""
+    """An item with only its stated dependencies, the id of its parent, and the ids of the items that it follows.
+
+    An item that writes tests before their code ``passes_with`` the items that write this code.
+    """
 
     item: PlanItem
     parent: str | None = None
     follows: tuple[str, ...] = ()
+    passes_with: tuple[str, ...] = ()
 
 
 def ordered_plan(name: str, plan_format: PlanFormat, drafts: Sequence[Draft], notes: Iterable[Note]) -> Plan:
@@ -51,7 +61,12 @@ def ordered_plan(name: str, plan_format: PlanFormat, drafts: Sequence[Draft], no
         if not set(own).isdisjoint(items[key].after):
             items[key] = replace(items[key], text=f"{items[key].text}\n\n{_AFTER_PARTS}".lstrip())
     ordered = tuple(items[each.item.id] if by_id[each.item.id] is each else each.item for each in drafts)
-    return Plan(name, plan_format, ordered, tuple(sorted(notes, key=lambda note: (note.file, note.line or 0))))
+    groups = tuple(_groups(items, _code_of_tests(items, by_id)))
+    for group in groups:
+        first, names = items[group.items[0]], listed([key for key in group.items if items[key].is_open], 5)
+        text = f"tests that are written first fail without their code, so the one task {group.task} does {names}"
+        notes.append(Note(first.file, first.line, text))
+    return Plan(name, plan_format, ordered, tuple(sorted(notes, key=lambda note: (note.file, note.line or 0))), groups)
 
 
 def follow_in_groups(groups: Iterable[Sequence[Draft]]) -> None:
@@ -131,6 +146,44 @@ def _add_implied(items: dict[str, PlanItem], implied: Mapping[str, Sequence[str]
         )
         stands_for.update(dict.fromkeys(group, (*passed_on, *group)))
     return notes
+
+
+def _code_of_tests(items: Mapping[str, PlanItem], drafts: Mapping[str, Draft]) -> dict[str, Sequence[str]]:
+    """For each item that writes failing tests, the items that make them pass.
+
+    Unless the reader has named them, they are those that wait for it, or else the next item with the same parent, or
+    else that parent.
+    """
+    found: dict[str, Sequence[str]] = {key: each.passes_with for key, each in drafts.items() if each.passes_with}
+    waiting = {
+        key: list[str]()
+        for key, item in items.items()
+        if key not in found and _FAILING_TESTS.search(item.title) and not _WITH_ITS_CODE.search(item.title)
+    }
+    next_in: dict[str | None, str] = {}
+    for key in reversed(list(items)) if waiting else ():
+        parent = drafts[key].parent
+        for name in items[key].after:
+            if name in waiting and drafts[name].parent != key:
+                waiting[name].append(key)
+        if key in waiting and (code := next_in.get(parent, parent)):
+            found[key] = [code]
+        next_in[parent] = key
+    return found | {key: names for key, names in waiting.items() if names}
+
+
+def _groups(items: Mapping[str, PlanItem], code_of: Mapping[str, Sequence[str]]) -> Iterator[ItemGroup]:
+    """Open tests, their code, and whatever must come between the two. A plan with a circle has none, and is refused."""
+    graph = {key: list(item.after) for key, item in items.items()} if code_of else {}
+    if any(sum(items[key].is_open for key in each) > 1 for each in _strong_components(graph)):
+        return
+    for test, code in code_of.items():
+        for name in filter(graph.__contains__, code):
+            graph[test].append(name)
+            graph[name].append(test)
+    for names in _strong_components(graph):
+        if {name in code_of for name in names if items[name].is_open} == {True, False}:
+            yield ItemGroup(tuple(names), tuple(name for name in names if name in code_of))
 
 
 def _strong_components(graph: Mapping[str, Sequence[str]]) -> Iterator[list[str]]:

@@ -8,7 +8,7 @@ from cluster.agents.plans.notation import write_checklist
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plan import PlanError, PlanItem
 from cluster.agents.policy.plan_validation import validate
-from cluster.agents.policy.proposals import Proposal, faults, tidied
+from cluster.agents.policy.proposals import Proposal, faults, members_of, tidied
 from swoosh.client.tasks import Seen
 from swoosh.state import ProposedTask
 
@@ -25,9 +25,7 @@ close this file. Nothing is sent before you accept the plan. docs/plans.md expla
 
 def to_checklist(tasks: Sequence[ProposedTask]) -> str:
     """The text to edit."""
-    items = (
-        PlanItem(each.id, each.title, each.text, each.after, each.priority, each.labels, each.files) for each in tasks
-    )
+    items = (PlanItem(**members_of(each)) for each in tasks)
     return _INSTRUCTIONS + write_checklist(items)
 
 
@@ -39,7 +37,7 @@ def from_checklist(text: str, board: Seen) -> tuple[Proposal, list[str]]:
     except PlanError as error:
         return Proposal((), [str(error)]), []
     tasks = tuple(
-        tidied(ProposedTask(each.id, each.title, each.text, each.after, each.priority, each.labels, each.files))
-        for each in items
+        tidied(ProposedTask(it.id, it.title, it.text, it.after, it.priority, it.labels, it.files, it.acceptance))
+        for it in items
     )
     return Proposal(tasks, faults(tasks, board)), [str(note) for note in plan.notes]

@@ -13,7 +13,7 @@ from cluster.agents.plans import beads, kiro, spec_kit, task_files, task_master
 from cluster.agents.plans.markdown import Document, normalized
 from cluster.agents.plans.notation import read_checklist
 from cluster.agents.plans.records import Record, line_and_cause, parse_records
-from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError
+from cluster.agents.policy.plan import ItemState, Note, Plan, PlanError, PlanFormat
 from swoosh.text import decode, why
 
 BYTES_MAX = 32 * 1024 * 1024
@@ -28,24 +28,34 @@ _MARKDOWN = (".md", ".markdown")
 _FORMATS = "a Markdown checklist, or the tasks of Spec Kit, Kiro, Backlog.md, Task Master or beads"
 
 
-def read_plan(path: Path, root: Path) -> Plan:
+def read_plan(path: Path, root: Path, tag: str | None = None) -> Plan:
     """The plan in a file or folder. ``root`` is the top of the repository, from which files are named.
+
+    With ``tag``, only that one of Task Master's tags is open.
 
     Raises:
         PlanError: it cannot be read, is too large, has no known format, or breaks the rules of its format.
     """
+    plan = _read_path(path, root, tag)
+    if tag is None or plan.format is PlanFormat.TASK_MASTER:
+        return plan
+    return replace(plan, notes=(Note(plan.name, None, "all of it is read: --tag is for Task Master"), *plan.notes))
+
+
+def _read_path(path: Path, root: Path, tag: str | None) -> Plan:
     name = plan_name(path, root)
     with _as_plan_error(name):
         if not path.is_dir():
-            return _read_file(path, root)
+            return _read_file(path, root, tag)
         files = plan_files(path)
         if sum(file.stat().st_size for file in files) > BYTES_MAX:
             raise PlanError(name, None, f"its files have more than {BYTES_MAX >> 20} MB; move finished tasks elsewhere")
         if not _lists_in(path):
             return _read_task_folder(_task_folder(path), files, name, root)
-        plans = [_read_file(file, root) for file in files]
+        plans = [_read_file(file, root, tag) for file in files]
     items, notes = (item for plan in plans for item in plan.items), (note for plan in plans for note in plan.notes)
-    return Plan(name, plans[0].format, tuple(items), tuple(notes))
+    groups = (group for plan in plans for group in plan.groups)
+    return Plan(name, plans[0].format, tuple(items), tuple(notes), tuple(groups))
 
 
 def plan_name(path: Path, root: Path) -> str:
@@ -64,7 +74,7 @@ def plan_files(path: Path) -> list[Path]:
     ]
 
 
-def parse_plan(text: str, name: str) -> Plan:
+def parse_plan(text: str, name: str, tag: str | None = None) -> Plan:
     """The plan in the text of the file with this name. The text decides on the format, not the name.
 
     Raises:
@@ -72,7 +82,7 @@ def parse_plan(text: str, name: str) -> Plan:
     """
     text = normalized(text)
     if re.match(r'\s*(?:\[\s*)?\{\s*(?:["}]|\Z)', text) or (name.endswith((".json", ".jsonl")) and text.strip()):
-        return _parse_json(text, name)
+        return _parse_json(text, name, tag)
     if task_files.is_task_file(text):
         return task_files.read_task_files(name, {name: text}, {})
     if text.count("\n") > MARKDOWN_LINES_MAX:
@@ -92,7 +102,7 @@ def parse_plan(text: str, name: str) -> Plan:
     return kiro.read_kiro(document) if kiro.is_kiro(document) else read_checklist(document)
 
 
-def _parse_json(text: str, name: str) -> Plan:
+def _parse_json(text: str, name: str, tag: str | None) -> Plan:
     lines = [(number, line) for number, line in enumerate(text.split("\n"), 1) if line.strip()]
     first = lines[0][1].strip()
     if first.startswith("{") and (name.endswith(".jsonl") or (len(lines) > 1 and first.endswith("}"))):
@@ -100,7 +110,7 @@ def _parse_json(text: str, name: str) -> Plan:
     else:
         top = parse_records(text, name)
         if isinstance(top, Record) and task_master.tags_of(top):
-            return task_master.read_task_master(top)
+            return task_master.read_task_master(top, tag)
         values = [(lines[0][0], each) for each in (top if isinstance(top, list) and top else [top])]
     for number, value in values:
         if not beads.is_issue(value):
@@ -113,9 +123,9 @@ def _parse_json(text: str, name: str) -> Plan:
     return beads.read_beads([value for _, value in values], name)
 
 
-def _read_file(path: Path, root: Path) -> Plan:
+def _read_file(path: Path, root: Path, tag: str | None) -> Plan:
     name = plan_name(path, root)
-    plan = parse_plan(_text_of(path, name), name)
+    plan = parse_plan(_text_of(path, name), name, tag)
     if task_files.backlog_id(name) and any(item.after for item in plan.items):
         return _without_finished_neighbours(plan, path.parent, root)
     return plan

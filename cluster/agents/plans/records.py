@@ -75,6 +75,10 @@ class Record:
         """The texts of these fields as Markdown, each below its heading."""
         return [f"## {heading}\n\n{text}" for name, heading in headings.items() if (text := self.text(name))]
 
+    def command(self) -> str:
+        """The task's acceptance command, if it has one."""
+        return self._text("acceptance_command", self.value("acceptance_command", "acceptanceCommand") or "")
+
     def tags(self) -> str:
         """A line with the task's labels. On the board, labels would keep agents without them from taking the task."""
         tags = self.texts("labels", "tags")

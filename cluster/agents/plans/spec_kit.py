@@ -12,12 +12,12 @@ from itertools import groupby
 
 from msgspec.structs import replace
 
-from cluster.agents.plans.markdown import Checkbox, Document
+from cluster.agents.plans.markdown import Checkbox, Document, Heading
 from cluster.agents.plans.marks import PRIORITIES
 from cluster.agents.plans.notation import phase_name, phase_of, read_item
 from cluster.agents.plans.numbered import enclosing_task, feature_of, is_step, numbered_item, parts_of
 from cluster.agents.plans.ordering import Draft, follow_in_groups, ordered_plan
-from cluster.agents.policy.plan import Note, Plan, PlanError, PlanFormat
+from cluster.agents.policy.plan import ABOUT_PHASE, Note, Plan, PlanError, PlanFormat
 from cluster.agents.policy.text import short_line
 from swoosh.state import PRIORITY_NORMAL
 
@@ -46,6 +46,15 @@ _INTRODUCTION_CHARS = 1_000
 _BOX_IN_HEADING = re.compile(r"\[[ xX]\]|[✅✓✔]\ufe0f?")
 _DONE_IN_HEADING = re.compile(r"\[[xX]\]|[✅✓✔]|\b(?:DONE|COMPLETED?)\W*\Z")
 _DONE_STATUS = re.compile(r"[\s*-]*+Status[*:\s]++(?:\[x\]|[✅✓✔]|\W*+(?:done|completed?)\b)", re.IGNORECASE)
+_PHASE_NUMBER = r"\W*+(?:Phase\s+[\w.]+|\d[\w.]*)?\W*+"
+_TESTS = re.compile(
+    rf"{_PHASE_NUMBER}(?:(?:write|failing|TDD|contract|unit|integration|and)\W++)*tests?\b(?! (?:and|&) impl)",
+    re.IGNORECASE,
+)
+_FIRST = re.compile(
+    r"\b(?:first|TDD|(?:must|should|they) fail|before impl\w+|for (?:User Story|US ?\d+))\b", re.IGNORECASE
+)
+_INTEGRATION = re.compile(rf"{_PHASE_NUMBER}Integration\b(?! test)", re.IGNORECASE)
 
 
 def items_in_headings(document: Document) -> list[Checkbox]:
@@ -98,6 +107,7 @@ def read_spec_kit(document: Document) -> Plan:
     groups = groupby(parts_first, lambda box: (box.headings, box.parent) if _is_parallel(tasks[box]) else box)
     follow_in_groups([drafts[box] for box in group] for _, group in groups)
     notes += _add_relations(document, numbers)
+    _pair_tests_with_code(drafts)
     return ordered_plan(document.name, PlanFormat.SPEC_KIT, list(drafts.values()), notes)
 
 
@@ -144,12 +154,44 @@ def _draft(document: Document, box: Checkbox, tasks: Mapping[Checkbox, object], 
         title = title.replace("**", "", title.count("**") % 2)
         source = f"This is {head['number']} of {document.name}{f''', for {', '.join(tags)}''' if tags else ''}."
     introduction = "\n\n".join(phase.paragraphs)[:_INTRODUCTION_CHARS] if phase else ""
-    item = numbered_item(parsed, name, title, source, introduction and f"About its phase:\n\n{introduction}")
+    item = numbered_item(parsed, name, title, source, introduction and ABOUT_PHASE + introduction)
     if phase:
         stated = _PRIORITY.search(f"{phase.title}\n{introduction}") if item.priority == PRIORITY_NORMAL else None
         priority = PRIORITIES.get(stated[1].lower(), PRIORITIES["lowest"]) if stated else item.priority
         item = replace(item, phase=phase_name(phase.title), priority=priority)
     return Draft(item)
+
+
+def _pair_tests_with_code(drafts: Mapping[Checkbox, Draft]) -> None:
+    """Tests that are written first pass with the rest of their phase, up to its next tests.
+
+    Spec Kit's earlier template gives them a phase of their own. They then pass with the next phase, and with
+    "Integration" if that follows it.
+    """
+    sections = [(heading, list(boxes)) for heading, boxes in groupby(drafts, _tests_first_heading)]
+    code: list[Checkbox] = []
+    for heading, boxes in reversed(sections):
+        if heading is None:
+            code = boxes
+            continue
+        phase = _phase(boxes[0])
+        phases = [(each, list(its_boxes)) for each, its_boxes in groupby(code, _phase)]
+        if phase is heading:
+            phases[1:] = [each for each in phases[1:2] if each[0] and _INTEGRATION.match(each[0].title)]
+        else:
+            phases = [each for each in phases[:1] if each[0] is phase]
+        names = tuple(drafts[box].item.id for _, its_boxes in phases for box in its_boxes)
+        for box in boxes:  # all become one group, so only one of the tests has to name all the code
+            drafts[box].passes_with = names if box is boxes[0] else names[:1]
+
+
+def _tests_first_heading(box: Checkbox) -> Heading | None:
+    about_tests = (each for each in box.headings if each.level > 1 and _TESTS.match(each.title))
+    return next((each for each in about_tests if any(map(_FIRST.search, (each.title, *each.paragraphs)))), None)
+
+
+def _phase(box: Checkbox) -> Heading | None:
+    return phase_of(box) or next((each for each in box.headings if each.level > 1), None)
 
 
 def _is_parallel(head: re.Match[str] | None) -> bool:

@@ -89,6 +89,7 @@ def _draft(record: Record, body: str, notes: list[Note]) -> Draft:
         state=record.state(item_id, notes),
         file=record.file,
         line=record.line,
+        acceptance=record.command(),
     )
     parent = record.text("parent_task_id", "parent")
     return Draft(item, task_id(parent) if parent else None)

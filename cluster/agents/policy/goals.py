@@ -130,5 +130,10 @@ def origin_lines(task: BoardTask, names: Mapping[str, str]) -> Iterator[str]:
         yield one_line(f"Labels: {', '.join(task.labels)}")
     if task.files:
         yield one_line(f"Expected files: {', '.join(task.files)}")
+    if task.acceptance:
+        yield f"Acceptance command: {task.acceptance}"
+    if task.proposed_acceptance:
+        yield f"Proposed acceptance command: {task.proposed_acceptance}"
+        yield "  It is not run unless you set it with `swoosh task edit --acceptance`."
     if task.goal and (added := task.goal.added):
         yield f"Its plan has added {counted(len(added), 'task')}: {listed(added, limits.PROPOSED_TASKS_MAX)}"

@@ -8,6 +8,9 @@ from msgspec import Struct
 
 from swoosh.state import PRIORITY_NORMAL
 
+ABOUT_PHASE = "About its phase:\n\n"
+"""Begins the last part of an item's text, which all items of its phase have."""
+
 
 class PlanFormat(StrEnum):
     """The formats that SWOOSH reads. A value completes the sentence "PLAN.md was read as ..."."""
@@ -29,6 +32,8 @@ class ItemState(StrEnum):
     CANCELLED = "cancelled"
     DEFERRED = "deferred"
     """It is put off, or waits for an item that is."""
+    JOINED = "joined"
+    """The task of its ``ItemGroup`` does its work."""
 
 
 class PlanItem(Struct, frozen=True):
@@ -50,6 +55,7 @@ class PlanItem(Struct, frozen=True):
     file: str = ""
     line: int | None = None
     former_id: str | None = None
+    acceptance: str = ""
 
     @property
     def is_open(self) -> bool:
@@ -67,6 +73,18 @@ class Note(Struct, frozen=True):
         return _located(self.file, self.line, self.text)
 
 
+class ItemGroup(Struct, frozen=True):
+    """The ids of ``items`` that can only be merged together, because the ``tests`` among them fail without the rest."""
+
+    items: tuple[str, ...]
+    tests: tuple[str, ...]
+
+    @property
+    def task(self) -> str:
+        """The id of the one task that they become."""
+        return next(name for name in reversed(self.items) if name not in self.tests)
+
+
 class Plan(Struct, frozen=True):
     """The items of one file or folder in their order, whatever their state."""
 
@@ -74,6 +92,7 @@ class Plan(Struct, frozen=True):
     format: PlanFormat
     items: tuple[PlanItem, ...]
     notes: tuple[Note, ...] = ()
+    groups: tuple[ItemGroup, ...] = ()
 
 
 class PlanError(ValueError):

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from cluster.agents.policy.plan import Plan, PlanItem
+from cluster.agents.policy.plan import ItemState, Plan, PlanItem
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.sync import Change, Sync, notice_line
+from cluster.agents.policy.tests_first import with_groups_joined
 from cluster.agents.policy.text import listed, one_line, short_line
 from swoosh.state import PRIORITY_NORMAL, BoardTask
 
@@ -16,6 +17,7 @@ _NAMED_MAX = 8
 
 def how_read(plan: Plan, *, all_notes: bool = False) -> Iterator[str]:
     """The format of a plan, its numbers, and what the reader has noted."""
+    (plan,) = with_groups_joined([plan], {})
     still_open = [item for item in plan.items if item.is_open]
     names, phases = {item.id for item in still_open}, {item.phase for item in still_open if item.phase}
     tasks = counted(len(still_open), "task") + (f" in {counted(len(phases), 'phase')}" if phases else "")
@@ -23,7 +25,7 @@ def how_read(plan: Plan, *, all_notes: bool = False) -> Iterator[str]:
         tasks = "all its items are ticked off, so it adds no task"
     else:
         tasks += f", {sum(names.isdisjoint(item.after) for item in still_open):,} of which can begin first"
-        if closed := len(plan.items) - len(still_open):
+        if closed := sum(item.state not in (ItemState.OPEN, ItemState.JOINED) for item in plan.items):
             tasks += f"; {counted(closed, 'item')} not open"
     yield f"{plan.name} was read as {plan.format}: {tasks}."
     shown = plan.notes if all_notes else plan.notes[:NOTES_SHOWN]
@@ -49,6 +51,8 @@ def outline(items: Sequence[PlanItem]) -> Iterator[str]:
         }.items():
             if values:
                 yield f"      {what}: {one_line(listed(values))}"
+        if item.acceptance:
+            yield f"      acceptance: {one_line(item.acceptance)}"
 
 
 def changes_text(sync: Sync) -> str:

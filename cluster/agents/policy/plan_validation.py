@@ -108,6 +108,7 @@ def _passed_limits(item: PlanItem) -> Iterator[str]:
     for count, most, what, advice in (
         (len(item.title), limits.TEXT_CHARS_MAX, "characters in its title", "move the rest to its text"),
         (len(item.text), limits.BRIEF_CHARS_MAX, "characters of text", "move the rest to a file, and name that"),
+        (len(item.acceptance), limits.TEXT_CHARS_MAX, "characters in its command", "move them to a script"),
         (len(item.after), limits.DEPENDENCIES_MAX, "dependencies", "split the phase or the item before it"),
         (len(item.labels), limits.LABELS_MAX, "labels", "remove some"),
         (len(item.files), limits.FILE_HINTS_MAX, "files", "name their folders instead"),

@@ -77,6 +77,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
         error: why it has failed.
         options: the options that start the same agents again.
         plans: the plans that the board has followed, by their paths from the top of the repository.
+        tag: the one that was chosen of a Task Master file.
         warnings: what was wrong at the start, such as a missing sandbox.
         agents: those of the run. One that was halted when the run ended is kept as it was.
         names: the registered name of each principal in ``pools``.
@@ -95,6 +96,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     error: str | None = None
     options: tuple[str, ...] = ()
     plans: tuple[str, ...] = ()
+    tag: str | None = None
     warnings: tuple[str, ...] = ()
     notices: tuple[Notice, ...] = ()
     agents: tuple[LocalAgent, ...] = ()
@@ -109,7 +111,8 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def command(self) -> str:
         """What starts the same agents again, and follows the same plans."""
-        return shlex.join(("swoosh", "up", *self.options, *(word for plan in self.plans for word in ("--tasks", plan))))
+        plans = [word for plan in self.plans for word in ("--tasks", plan)]
+        return shlex.join(("swoosh", "up", *self.options, *plans, *(("--tag", self.tag) if self.tag else ())))
 
     def source(self, now_ms: int) -> Source:
         """What the views are made from. After the end, the workers that were present still count."""

@@ -25,6 +25,7 @@ from cluster.agents.policy.plan_validation import validate
 from cluster.agents.policy.sync_matching import (
     FIELDS,
     Recorded,
+    current_version,
     hashes_of,
     items_of_tasks,
     recorded,
@@ -35,6 +36,7 @@ from cluster.agents.policy.sync_matching import (
     task_ids,
 )
 from cluster.agents.policy.sync_steps import Inputs, Step, closing_circles, in_steps, new_orders
+from cluster.agents.policy.tests_first import with_groups_joined
 from cluster.agents.policy.text import listed, scanner
 from cluster.shhh.report import quarantining
 from swoosh import limits
@@ -44,13 +46,14 @@ Versions = Mapping[str, tuple[str, ...]]
 """The open items of plans in their order, each with the hashes of its fields and of its dependencies."""
 
 _UNBEGUN = (TaskState.OPEN, TaskState.STUCK)
-_WORDS = ("title", "text")
-_USUAL = {"text": "", "after": (), "priority": PRIORITY_NORMAL, "labels": (), "files": ()}
+_WORDS = ("title", "text", "acceptance")
+_USUAL = {"text": "", "after": (), "priority": PRIORITY_NORMAL, "labels": (), "files": (), "acceptance": ""}
 _WHY_CLOSED = {
     None: "removed from",
     ItemState.DONE: "ticked off in",
     ItemState.CANCELLED: "cancelled in",
     ItemState.DEFERRED: "put off in",
+    ItemState.JOINED: "joined with other items of",
 }
 _BEGUN = {
     TaskState.CLAIMED: "an agent works on it",
@@ -124,7 +127,7 @@ def follow(plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: Chec
     Raises:
         PlanError: they are not valid for this board.
     """
-    return _Follower(plans, board, checkout).decide()
+    return _Follower(with_groups_joined(plans, board), board, checkout).decide()
 
 
 def only_add(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> Sync:
@@ -133,6 +136,7 @@ def only_add(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> Sync:
     Raises:
         PlanError: the plans are not valid for this board.
     """
+    plans = with_groups_joined(plans, board)
     sync = Sync(_validated(renamed(plans, recorded_ids(plans, board)), board))
     new = [item for item in sync.items if item.is_open and item.id not in board]
     _refuse_secrets(new)
@@ -150,7 +154,8 @@ class _Follower:
     """The work of ``follow``. Items have the ids of their tasks here."""
 
     def __init__(self, plans: Sequence[Plan], board: Mapping[str, BoardTask], checkout: Checkout) -> None:
-        self.board, self.checkout, self.before = board, checkout, checkout.before or {}
+        self.board, self.checkout = board, checkout
+        self.before = {item: current_version(stored) for item, stored in (checkout.before or {}).items()}
         ids, own = task_ids(plans, board, self.before), items_of_tasks(plans, board)
         self.plans = renamed(plans, ids, board)
         self.sync = Sync(_validated(self.plans, board))
@@ -349,7 +354,8 @@ class _Follower:
     def _warn_of_drops(self) -> None:
         """Name the tasks that lose a dependency whose work is not done, unless a new task takes its place."""
         dropped = set(self.sync.changes[Change.DROPPED])
-        undone = {name for name in dropped if name not in self.items or self.items[name].state != ItemState.DONE}
+        covered = (ItemState.DONE, ItemState.JOINED)
+        undone = {name for name in dropped if name not in self.items or self.items[name].state not in covered}
         freed = [
             name
             for name, task in (self.board.items() if undone else ())
@@ -447,7 +453,7 @@ def _refuse_secrets(items: Sequence[PlanItem]) -> None:
     """A request with a secret would quarantine the project, and so stop all agents."""
 
     def broken_rules(some: Sequence[PlanItem]) -> list[str]:
-        lines = (line for item in some for line in (item.title, item.text, item.phase, *item.labels, *item.files))
+        lines = (line for it in some for line in (it.title, it.text, it.phase, it.acceptance, *it.labels, *it.files))
         return [finding.rule for finding in quarantining(scanner().scan("\n".join(lines)))]
 
     for item in items if broken_rules(items) else ():

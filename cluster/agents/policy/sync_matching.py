@@ -21,9 +21,11 @@ from swoosh.hashing import digest_hex
 from swoosh.state import BoardTask
 from swoosh.task_ids import task_id
 
-FIELDS = ("title", "text", "priority", "labels", "files")
+FIELDS = ("title", "text", "priority", "labels", "files", "acceptance")
 """What both a plan and a person can change in a task. Each has a hash of its own, so that neither undoes the other."""
 _HASH_DIGITS = 8
+_COMMAND_HASH_DIGITS = 5
+"""A digest has no room for more."""
 _ALIKE, _CORRECTED = 0.8, 0.9
 """How similar two titles are if one is a rewording of the other, and if only its spelling was corrected."""
 _PAIRS_MAX = 2_500
@@ -38,7 +40,8 @@ class Recorded(NamedTuple):
         checkout: identifies the checkout whose copy of the file the task follows.
         dependencies: how many of the first entries of ``after`` come from the file. Blocked agents append others.
         item: the id of the item, if it is not that of the task.
-        hashes: those of ``FIELDS``, as the file had them when the task last followed it.
+        hashes: those of ``FIELDS``, as the file had them when the task last followed it. That of a missing
+            acceptance command is empty, and is left out of the digest, which 0.7.0 can then read.
     """
 
     checkout: str
@@ -48,12 +51,14 @@ class Recorded(NamedTuple):
 
     @property
     def digest(self) -> str:
-        return ":".join((self.checkout, str(self.dependencies), self.item, *self.hashes))
+        return ":".join((self.checkout, str(self.dependencies), self.item, *filter(None, self.hashes)))
 
 
 def recorded(task: BoardTask) -> Recorded | None:
     """What a task records about its item; None if it comes from no plan file, or another program wrote its origin."""
     parts = task.origin.digest.split(":") if task.origin else []
+    if len(parts) == 2 + len(FIELDS):
+        parts.append("")
     if len(parts) != 3 + len(FIELDS) or not parts[1].isdecimal():
         return None
     return Recorded(parts[0], int(parts[1]), parts[2], tuple(parts[3:]))
@@ -66,7 +71,13 @@ def short_hash(value: object) -> str:
 
 def hashes_of(item: PlanItem) -> tuple[str, ...]:
     """The hashes of an item's ``FIELDS``."""
-    return tuple(short_hash(getattr(item, field)) for field in FIELDS)
+    command = item.acceptance and short_hash(item.acceptance)[:_COMMAND_HASH_DIGITS]
+    return (*(short_hash(getattr(item, field)) for field in FIELDS[:-1]), command)
+
+
+def current_version(stored: tuple[str, ...]) -> tuple[str, ...]:
+    """The hashes of an item's fields and dependencies. Those that 0.7.0 has stored lack the acceptance command's."""
+    return stored if len(stored) > len(FIELDS) else (*stored[:-1], "", *stored[-1:])
 
 
 def items_of_tasks(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
