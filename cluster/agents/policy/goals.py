@@ -68,6 +68,11 @@ class NewGoal:
         return {"id": self.id, "title": self.title, "text": self.text, "goal": True, "auto_accept": self.auto_accept}
 
 
+def repeats_title(task: BoardTask) -> bool:
+    """Whether this is a goal whose first line was too long for a title, so that its text has all of it."""
+    return bool(task.goal) and task.title.endswith("…") and task.title[:-1] in one_line(task.text.partition("\n")[0])
+
+
 def for_the_board(text: str) -> str:
     """A text as the log accepts it, without control characters. Unlike ``text.clean``, it keeps its blank lines."""
     return unicodedata.normalize("NFC", legible(text.replace("\r\n", "\n"))).strip()

@@ -31,6 +31,7 @@ EXAMPLE = {
     "title": "Parse dates in queries",
     "text": "What to do, where and why. Markdown.",
     "acceptance": ["`since:2024-05-01` finds only later entries", "tests/test_query.py covers invalid dates"],
+    "acceptance_command": "python -m notes search since:2024-05-01",
     "after": ["id-of-another-task"],
     "priority": PRIORITY_NORMAL,
     "files": ["src/query.py", "tests/test_query.py"],

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
+from cluster.agents.policy.goals import repeats_title
 from cluster.agents.policy.text import listed, quoted, short_line
 from swoosh import limits
 from swoosh.state import BoardTask, TaskRules, TaskState
@@ -46,7 +47,8 @@ def answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
 def _goal(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     goal = tasks.get(task.part_of) if task.part_of else None
     if goal is not None and not goal.outside:
-        (text,) = _shortened([f"{goal.title}\n{goal.text}".strip()], GOAL_CHARS_MAX)
+        whole = goal.text if repeats_title(goal) else f"{goal.title}\n{goal.text}"
+        (text,) = _shortened([whole.strip()], GOAL_CHARS_MAX)
         yield f"This task is one part of the following goal. Other tasks do the other parts, so do only yours.\n{text}"
 
 

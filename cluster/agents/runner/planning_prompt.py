@@ -23,12 +23,20 @@ Other agents will do them, several at a time. Each is told the goal and its own 
 task is reviewed and merged by itself. So make it small enough to review, let it leave the project working, and say in
 it all that its agent must know. Propose as few tasks as the goal needs, and at most {most}.
 
+Each task costs a run of a worker and a review. Tasks that run at the same time and change the same part of a file, such
+as an index, a list of exports or the end of a test file, conflict. Each conflict costs another run, and often a review.
+So give such a file to one task, order the tasks with `after`, or join them. Put tests into the task with their code,
+since a task whose tests fail cannot be merged.
+
 Write the plan into the file {file} in this folder. Whatever else you change here is thrown away. Its form is:
 
 {example}
 
 - `id`: a short name of a-z, 0-9 and hyphens.
 - `acceptance`: how a reviewer can tell that the task is done. Every task needs at least one criterion.
+- `acceptance_command` (optional): one line of shell that fails now, and succeeds once the task is done. It runs at the
+  top of the repository if a person accepts it. It proves most if it tries the new behaviour directly, without test
+  files that the task itself writes.
 - `after`: the tasks that must be merged first, of this plan or on the board. Name only those that it really needs.
 - `priority`: from 0 (most urgent) to {lowest}; {normal} is normal.
 - `files`: the files or folders that it will probably touch, as paths from the top of the repository."""

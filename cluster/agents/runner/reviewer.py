@@ -14,6 +14,7 @@ from functools import partial
 
 from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
 from cluster.agents.policy import agent_requests, outcomes, supervision, text
+from cluster.agents.policy.interdiff import approved_commit
 from cluster.agents.policy.replies import Approval, Rejection
 from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.runs import Run, Unavailability
@@ -42,6 +43,8 @@ class _Review:
     in_words: bool
     """The command answers in words about this submission, so its exit code alone is no verdict."""
     executions: list[Execution] = field(default_factory=list)
+    approved: Change | None = None
+    """An earlier submission that has passed its review."""
 
     @property
     def key(self) -> tuple[str, int]:
@@ -100,6 +103,7 @@ class Reviewer(Agent):
                 return Result.NOT_STARTED
             self.say(f"looks at {name}: {text.one_line(task.title)}")
             self.show(Activity.REVIEWING, name, "prepares its workspace")
+            review.approved = await self._approved(review)
             result = await self._judge(review, change)
         except Stopped as stopped:
             if stopped.ending.cause == AttemptCause.STOPPED:
@@ -120,6 +124,13 @@ class Reviewer(Agent):
             return None
         return await self.connection.call(lambda: self.pool.repository.change(task.commit, task.branch, review.rules))
 
+    async def _approved(self, review: _Review) -> Change | None:
+        """If its commit is not in this repository, the reviewer gets the whole diff."""
+        if commit := approved_commit(review.task):
+            with suppress(RepositoryError):
+                return await self.pool.repository.change(commit, "", review.rules)
+        return None
+
     async def _judge(self, review: _Review, change: Change | None) -> Approval | Rejection | Ending | Unavailability:
         """Have the command look at the submission."""
         with SleepDetector(self.pool.clock, self.connection.heartbeat_seconds) as detector:
@@ -137,7 +148,7 @@ class Reviewer(Agent):
     async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
-        prompt = prompts.review(task, change, rules, launcher.shell(self.role, rules.check))
+        prompt = prompts.review(task, change, rules, launcher.shell(self.role, rules.check), review.approved)
         log = name_of(name, task.claims, self.identity.public_name) + suffix
         job = Job(self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments)
         opening = self.connection.call(lambda: self.pool.repository.open_review(self.identity, name, commit, rules))

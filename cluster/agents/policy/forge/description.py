@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from textwrap import indent
 from typing import NamedTuple
 
+from cluster.agents.policy import findings
 from cluster.agents.policy.approvals import reviews_of
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
 from cluster.agents.policy.task_status import (
@@ -140,9 +141,12 @@ def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]
             yield block_quote(_cut(verdict.reason, _REASON_CHARS))
     if not verdicts:
         yield "Nobody has reviewed it in SWOOSH."
-    if task.remarks:
+    if points := [*map(findings.sentence, findings.by_weight(task.findings or ())), *findings.other_remarks(task)]:
         yield "Look at these points with care:"
-        yield block_quote("\n".join(f"- {one_line(each)}" for each in task.remarks))
+        yield block_quote("\n".join(f"- {one_line(each)}" for each in points))
+    if task.runs:
+        yield "These runs were made before the review:"
+        yield block_quote("\n".join(f"- {each}" for each in findings.run_sentences(task.runs)))
     if evidence.command is None:
         yield "The project has no check in SWOOSH."
     else:
