@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from chaos.workload.receipts import KEYS, NAMES, approval, identity, message, receipt
 from cluster.agents.policy.rules import LOWERED
 from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit, work_of
-from cluster.agents.receipts.format import Commit, Identity, parse_commit
+from cluster.agents.receipts.format import Commit, Identity, parse_commit, with_receipt
 from cluster.agents.receipts.text import audit_lines
 from cluster.agents.receipts.trust import parse_trust
 from cluster.agents.receipts.writing import without_secrets
@@ -156,6 +156,17 @@ def test_unusual_approvals_are_shown_as_what_they_are(content, words, independen
     found = audited(merge(content))
     assert found.ok and f"  approved by  {words}\n" in shown(found)
     assert audited(merge(content), approvals=1).ok is independent
+
+
+def test_the_approvals_of_a_carried_change_are_those_of_its_submission():
+    def carried(submission):
+        sign = KEYS["helper"].sign_statement
+        return commit(
+            with_receipt("Merge", GOOD, TREE, [BASE, OTHER], sign, submission=submission), TREE, (BASE, OTHER)
+        )
+
+    assert audited(carried(WORK), approvals=1).ok
+    assert set(faults(carried(BASE))) == {"forged_statement"}
 
 
 # --- keys -------------------------------------------------------------------------------------------------------------

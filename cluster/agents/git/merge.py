@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Mapping
+from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.git.command import Git, GitError, zero_ended
 from cluster.agents.policy.changelog import is_changelog, merge_changelog
+from cluster.agents.policy.changelog_entries import apply_entries
 
 BASE, OURS, THEIRS = "1", "2", "3"
 """The stages of a file with a conflict."""
@@ -25,6 +27,17 @@ _SETTINGS = {
 PLAIN_MERGE = tuple(word for name, value in _SETTINGS.items() for word in ("-c", f"{name}={value}"))
 """Put before a git command that merges."""
 _FILE_MODES = ("100644", "100755")
+
+
+class Changelogs(Enum):
+    """Which conflicts in changelogs are resolved."""
+
+    MERGE = auto()
+    """Both sides have added entries in the same place."""
+    APPLY = auto()
+    """Also, their side adds or removes entries next to others that only one side has."""
+    APPLY_OR_CREATE = auto()
+    """Also, our side does not have the file yet."""
 
 
 class Version(NamedTuple):
@@ -48,7 +61,9 @@ def parse_unmerged(lines: Iterable[str]) -> Unmerged:
     return found
 
 
-async def merge_into_checkout(git: Git, commit: str, *options: str) -> Unmerged:
+async def merge_into_checkout(
+    git: Git, commit: str, *options: str, changelogs: Changelogs = Changelogs.MERGE
+) -> Unmerged:
     """Merge a commit into the files and the index, without committing. Returns the conflicts that are left.
 
     Raises:
@@ -62,7 +77,8 @@ async def merge_into_checkout(git: Git, commit: str, *options: str) -> Unmerged:
     else:
         return {}
     special = await with_attributes(git, [path for path in unmerged if is_changelog(path)], "merge", "filter")
-    if resolved := await merge_changelogs(git, {path: unmerged[path] for path in unmerged if path not in special}):
+    ordinary = {path: unmerged[path] for path in unmerged if path not in special}
+    if resolved := await merge_changelogs(git, ordinary, changelogs):
         await stage(git, resolved)
         await git(*PLAIN_MERGE, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(resolved))
     return {path: stages for path, stages in unmerged.items() if path not in resolved}
@@ -77,18 +93,25 @@ async def with_attributes(git: Git, paths: Collection[str], *names: str) -> set[
     return {path for path, value in zip(fields[::3], fields[2::3], strict=True) if value != "unspecified"}
 
 
-async def merge_changelogs(git: Git, unmerged: Unmerged) -> dict[str, Version]:
+async def merge_changelogs(git: Git, unmerged: Unmerged, how: Changelogs = Changelogs.MERGE) -> dict[str, Version]:
     """Store the merged version of each changelog among these files that needs no decision."""
     resolved = {}
     for path, stages in unmerged.items():
         modes = {version.mode for version in stages.values()}
-        if is_changelog(path) and {OURS, THEIRS} <= stages.keys() and len(modes) == 1 and modes <= {*_FILE_MODES}:
+        if is_changelog(path) and len(stages) > 1 and len(modes) == 1 and modes <= {*_FILE_MODES}:
             content = dict(zip(stages, await git.blobs(each.object for each in stages.values()), strict=True))
-            merged = merge_changelog(content.get(BASE, b""), content[OURS], content[THEIRS])
-            if merged is not None:
+            if (merged := _merged_changelog(content, how)) is not None:
                 blob = await git("hash-object", "-w", "--stdin", send=merged.decode(errors="surrogateescape"))
-                resolved[path] = Version(stages[OURS].mode, blob)
+                resolved[path] = Version(modes.pop(), blob)
     return resolved
+
+
+def _merged_changelog(content: Mapping[str, bytes], how: Changelogs) -> bytes | None:
+    versions = [content.get(each, b"") for each in (BASE, OURS, THEIRS)]
+    merged = merge_changelog(*versions) if {OURS, THEIRS} <= content.keys() else None
+    if merged is not None or how is Changelogs.MERGE or (OURS not in content and how is Changelogs.APPLY):
+        return merged
+    return apply_entries(*versions)
 
 
 async def stage(git: Git, files: Mapping[str, Version]) -> None:

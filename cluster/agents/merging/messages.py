@@ -21,11 +21,20 @@ from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
 
 
 class Landing(NamedTuple):
-    """A task of a batch that has passed its check, and the tree of its merge commit."""
+    """A task of a batch that has passed its check, and the tree of its merge commit.
+
+    ``carried`` is the commit that has the submission's change on another base, if that is merged in its place.
+    """
 
     name: str
     task: BoardTask
     tree: str
+    carried: str | None = None
+
+    @property
+    def parent(self) -> str:
+        """The last parent of the merge commit."""
+        return self.carried or self.task.commit
 
 
 class Messages:
@@ -56,7 +65,7 @@ class Messages:
         """
         if index == 0:
             await self._registry.refresh()
-        (name, task, tree), client = batch[index], self._board.client
+        (name, task, tree, carried), client = batch[index], self._board.client
         checked = batch_check(check, rules, len(batch))
         receipt = receipt_for(
             self._board.project,
@@ -74,7 +83,10 @@ class Messages:
             advice = "For later merges, an admin fixes that with `swoosh identity certify`"
             self._warnings.event(MergeWarning(Problem.KEYS_UNCERTIFIED, why, advice))
         text = f"{self._summary(name, task, rules)}\nChecked: {_checked(checked, index + 1)}"
-        return with_receipt(text, receipt, tree, list(dict.fromkeys([parent, task.commit])), client.sign_statement)
+        if carried:
+            text += f"\nSubmission: {task.commit}"
+        parents = list(dict.fromkeys([parent, batch[index].parent]))
+        return with_receipt(text, receipt, tree, parents, client.sign_statement, submission=task.commit)
 
     def _summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """The subject and the trailers. A forge may act on a title only if the user has written it, and merges it."""

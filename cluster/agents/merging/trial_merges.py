@@ -17,6 +17,7 @@ from typing import Self
 from cluster.agents.git.command import MERGER, Git, GitError, signing_as, temporary_folder
 from cluster.agents.git.merge import (
     PLAIN_MERGE,
+    Changelogs,
     merge_changelogs,
     merge_into_checkout,
     parse_unmerged,
@@ -24,6 +25,7 @@ from cluster.agents.git.merge import (
     with_attributes,
 )
 from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.policy.changelog import is_changelog
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.snapshot import GITLINK
 from cluster.agents.workspace.workspace import GitWorkspace
@@ -62,16 +64,40 @@ class TrialMerges:
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
+        return await self._merge(onto, commit, rules, Changelogs.MERGE)
+
+    async def apply(
+        self, onto: str, base: str, commit: str, rules: TaskRules, changelogs: Changelogs = Changelogs.APPLY
+    ) -> Merged | Conflict:
+        """Apply the change from ``base`` to ``commit``, as a cherry-pick does. The result's only parent is ``onto``.
+
+        The three commits need no common history. To revert a change, swap ``base`` and ``commit``.
+
+        Raises:
+            RepositoryError, OSError: git failed for another reason than a conflict.
+        """
+        git = Git(self._git_folder).having(**self._variables)
+        ours, before, after = (await git("rev-parse", *(f"{each}^{{tree}}" for each in (onto, base, commit)))).split()
+        if ours in (before, after):
+            return await _commit(git, after, onto)
+        # Before git 2.40, the only way to choose the merge base is to make it the parent of both sides.
+        one, other = [(await _commit(git, tree, base)).commit for tree in (ours, after)]
+        merged = await self._merge(one, other, rules, changelogs)
+        if isinstance(merged, Conflict):
+            return merged
+        return merged._replace(commit=(await _commit(git, merged.tree, onto)).commit)
+
+    async def _merge(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> Merged | Conflict:
         try:
             with temporary_folder(self._git_folder) as empty:
-                merged = await self._without_checkout(empty, onto, commit)
-            return await self._in_workspace(onto, commit, rules) if merged is None else merged
+                merged = await self._without_checkout(empty, onto, commit, how)
+            return await self._in_workspace(onto, commit, rules, how) if merged is None else merged
         except GitError as error:
             if _UNRELATED in str(error).rpartition("\n")[2]:
                 return Conflict(())
             raise
 
-    async def _without_checkout(self, empty: Path, onto: str, commit: str) -> Merged | Conflict | None:
+    async def _without_checkout(self, empty: Path, onto: str, commit: str, how: Changelogs) -> Merged | Conflict | None:
         """None if the merge needs a workspace. In the ``empty`` folder, git reads no attributes of the user's files."""
         places = {"GIT_DIR": str(self._git_folder), "GIT_WORK_TREE": str(empty), "GIT_INDEX_FILE": str(empty / "index")}
         git = Git(empty).having(**self._variables, **places)
@@ -87,12 +113,15 @@ class TrialMerges:
         if not tree or any(each.mode == GITLINK for stages in unmerged.values() for each in stages.values()):
             return None
         notes = _notes(fields)
-        if merged_by_line := {path for kind, paths in notes if kind == "Auto-merging" for path in paths}:
+        merged_by_line = {path for kind, paths in notes if kind == "Auto-merging" for path in paths}
+        if how is not Changelogs.MERGE:  # the driver `union` would bring in the neighbouring entries of other changes
+            merged_by_line = {path for path in merged_by_line if not is_changelog(path)}
+        if merged_by_line:
             await git("read-tree", onto)
             if await with_attributes(git.having(GIT_ATTR_SOURCE=onto), merged_by_line, "merge", "filter"):
                 return None
         if not is_clean:
-            resolved = await merge_changelogs(git, unmerged)
+            resolved = await merge_changelogs(git, unmerged, how)
             folders = [paths[0] for kind, paths in notes if "directory rename" in kind and kind.startswith("CONFLICT")]
             if left := unmerged.keys() - resolved.keys() or folders:
                 return _conflict(left, onto, commit)
@@ -103,23 +132,23 @@ class TrialMerges:
             return (await _commit(git, await git("write-tree"), onto, commit))._replace(changelogs=tuple(resolved))
         return await _commit(git, tree, onto, commit)
 
-    async def _in_workspace(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
+    async def _in_workspace(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> Merged | Conflict:
         is_reusable = False
         try:
             if self._workspace is None:
                 self._workspace = await self._workspaces.open_clean("merge", onto, rules, setup=False)
             else:
                 await self._workspace.checkout(onto)
-            merged = await self._merge_files(self._workspace, onto, commit)
+            merged = await self._merge_files(self._workspace, onto, commit, how)
             is_reusable = not any(_PROGRAMS.fullmatch(each.key) for each in self._workspace.settings)
             return merged
         finally:
             if not is_reusable:
                 await self._close()
 
-    async def _merge_files(self, workspace: GitWorkspace, onto: str, commit: str) -> Merged | Conflict:
+    async def _merge_files(self, workspace: GitWorkspace, onto: str, commit: str, how: Changelogs) -> Merged | Conflict:
         git = workspace.sandboxed_git().having(**self._variables)
-        if unmerged := await merge_into_checkout(git, commit, "--no-ff"):
+        if unmerged := await merge_into_checkout(git, commit, "--no-ff", changelogs=how):
             return _conflict(unmerged, "HEAD", commit)
         merged = await _commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"

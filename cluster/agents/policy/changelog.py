@@ -9,58 +9,21 @@ Versions are compared without their blank lines, which would make it ambiguous w
 from __future__ import annotations
 
 import re
-from codecs import BOM_UTF8
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from difflib import SequenceMatcher
 from itertools import pairwise, takewhile
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
+
+from cluster.agents.policy.changelog_lines import TEXT, ChangelogConflict, Line, changed_one, merge_versions
 
 _NAME = re.compile(
     r"(?:change[-_]?log|changes|history|news|release[-_ ]?notes|releases|whats[-_]?new)"
     r"(?:\.(?:md|markdown|rst|txt|adoc|asciidoc))?",
     re.IGNORECASE,
 )
-_BULLET = re.compile(rb"\s*(?:[-*+]|\d+[.)]|\xe2\x80\xa2)\s")
-_FENCE = re.compile(rb"\s*(```+)[^`]*$")
-_MARKED_HEADING = re.compile(rb"(#{1,6}|={1,6})[ \t]+\S")
-_UNDERLINE = re.compile(rb"([-=~^+*#\"'])\1{2,}\s*$")
-_VERSION_HEADING = re.compile(
-    rb"(?i)\[?(?:unreleased\b|(?:version |release |v)?\d+\.\d+[\w.+-]*\]?(?:\s*$|:| +[-(\d]))"
-)
-_LABEL_HEADING = re.compile(rb"(?:\w[\w ]{0,30}:|\*\*[^*]+\*\*:?)\s*$")
-_VERSION, _LABEL, _TEXT = 20, 21, 22
-"""The levels of lines such as `1.2 (unreleased)`, of those such as `Fixed:`, and of all that is no heading."""
 _COMPARED_LINES_MAX = 20_000
 """How far apart the first and the last change of one side may be. Comparing takes quadratic time at worst."""
-
-_T = TypeVar("_T")
-
-
-class _Conflict(Exception):
-    """Somebody has to decide."""
-
-
-@dataclass(frozen=True, slots=True)
-class _Line:
-    """A line that is not blank. A heading includes its underline, and a block of code counts as one line.
-
-    ``end`` is its line ending, and ``gap`` the blank lines before it. ``number`` is its position in its version.
-    """
-
-    text: bytes
-    end: bytes = field(compare=False)
-    gap: bytes = field(compare=False)
-    level: int = field(compare=False)
-    number: int = field(compare=False)
-
-    @property
-    def indent(self) -> int:
-        return len(self.text) - len(self.text.lstrip())
-
-    @property
-    def is_bullet(self) -> bool:
-        return self.level == _TEXT and bool(_BULLET.match(self.text))
 
 
 class _Change(NamedTuple):
@@ -68,7 +31,7 @@ class _Change(NamedTuple):
 
     start: int
     stop: int
-    lines: list[_Line]
+    lines: list[Line]
 
 
 def is_changelog(path: str) -> bool:
@@ -81,78 +44,23 @@ def merge_changelog(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
 
     Returns None if it is binary, or if one side has edited or deleted a line where the other has changed something.
     """
-    versions = (base, ours, theirs)
-    if any(b"\0" in each for each in versions):
-        return None
-    texts = [each.removeprefix(BOM_UTF8) for each in versions]
-    underlines: list[bytes] = []
-    try:
-        lines = _merge(*(_parse(each, underlines) for each in texts))
-    except _Conflict:
-        return None
-    newline = next((each.end for each in lines if each.end), b"\n")
-    merged = b"".join(each.gap + each.text + (each.end or newline) for each in lines[:-1]) + lines[-1].gap
-    if not _changed_one(*(not each or each.endswith(b"\n") for each in texts)):
-        merged = merged.removesuffix(b"\n").removesuffix(b"\r")
-    return BOM_UTF8 * _changed_one(*(each.startswith(BOM_UTF8) for each in versions)) + merged
-
-
-def _changed_one(base: _T, ours: _T, theirs: _T) -> _T:
-    return theirs if ours == base else ours
-
-
-# --- reading ----------------------------------------------------------------------------------------------------------
-
-
-def _parse(content: bytes, underlines: list[bytes]) -> list[_Line]:
-    """The lines of a version, and an empty one for its end. ``underlines`` collects the styles of headings by level."""
-    raw = re.findall(rb"[^\n]*\n|[^\n]+", content)
-    lines, gap, at = list[_Line](), b"", 0
-    while at < len(raw):
-        if not raw[at].strip():
-            gap, at = gap + raw[at], at + 1
-            continue
-        size, level = _classify(raw, at, underlines)
-        whole = b"".join(raw[at : at + size])
-        text = whole.removesuffix(b"\n").removesuffix(b"\r")
-        lines.append(_Line(text, whole[len(text) :], gap, level, len(lines)))
-        gap, at = b"", at + size
-    return [*lines, _Line(b"", b"", gap, 0, len(lines))]
-
-
-def _classify(raw: Sequence[bytes], at: int, underlines: list[bytes]) -> tuple[int, int]:
-    """How many lines belong together from this one on, and their level."""
-    first, second, third = [*raw[at : at + 3], b"", b""][:3]
-    if fence := _FENCE.match(first):
-        closing = (index for index in range(at + 1, len(raw)) if raw[index].strip() == fence[1])
-        return next(closing, at) - at + 1, _TEXT
-    if marked := _MARKED_HEADING.match(first):
-        return 1, len(marked[1])
-    if _UNDERLINE.match(first) and second.strip() and third.strip() == first.strip():
-        size, style = 3, first[:2]
-    elif _UNDERLINE.match(second) and not first[:1].isspace() and not _BULLET.match(first):
-        size, style = 2, second[:1]
-    else:
-        return 1, _VERSION if _VERSION_HEADING.match(first) else _LABEL if _LABEL_HEADING.match(first) else _TEXT
-    if style not in underlines:
-        underlines.append(style)
-    return size, underlines.index(style) + 1
+    return merge_versions(_merge, base, ours, theirs)
 
 
 # --- comparing --------------------------------------------------------------------------------------------------------
 
 
-def _changes(base: list[_Line], side: list[_Line]) -> list[_Change]:
+def _changes(base: list[Line], side: list[Line]) -> list[_Change]:
     """What a side has changed, from top to bottom."""
     head = _common_length(base[:-1], side[:-1])
     tail = _common_length(base[head:][::-1], side[head:][::-1])
     old, new = base[head:-tail], side[head:-tail]
     if len(old) > _COMPARED_LINES_MAX:
-        raise _Conflict
+        raise ChangelogConflict
     found = [each[1:] for each in SequenceMatcher(None, old, new).get_opcodes() if each[0] != "equal"]
     remaining = iter(new)
     if any(start < stop for start, stop, _, _ in found) and all(line in remaining for line in old):
-        raise _Conflict  # lines were only added, but so many repeat that some seem to have moved
+        raise ChangelogConflict  # lines were only added, but so many repeat that some seem to have moved
     spans = [[head + index for index in each] for each in found]
     changes = list[_Change]()
     for index, (start, stop, first, last) in enumerate(spans):
@@ -163,11 +71,11 @@ def _changes(base: list[_Line], side: list[_Line]) -> list[_Change]:
     return changes
 
 
-def _common_length(one: Sequence[_Line], other: Sequence[_Line]) -> int:
+def _common_length(one: Sequence[Line], other: Sequence[Line]) -> int:
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False)))
 
 
-def _best_shift(side: list[_Line], first: int, last: int, least: int, most: int) -> int:
+def _best_shift(side: list[Line], first: int, last: int, least: int, most: int) -> int:
     """Where lines repeat, the added ones could be others nearby. Choose those that begin most like an entry."""
     up = takewhile(lambda shift: side[first + shift] == side[last + shift], range(-1, least - 1, -1))
     down = takewhile(lambda shift: side[first + shift - 1] == side[last + shift - 1], range(1, most + 1))
@@ -179,33 +87,33 @@ def _best_shift(side: list[_Line], first: int, last: int, least: int, most: int)
     return min([0, *up, *down], key=rank)
 
 
-def _unchanged(base: list[_Line], side: list[_Line], changes: Sequence[_Change]) -> dict[int, _Line]:
+def _unchanged(base: list[Line], side: list[Line], changes: Sequence[_Change]) -> dict[int, Line]:
     """A side's copy of each line of the common version that it still has, by the number of that line."""
     gone = {number for each in changes for number in range(each.start, each.stop)}
     added = {line.number for each in changes for line in each.lines}
     numbers = (number for number in range(len(base)) if number not in gone)
     kept = dict(zip(numbers, (line for line in side if line.number not in added), strict=True))
     if any(line.end and base[number].end not in (b"", line.end) for number, line in kept.items()):
-        raise _Conflict  # it has converted the line endings
+        raise ChangelogConflict  # it has converted the line endings
     return kept
 
 
 # --- merging ----------------------------------------------------------------------------------------------------------
 
 
-def _merge(base: list[_Line], ours: list[_Line], theirs: list[_Line]) -> list[_Line]:
-    if len(base) == 1 and ours[0] == theirs[0] and ours[0].text and ours[0].level == _TEXT and not ours[0].is_bullet:
+def _merge(base: list[Line], ours: list[Line], theirs: list[Line]) -> list[Line]:
+    if len(base) == 1 and ours[0] == theirs[0] and ours[0].text and ours[0].level == TEXT and not ours[0].is_bullet:
         base = [ours[0], replace(base[0], number=1)]  # both have created the file, with the same title
     our_changes, their_changes = _changes(base, ours), _changes(base, theirs)
     for one in our_changes:
         for other in their_changes:
             is_near = one.start <= other.stop and other.start <= one.stop
             if is_near and one != other and (one.start, other.start) != (one.stop, other.stop):
-                raise _Conflict
+                raise ChangelogConflict
     our_kept, their_kept = _unchanged(base, ours, our_changes), _unchanged(base, theirs, their_changes)
     our_new, their_new = ({each.start: each.lines for each in some} for some in (our_changes, their_changes))
     is_spaced = any(_has_spaced_list(side) for side in (ours, theirs))
-    merged = list[_Line]()
+    merged = list[Line]()
     for number, line in enumerate(base):
         one_side, other_side = our_new.get(number, []), their_new.get(number, [])
         added = one_side or other_side
@@ -216,21 +124,21 @@ def _merge(base: list[_Line], ours: list[_Line], theirs: list[_Line]) -> list[_L
         merged += _with_gaps(added, theirs, is_spaced) if one_side and other_side else added
         if number in our_kept and number in their_kept:
             our, their = our_kept[number], their_kept[number]
-            gap = their.gap if is_theirs else our.gap if added else _changed_one(line.gap, our.gap, their.gap)
+            gap = their.gap if is_theirs else our.gap if added else changed_one(line.gap, our.gap, their.gap)
             merged.append(replace(line, gap=gap, end=our.end or their.end))
     return merged
 
 
-def _combine(ours: list[_Line], theirs: list[_Line]) -> list[_Line]:
+def _combine(ours: list[Line], theirs: list[Line]) -> list[Line]:
     """Lines that both sides have added in the same place, each below the heading that it has on its side."""
-    level = min((line.level for line in (*ours, *theirs)), default=_TEXT)
-    if level == _TEXT:
+    level = min((line.level for line in (*ours, *theirs)), default=TEXT)
+    if level == TEXT:
         return _combine_entries(ours, theirs)
     (our_top, *our_sections), (their_top, *their_sections) = (
         _split(side, [line.level == level for line in side]) for side in (ours, theirs)
     )
     combined, our_headings = _combine(our_top, their_top), [section[0].text.rstrip() for section in our_sections]
-    only_theirs = list[_Line]()
+    only_theirs = list[Line]()
     for heading, *body in their_sections:
         if heading.text.rstrip() not in our_headings:
             only_theirs += [heading, *body]
@@ -242,7 +150,7 @@ def _combine(ours: list[_Line], theirs: list[_Line]) -> list[_Line]:
     return [*combined, *(line for section in our_sections for line in section), *only_theirs]
 
 
-def _combine_entries(ours: list[_Line], theirs: list[_Line]) -> list[_Line]:
+def _combine_entries(ours: list[Line], theirs: list[Line]) -> list[Line]:
     """Both sides' entries below one heading. An introduction or an item of a list that both have appears once."""
     if ours == theirs or not ours or not theirs:
         return ours or theirs
@@ -260,7 +168,7 @@ def _combine_entries(ours: list[_Line], theirs: list[_Line]) -> list[_Line]:
     return [*ours, *(line for item in their_items for line in item)]
 
 
-def _items(lines: list[_Line]) -> list[list[_Line]]:
+def _items(lines: list[Line]) -> list[list[Line]]:
     """The text before a list, and then each of its items. If something follows the list, all counts as text."""
     listed = lines[next((index for index, line in enumerate(lines) if line.is_bullet), len(lines)) :]
     margin = listed[0].indent if listed else 0
@@ -269,20 +177,20 @@ def _items(lines: list[_Line]) -> list[list[_Line]]:
     return _split(lines, [line.is_bullet and line.indent == margin for line in lines])
 
 
-def _split(lines: list[_Line], begins: Sequence[bool]) -> list[list[_Line]]:
+def _split(lines: list[Line], begins: Sequence[bool]) -> list[list[Line]]:
     """The lines before the first one that begins a part, and then each part."""
     starts = [0, *(index for index, does in enumerate(begins) if does), len(lines)]
     return [lines[start:stop] for start, stop in pairwise(starts)]
 
 
-def _check_next_line(line: _Line, added: list[_Line], *sides: list[_Line]) -> None:
+def _check_next_line(line: Line, added: list[Line], *sides: list[Line]) -> None:
     """A side may have put a heading above old entries, as for a release. They must end up below that heading."""
     for side in sides:
         if (headings := _headings_above(line, side)) and headings != _headings_above(line, added):
-            raise _Conflict
+            raise ChangelogConflict
 
 
-def _headings_above(line: _Line, before: list[_Line]) -> list[_Line]:
+def _headings_above(line: Line, before: list[Line]) -> list[Line]:
     found = [line]
     for each in reversed(before):
         if each.level < found[-1].level:
@@ -290,13 +198,13 @@ def _headings_above(line: _Line, before: list[_Line]) -> list[_Line]:
     return found[1:]
 
 
-def _has_spaced_list(lines: list[_Line]) -> bool:
+def _has_spaced_list(lines: list[Line]) -> bool:
     """Whether the first two items that follow each other have a blank line between them."""
-    pairs = (pair for pair in pairwise(lines) if pair[1].is_bullet and pair[0].level == _TEXT)
+    pairs = (pair for pair in pairwise(lines) if pair[1].is_bullet and pair[0].level == TEXT)
     return next((bool(line.gap) for above, line in pairs if above.is_bullet or above.indent > line.indent), False)
 
 
-def _with_gaps(added: list[_Line], theirs: list[_Line], is_spaced: bool) -> Iterator[_Line]:
+def _with_gaps(added: list[Line], theirs: list[Line], is_spaced: bool) -> Iterator[Line]:
     """The added lines, with fitting blank lines where theirs follow ours."""
     yield added[0]
     for above, line in pairwise(added):
@@ -310,5 +218,5 @@ def _with_gaps(added: list[_Line], theirs: list[_Line], is_spaced: bool) -> Iter
             yield line
 
 
-def _is_in(line: _Line, side: list[_Line]) -> bool:
+def _is_in(line: Line, side: list[Line]) -> bool:
     return line.number < len(side) and side[line.number] is line

@@ -4,7 +4,10 @@ The last line of the message is ``Swoosh-Receipt: v1 BODY SIGNATURE``. The signa
 parents and the whole message before the signature, so the body repeats none of these. The body is MessagePack with
 arrays in a fixed order, which takes half the room of JSON in `git log`.
 
-Version 1 is in users' histories for good: never change the members below or their order. Add a version instead.
+In version 1, the submitted commit is the last parent. Version 2 is written only for a change that was carried to
+another base, and its body also names the submitted commit.
+
+Both are in users' histories for good: never change the members below or their order. Add a version instead.
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ from swoosh.errors import UNREADABLE, Malformed
 from swoosh.hashing import preimage
 from swoosh.signing import SIGNATURE_BYTES
 
-TRAILER, VERSION = "Swoosh-Receipt", "v1"
+TRAILER, VERSION, CARRIED_VERSION = "Swoosh-Receipt", "v1", "v2"
 KEY_BYTES = 32
 _ANY_RECEIPT = re.compile(rb"^%b[ \t]*:" % TRAILER.encode(), re.IGNORECASE | re.MULTILINE)
 _LINE = re.compile(rb"%b: (\w{1,8}) ([A-Za-z0-9+/=]+) ([A-Za-z0-9+/=]+)\n" % TRAILER.encode())
@@ -123,19 +126,35 @@ class Commit(NamedTuple):
 
 
 class Signed(NamedTuple):
-    """A receipt as it was read, with the bytes that its signature must cover."""
+    """A receipt as it was read, with the bytes that its signature must cover, and the commit that was submitted."""
 
     receipt: Receipt
     covered: bytes
     signature: bytes
+    submission: str
 
 
 _decoder = msgspec.msgpack.Decoder(Receipt)
+_carried_decoder = msgspec.msgpack.Decoder(tuple[Receipt, bytes])
 
 
-def with_receipt(text: str, receipt: Receipt, tree: str, parents: Sequence[str], sign: Callable[[bytes], str]) -> str:
-    """The message of a merge commit: ``text``, which ends with trailers, and the receipt. ``sign`` returns hex."""
-    start = f"{text}\n{TRAILER}: {VERSION} {base64.b64encode(msgspec.msgpack.encode(receipt)).decode()} "
+def with_receipt(
+    text: str,
+    receipt: Receipt,
+    tree: str,
+    parents: Sequence[str],
+    sign: Callable[[bytes], str],
+    *,
+    submission: str | None = None,
+) -> str:
+    """The message of a merge commit: ``text``, which ends with trailers, and the receipt. ``sign`` returns hex.
+
+    ``submission`` is the submitted commit; by default, the last parent.
+    """
+    version, body = VERSION, msgspec.msgpack.encode(receipt)
+    if submission and submission != parents[-1]:
+        version, body = CARRIED_VERSION, msgspec.msgpack.encode((receipt, bytes.fromhex(submission)))
+    start = f"{text}\n{TRAILER}: {version} {base64.b64encode(body).decode()} "
     signature = bytes.fromhex(sign(_covered(tree, parents, start.encode())))
     return f"{start}{base64.b64encode(signature).decode()}\n"
 
@@ -173,18 +192,19 @@ def parse_receipt(commit: Commit) -> Signed:
     line = found and _LINE.fullmatch(commit.message, found.start())
     if not line:
         raise Malformed("the receipt is damaged, or is not the last line of the message")
-    if line[1].decode() != VERSION:
-        raise Malformed(f"the receipt has the format {line[1].decode()}, which needs a newer version of SWOOSH")
+    if (version := line[1].decode()) not in (VERSION, CARRIED_VERSION):
+        raise Malformed(f"the receipt has the format {version}, which needs a newer version of SWOOSH")
     try:
         body, signature = (base64.b64decode(each, validate=True) for each in (line[2], line[3]))
-        receipt = _decoder.decode(body)
+        receipt, named = (_decoder.decode(body), b"") if version == VERSION else _carried_decoder.decode(body)
     except (*UNREADABLE, ValueError):
         raise Malformed("the receipt is damaged") from None
     if len(signature) != SIGNATURE_BYTES or base64.b64encode(signature) != line[3] or not _is_consistent(receipt):
         raise Malformed("the receipt is damaged")
     if len(commit.parents) not in (1, 2):
         raise Malformed(f"a merge with a receipt has one or two parents, and this commit has {len(commit.parents)}")
-    return Signed(receipt, _covered(commit.tree, commit.parents, commit.message[: line.start(3)]), signature)
+    covered = _covered(commit.tree, commit.parents, commit.message[: line.start(3)])
+    return Signed(receipt, covered, signature, named.hex() or commit.parents[-1])
 
 
 def _covered(tree: str, parents: Sequence[str], message: bytes) -> bytes:

@@ -126,13 +126,13 @@ class Merge(msgspec.Struct, frozen=True):
 def verify(commit: Commit, trust: Trust) -> tuple[Merge | None, list[Fault]]:
     """What a commit's receipt says, and what is wrong with it. A receipt that does not fit its commit says nothing."""
     try:
-        receipt, covered, signature = receipts.parse_receipt(commit)
+        receipt, covered, signature, submission = receipts.parse_receipt(commit)
     except Malformed as error:
         return None, [Fault(commit.id, FaultCode.MALFORMED, error.reason)]
     if not statements.verify(receipt.identities[0].principal, covered, signature.hex()):
         reason = "tree, parents or message were changed after the merge, or the receipt was copied from another commit"
         return None, [Fault(commit.id, FaultCode.ALTERED, reason)]
-    merge = _merge(commit, receipt, proven_roles(receipt.identities, trust))
+    merge = _merge(commit, receipt, submission, proven_roles(receipt.identities, trust))
     faults = [Fault(commit.id, *each) for each in (*_key_faults(merge), *_step_faults(merge, receipt))]
     return msgspec.structs.replace(merge, verified=not faults), faults
 
@@ -154,7 +154,7 @@ def are_enough(kinds: Sequence[ApprovalKind], required: int) -> bool:
     return by_operator or kinds.count(ApprovalKind.INDEPENDENT) >= required
 
 
-def _merge(commit: Commit, receipt: Receipt, proven: Mapping[int, frozenset[str]]) -> Merge:
+def _merge(commit: Commit, receipt: Receipt, submission: str, proven: Mapping[int, frozenset[str]]) -> Merge:
     parties = [
         Party(
             each.name,
@@ -175,7 +175,7 @@ def _merge(commit: Commit, receipt: Receipt, proven: Mapping[int, frozenset[str]
         commit=commit.id,
         project=receipt.project,
         task=receipt.task,
-        submission=commit.parents[-1],
+        submission=submission,
         verified=False,
         merger=parties[0],
         submitter=parties[receipt.submission.identity],
