@@ -1,0 +1,279 @@
+"""The table of ecosystems. Everything that depends on a project's language or tools reads it.
+
+Python and JavaScript have several rows each, which are in files of their own.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from cluster.agents.policy.ecosystems import javascript, python
+from cluster.agents.policy.ecosystems.model import Cache, Ecosystem, Language, ProjectFiles, Runner, Setup, subcommands
+
+
+def _ctest_suite(files: ProjectFiles) -> str | None:
+    signs = r"^[ \t]*(?:enable_testing *\(|include *\( *CTest\b)"
+    return "CMakeLists.txt" if re.search(signs, files.text("CMakeLists.txt"), re.IGNORECASE | re.MULTILINE) else None
+
+
+def _cmake_arguments(files: ProjectFiles) -> list[str]:
+    """Many projects build their tests only if an option such as ``ATLAS_BUILD_TESTS`` says so."""
+    option = r'^[ \t]*(?i:option) *\(\s*((?:\w+_)?(?:BUILD|ENABLE)_TEST(?:S|ING)?)\s+"[^"]*"\s*(?:OFF\s*)?\)'
+    return [f"-D{name}=ON" for name in re.findall(option, files.text("CMakeLists.txt"), re.MULTILINE)]
+
+
+def _home(variable: str, usual: str, *settings: str) -> Cache:
+    """A tool's own folder, which may have installed programs and local packages besides downloads."""
+    return Cache(variable.lower().replace("_", "-"), variable, usual, settings, only_strict=True)
+
+
+CARGO = Ecosystem(
+    "Cargo",
+    Language(
+        "Rust",
+        check_settings=("/.config/nextest.toml", "**/.cargo/config*"),
+        check_sections={"Cargo.toml": ("test", "lib.test", "lib.doctest", "lib.harness", "package.autotests")},
+        generated=("/target",),
+        tools=("rustfmt",),
+        runners=(Runner.CARGO,),
+        has_inline_tests=True,
+    ),
+    program="cargo",
+    markers=("Cargo.toml",),
+    check="cargo test",
+    setup=Setup("cargo fetch"),
+    manifests=("Cargo.toml",),
+    locks=("Cargo.lock",),
+    update_lock="cargo update --workspace",
+    caches=(Cache("cargo", "CARGO_HOME", ".cargo", ("config.toml", "config", "credentials.toml", "credentials")),),
+    offline={"CARGO_NET_OFFLINE": "true"},
+    commands=subcommands("cargo", "test nextest build check run clippy fmt fix doc add remove update fetch tree"),
+)
+GO = Ecosystem(
+    "Go",
+    Language("Go", tools=("gofmt", "gofumpt", "goimports", "golangci-lint", "staticcheck"), runners=(Runner.GO,)),
+    program="go",
+    markers=("go.mod",),
+    check="go test ./...",
+    setup=Setup("go list -e -deps -test -f '' ./..."),  # unlike `go mod download`, it respects a vendor folder
+    manifests=("go.mod",),
+    locks=("go.sum",),
+    update_lock="go mod tidy && if [ -f vendor/modules.txt ]; then go mod vendor; fi",
+    caches=(
+        Cache("go-modules", "GOMODCACHE", "go/pkg/mod"),
+        Cache("go-build", "GOCACHE", ".cache/go-build"),
+        Cache("golangci-lint", "GOLANGCI_LINT_CACHE", ".cache/golangci-lint"),
+        Cache("staticcheck", "STATICCHECK_CACHE", ".cache/staticcheck"),
+        _home("GOPATH", "go"),
+    ),
+    offline={"GOPROXY": "off"},
+    commands=subcommands("go", "test build run vet fmt fix generate get mod list doc tool version"),
+)
+CMAKE = Ecosystem(
+    "CMake",
+    Language(
+        "C and C++",
+        tests=("*_unittest.*",),
+        check_settings=("CTestConfig.cmake", "CTestCustom.cmake*", "CMakePresets.json"),
+        generated=("/cmake-build",),
+        tools=("clang-format", "clang-tidy", "cppcheck"),
+        runners=(Runner.CTEST,),
+    ),
+    program="cmake",
+    markers=("CMakeLists.txt",),
+    check=(
+        "cmake -B cmake-build && cmake --build cmake-build -j 4"
+        " && ctest --test-dir cmake-build --output-on-failure --no-tests=error"
+    ),
+    suite=_ctest_suite,
+    setup=Setup(
+        "cmake -B cmake-build -S .",
+        _cmake_arguments,
+        folder="cmake-build",
+        inputs=("CMakeLists.txt", "*.cmake", "/cmake", "*.in"),
+        interpreters=("cc", "c++"),
+    ),
+    manifests=("vcpkg.json", "conanfile.*"),
+    caches=(_home("CCACHE_DIR", ".cache/ccache", "ccache.conf"),),
+    commands=("cmake", "ctest"),
+)
+_COMPOSER = Ecosystem(
+    "Composer",
+    Language(
+        "PHP",
+        check_settings=("phpunit.xml*",),
+        check_sections={"composer.json": ("scripts",)},
+        tools=tuple(f"vendor/bin/{each}" for each in ("phpunit", "pest", "phpstan", "psalm", "phpcs", "php-cs-fixer")),
+    ),
+    program="composer",
+    markers=("composer.json",),
+    check="composer test",
+    suite=lambda files: "composer.json" if files.section("composer.json", "scripts.test") else None,
+    setup=Setup("composer install --no-interaction"),
+    manifests=("composer.json",),
+    locks=("composer.lock",),
+    caches=(Cache("composer", "COMPOSER_CACHE_DIR", ".cache/composer"),),
+    commands=subcommands("composer", "test run install require remove update show validate dump-autoload"),
+)
+_JVM = Language("JVM", tests=("*Tests.*", "*Spec.scala"))
+_MAVEN = Ecosystem(
+    "Maven",
+    _JVM,
+    program="mvn",
+    markers=("pom.xml",),
+    check="mvn --batch-mode test",
+    manifests=("pom.xml",),
+    caches=(
+        Cache("maven", "MAVEN_OPTS", ".m2/repository", only_strict=True, option="-Dmaven.repo.local="),
+        _home("MAVEN_USER_HOME", ".m2"),
+    ),
+    commands=("mvn", "./mvnw"),
+)
+_GRADLE = Ecosystem(
+    "Gradle",
+    _JVM,
+    program="gradle",
+    markers=("build.gradle", "build.gradle.kts"),
+    check="gradle test",
+    manifests=("build.gradle", "build.gradle.kts", "libs.versions.toml"),
+    caches=(_home("GRADLE_USER_HOME", ".gradle", "gradle.properties", "init.gradle", "init.d"),),
+    commands=("gradle", "./gradlew"),
+)
+
+ECOSYSTEMS = (
+    javascript.PNPM,
+    javascript.YARN,
+    javascript.YARN_CLASSIC,
+    javascript.BUN,
+    javascript.NPM,
+    javascript.NPM_WITHOUT_LOCK,
+    _COMPOSER,
+    python.UV,
+    python.POETRY,
+    python.TOX,
+    python.PIP,
+    python.PYTEST,
+    CARGO,
+    GO,
+    replace(_MAVEN, program="java", markers=("mvnw",), check="./mvnw --batch-mode test"),
+    _MAVEN,
+    replace(_GRADLE, program="java", markers=("gradlew",), check="./gradlew test"),
+    _GRADLE,
+    CMAKE,
+    Ecosystem(
+        "sbt",
+        _JVM,
+        program="sbt",
+        markers=("build.sbt",),
+        check="sbt test",
+        manifests=("build.sbt",),
+        caches=(
+            _home("COURSIER_CACHE", ".cache/coursier"),
+            Cache("sbt", "SBT_OPTS", ".sbt", only_strict=True, option="-Dsbt.global.base="),
+            Cache("sbt-boot", "SBT_OPTS", ".sbt/boot", only_strict=True, option="-Dsbt.boot.directory="),
+            Cache("ivy", "SBT_OPTS", ".ivy2", only_strict=True, option="-Dsbt.ivy.home="),
+        ),
+        commands=("sbt",),
+    ),
+    Ecosystem(
+        "Mix",
+        Language("Elixir"),
+        program="mix",
+        markers=("mix.exs",),
+        check="mix test",
+        setup=Setup("mix deps.get"),
+        manifests=("mix.exs",),
+        locks=("mix.lock",),
+        update_lock="mix deps.get",
+        caches=(_home("HEX_HOME", ".hex", "hex.config"),),
+        commands=subcommands("mix", "test compile format credo dialyzer deps deps.get deps.update"),
+    ),
+    Ecosystem(
+        "Bundler",
+        Language("Ruby", check_settings=(".rspec", "Rakefile"), tools=("rspec", "rubocop")),
+        program="bundle",
+        markers=(".rspec", "Gemfile"),
+        check="bundle exec rspec",
+        suite=lambda files: files.first(".rspec"),
+        setup=Setup("bundle install"),
+        manifests=("Gemfile", "*.gemspec"),
+        locks=("Gemfile.lock",),
+        update_lock="bundle lock",
+        caches=(_home("BUNDLE_PATH", ".gem"), _home("BUNDLE_USER_CACHE", ".bundle/cache")),
+        commands=subcommands("bundle", "exec install add remove update lock list"),
+    ),
+    Ecosystem(
+        "Deno",
+        Language("Deno"),
+        program="deno",
+        markers=("deno.json",),
+        check="deno test",
+        manifests=("deno.json",),
+        locks=("deno.lock",),
+        caches=(Cache("deno", "DENO_DIR", ".cache/deno"),),
+        commands=subcommands("deno", "test task run lint fmt check add remove install"),
+    ),
+    Ecosystem(
+        "SwiftPM",
+        Language("Swift", tests=("Tests",), tools=("swiftlint", "swiftformat")),
+        program="swift",
+        markers=("Package.swift",),
+        check="swift test",
+        manifests=("Package.swift",),
+        locks=("Package.resolved",),
+        update_lock="swift package resolve",
+        caches=(_home("CLANG_MODULE_CACHE_PATH", ".cache/clang"), _home("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang")),
+        commands=subcommands("swift", "test build run format package"),
+    ),
+    Ecosystem(
+        "Zig",
+        Language("Zig", has_inline_tests=True),
+        program="zig",
+        markers=("build.zig",),
+        check="zig build test",
+        manifests=("build.zig.zon",),
+        caches=(Cache("zig", "ZIG_GLOBAL_CACHE_DIR", ".cache/zig"),),
+        commands=subcommands("zig", "build test fmt fetch"),
+    ),
+    Ecosystem(
+        "Stack",
+        Language("Haskell", tools=("hlint", "ormolu", "fourmolu")),
+        program="stack",
+        markers=("stack.yaml",),
+        check="stack test",
+        manifests=("stack.yaml", "package.yaml", "*.cabal"),
+        locks=("stack.yaml.lock",),
+        caches=(_home("STACK_ROOT", ".stack", "config.yaml", "programs"),),
+        commands=subcommands("stack", "test build exec run"),
+    ),
+    Ecosystem(
+        "Dune",
+        Language("OCaml"),
+        program="dune",
+        markers=("dune-project",),
+        check="dune test",
+        manifests=("dune-project", "*.opam"),
+        caches=(Cache("dune", "DUNE_CACHE_ROOT", ".cache/dune"),),
+        commands=subcommands("dune", "test runtest build exec fmt promote"),
+    ),
+    Ecosystem(
+        ".NET",
+        Language(".NET", tests=("*.Tests",), check_settings=("*.runsettings",)),
+        program="dotnet",
+        markers=("*.sln",),
+        check="dotnet test",
+        manifests=("*.[cf]sproj", "Directory.Packages.props"),
+        caches=(
+            _home("DOTNET_CLI_HOME", ".dotnet"),
+            _home("NUGET_PACKAGES", ".nuget/packages"),
+            _home("NUGET_HTTP_CACHE_PATH", ".local/share/NuGet"),
+        ),
+        commands=subcommands("dotnet", "test build run restore format add remove list"),
+    ),
+)
+"""If a project has several, the earlier one provides the check."""
+
+LANGUAGES = tuple(dict.fromkeys(each.language for each in ECOSYSTEMS))
+TASK_RUNNERS = {"make": ("GNUmakefile", "makefile", "Makefile"), "just": ("justfile", "Justfile", ".justfile")}
+"""Programs that run a project's own targets, and their files in the order in which they look for them."""
