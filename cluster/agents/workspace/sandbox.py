@@ -115,6 +115,8 @@ class Sandbox:
     source: Source
     record: Record
     downloads: bool = False
+    caches: tuple[Path, ...] = ()
+    """The folders beside the workspaces that package managers write."""
 
     @property
     def removed_variables(self) -> tuple[str, ...]:
@@ -152,7 +154,7 @@ class Sandbox:
         named = _existing(*writable, *map(source.path, source.values("swoosh.writable")))
         paths = {
             Access.PRIVATE: _existing(*TEMPORARY) if is_strict else [],
-            Access.WRITE: [self.record.folder, self.record.scratch]
+            Access.WRITE: [self.record.folder, self.record.scratch, *self.caches]
             + [path for path in named if not _is_below(path, [*hidden, *settings])],
             Access.READ: [*settings, *_existing(*source.checkouts())],
             Access.HIDDEN: hidden,

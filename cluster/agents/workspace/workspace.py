@@ -9,9 +9,10 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 
 from cluster.agents.git.command import Git, inherited, signing_as
@@ -20,8 +21,9 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import Command, Identity, RepositoryError, Resumed, SandboxMode, Saved, SetupFailed
 from cluster.agents.policy.rules import NOTIFY_VARIABLE
 from cluster.agents.process import Output, run
-from cluster.agents.workspace import includes, ports, private
+from cluster.agents.workspace import agent_settings, includes, ports, private
 from cluster.agents.workspace.folders import delete
+from cluster.agents.workspace.location import choose_root
 from cluster.agents.workspace.python_path import python_path
 from cluster.agents.workspace.records import Record, Records, Start
 from cluster.agents.workspace.resume import Earlier, resume
@@ -30,6 +32,7 @@ from cluster.agents.workspace.saving import Saver
 from cluster.agents.workspace.snapshot import differences, files_as_tree
 from cluster.agents.workspace.source import Source
 from cluster.agents.workspace.submodules import check_out_submodules
+from cluster.agents.workspace.tool_caches import ToolCaches
 from cluster.agents.workspace.transfer import transfer
 from cluster.runtime.clock import Clock
 from swoosh.state import TaskRules
@@ -49,6 +52,8 @@ class GitWorkspace:
         self._is_removed = False
         self._resumed_files: dict[str, int | None] = {}
         """When each file of the resumed work was last written before the agent started."""
+        self.replaced_settings: tuple[str, ...] = ()
+        """The coding agents' settings files that were replaced by those of the user's checkout."""
         self.held = ExitStack()
         """Its ports and locks. They are released when it is removed."""
 
@@ -77,18 +82,40 @@ class GitWorkspace:
         """The user's git settings when it was made."""
         return self._source.settings
 
-    def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
-        """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist."""
+    @property
+    def caches(self) -> Sequence[Path]:
+        """The folders outside it that its package managers and build tools must be able to write."""
+        return self._tool_caches.writable()
+
+    @property
+    def offline_variables(self) -> Mapping[str, str]:
+        """The variables with which those tools work without a network."""
+        return self._tool_caches.offline_variables()
+
+    @cached_property
+    def _tool_caches(self) -> ToolCaches:
+        caches = ToolCaches(choose_root(self._home), self.record.sandbox, self._source, self.folder)
+        with self._explained("cannot be used"):
+            caches.create()
+        return caches
+
+    def command(self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()) -> Command:
+        """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist.
+
+        No sandbox shows it the paths ``hidden``.
+        """
         removed = (*self._sandbox.removed_variables, NOTIFY_VARIABLE)
         environment = {
-            **{name: value for name, value in inherited().items() if name not in removed},
+            **({} if self.record.agent else {"CI": "true"}),  # some test runners otherwise wait for changes
+            **self._tool_caches.applied_to({name: value for name, value in inherited().items() if name not in removed}),
             **signing_as(self.record.author),
             **self._port_variables,
             **python_path(self._source.top, self.folder),
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
             "GIT_CEILING_DIRECTORIES": str(self.folder.parent),
         }
-        return Command(self._sandbox.wrap(words, writable), self.folder, environment)
+        sandbox = replace(self._sandbox, caches=(self._tool_caches.folder,))
+        return Command(sandbox.wrap(words, writable, hidden), self.folder, environment)
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
         """The beginning of an ordinary file; see ``Workspace.read``."""
@@ -129,7 +156,7 @@ class GitWorkspace:
             SetupFailed: it failed, or took too long.
         """
         if rules.setup:
-            await self._run_step(f"the setup command `{rules.setup}`", ("sh", "-c", rules.setup))
+            await self.run_step(f"the setup command `{rules.setup}`", ("sh", "-c", rules.setup))
 
     async def export(self, commit: str, ref: str) -> None:
         """Bring a commit that was made here, with its Git LFS objects, to a ref of the user's repository."""
@@ -191,8 +218,9 @@ class GitWorkspace:
         """Run the user's post-checkout hook, as `git worktree add` would, and then the setup command."""
         if hook := self._post_checkout_hook():
             words = includes.hook_command(hook, "0" * len(self.base), self.base, "1")
-            await self._run_step("the repository's post-checkout hook", words)
+            await self.run_step("the repository's post-checkout hook", words)
         await self.run_setup(rules)
+        self.replaced_settings = await agent_settings.apply(self.folder, self._source)
 
     async def start_attempt(self, task: str, earlier: Earlier | None, rules: TaskRules) -> None:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
@@ -209,7 +237,7 @@ class GitWorkspace:
                 await self.checkout(self.base)
                 resumed, tree = await self._resume(self._git(), earlier)
             set_up = {}
-            if rules.setup or self._post_checkout_hook():
+            if rules.setup or self.replaced_settings or self._post_checkout_hook():
                 git = self._git()
                 set_up = await differences(git, tree, await files_as_tree(git, self.scratch, self.base))
             if resumed:
@@ -239,7 +267,8 @@ class GitWorkspace:
         hook = self.folder / (private.hooks_in_checkout(self._source) or ".git/hooks") / "post-checkout"
         return hook if os.access(hook, os.X_OK) else None
 
-    async def _run_step(self, what: str, words: Sequence[str]) -> None:
+    async def run_step(self, what: str, words: Sequence[str]) -> None:
+        """Run a command that prepares the workspace. Raises SetupFailed, whose text begins with ``what``."""
         held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
         with self._explained("cannot be made"):
             output = Output(self._home.folder / "logs" / f"{self.folder.name}.setup.log")

@@ -40,6 +40,12 @@ def ecosystems_in(paths: Collection[str]) -> tuple[Ecosystem, ...]:
     )
 
 
+def configured_for(paths: Collection[str]) -> tuple[Ecosystem, ...]:
+    """The ecosystems whose variables are set in a workspace: nearly all, since an agent may begin to use any."""
+    used = [each for each in ecosystems_in(paths) if each.disturbs_others]
+    return (*(each for each in ECOSYSTEMS if not each.disturbs_others), *used[:1])
+
+
 def ordinary_commands(paths: Collection[str]) -> tuple[str, ...]:
     """How the commands begin that an agent ordinarily needs in a repository with these files, git aside."""
     commands = [command for each in ecosystems_in(paths) for command in (*each.commands, *each.language.tools)]

@@ -30,7 +30,11 @@ JAVASCRIPT = Language(
         )
     },
     generated=("node_modules", ".pnpm-store"),
-    tools=("node", "npx", *(f"{at}{tool}" for at in ("", "node_modules/.bin/", "./node_modules/.bin/") for tool in _TOOLS)),
+    tools=(
+        "node",
+        "npx",
+        *(f"{at}{tool}" for at in ("", "node_modules/.bin/", "./node_modules/.bin/") for tool in _TOOLS),
+    ),
     runners=(Runner.VITEST, Runner.JEST, Runner.MOCHA, Runner.NODE),
 )
 
@@ -44,7 +48,9 @@ def _suite(files: ProjectFiles) -> str | None:
 def _builds(files: ProjectFiles) -> bool:
     tables = (files.table(path, "scripts") for path in files.contents if path.endswith(MANIFEST))
     scripts = (str(table[name]) for table in tables for name in _INSTALL_SCRIPTS if name in table)
-    copies_own_packages = any(re.search(r'"injected"|inject-?[wW]orkspace.*true', each) for each in files.contents.values())
+    copies_own_packages = any(
+        re.search(r'"injected"|inject-?[wW]orkspace.*true', each) for each in files.contents.values()
+    )
     has_addon = any(path.endswith("binding.gyp") for path in files.paths)
     return has_addon or copies_own_packages or not all(map(_BUILDS_NOTHING.fullmatch, scripts))
 
@@ -103,6 +109,7 @@ PNPM = Ecosystem(
     variables={f"{each}_config_package_import_method": "clone-or-copy" for each in ("npm", "pnpm")},
     offline={f"{each}_config_offline": "true" for each in ("npm", "pnpm")},
     commands=subcommands("pnpm", f"install i add remove update dedupe exec dlx list why view --filter -r {_SCRIPTS}"),
+    disturbs_others=True,
 )
 YARN_CLASSIC = Ecosystem(
     "Yarn",
@@ -117,6 +124,7 @@ YARN_CLASSIC = Ecosystem(
     update_lock="yarn install --ignore-scripts --non-interactive",
     caches=(Cache("yarn", "YARN_CACHE_FOLDER", ".cache/yarn"), _COREPACK),
     commands=subcommands("yarn", f"install add remove up upgrade exec dlx why info workspace {_SCRIPTS}"),
+    disturbs_others=True,
 )
 YARN = replace(
     YARN_CLASSIC,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -139,6 +140,7 @@ class Ecosystem:
         variables: defaults for every command in a workspace.
         offline: variables for a command that has no network.
         commands: how the commands begin that an agent ordinarily needs, besides the ``tools`` of the language.
+        disturbs_others: another tool misreads its variables, so they are set only in a project that uses it.
     """
 
     name: str
@@ -155,6 +157,11 @@ class Ecosystem:
     variables: Mapping[str, str] = field(default_factory=dict, compare=False)
     offline: Mapping[str, str] = field(default_factory=dict, compare=False)
     commands: tuple[str, ...] = ()
+    disturbs_others: bool = False
+
+    def is_used_by(self, script: str) -> bool:
+        """Whether a shell script names its program."""
+        return re.search(rf"(?<![\w.-]){re.escape(self.program)}(?![\w.-])", script) is not None
 
 
 def subcommands(program: str, names: str) -> tuple[str, ...]:

@@ -139,7 +139,7 @@ UV = Ecosystem(
         Cache("uv-tools", "UV_TOOL_DIR", ".local/share/uv/tools", only_strict=True),
     ),
     variables={"UV_LINK_MODE": "copy"},  # through a hard link, an agent's edit would change the cache
-    offline={"UV_OFFLINE": "1"},
+    offline={"UV_OFFLINE": "1", "UV_NO_SYNC": "1"},
     commands=(*subcommands("uv", "run add remove sync lock tree export build format venv pip"), "uvx"),
 )
 POETRY = Ecosystem(

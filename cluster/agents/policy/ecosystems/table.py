@@ -223,7 +223,10 @@ ECOSYSTEMS = (
         manifests=("Package.swift",),
         locks=("Package.resolved",),
         update_lock="swift package resolve",
-        caches=(_home("CLANG_MODULE_CACHE_PATH", ".cache/clang"), _home("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang")),
+        caches=(
+            _home("CLANG_MODULE_CACHE_PATH", ".cache/clang"),
+            _home("SWIFTPM_MODULECACHE_OVERRIDE", ".cache/clang"),
+        ),
         commands=subcommands("swift", "test build run format package"),
     ),
     Ecosystem(
