@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.cli.shared import fail, run, say
 from swoosh import limits
 
@@ -30,6 +31,13 @@ def _labels(_: click.Context, __: click.Parameter, given: tuple[str, ...]) -> tu
     return labels
 
 
+check_timeout_option = click.option(
+    "--check-timeout",
+    type=click.FloatRange(min=1),
+    default=CHECK_SECONDS,
+    show_default=True,
+    help="Seconds that the check of a project may take.",
+)
 label_option = click.option(
     "--label",
     "labels",
@@ -60,6 +68,7 @@ label_option = click.option(
     help="The agent's name on the board. Default: the program's name, with a number.",
 )
 @label_option
+@check_timeout_option
 @click.option(
     "--review",
     is_flag=True,
@@ -96,6 +105,7 @@ def agent(
     review: bool,
     sandbox: str | None,
     timeout: float,
+    check_timeout: float,
     lease: float,
     once: bool,
     until_done: bool,
@@ -143,7 +153,7 @@ def agent(
             show=(lambda who, line: say(f"{who} | {line}")) if verbose else None,
         )
         team = Team(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
-        options = Options(lease, once, until_done, labels=labels)
+        options = Options(lease, once, until_done, labels=labels, check_seconds=check_timeout)
         working = asyncio.ensure_future(run_agents(home, [team], options, mode, say))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working

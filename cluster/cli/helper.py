@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from cluster.agents.interfaces import RepositoryError, SandboxMode
-from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.cli.agent import check_timeout_option
 from cluster.cli.forge_options import forge_options
 from cluster.cli.shared import Connection, connected, fail, key_option, projects_of, run, say
 from cluster.runtime.clock import SystemClock
@@ -19,13 +19,7 @@ from swoosh.state import ForgeKind
 
 @click.command(epilog="Example: swoosh helper --endpoint http://swoosh.example:8080 --key helper.pem")
 @click.option("--project", "projects", multiple=True, help="Serve only this project; repeatable. Default: all.")
-@click.option(
-    "--check-timeout",
-    type=click.FloatRange(min=1),
-    default=CHECK_SECONDS,
-    show_default=True,
-    help="Seconds that the check of a project may take.",
-)
+@check_timeout_option
 @click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),

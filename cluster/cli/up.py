@@ -14,8 +14,9 @@ from msgspec import UNSET, UnsetType
 
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
-from cluster.cli.agent import label_option
+from cluster.cli.agent import check_timeout_option, label_option
 from cluster.cli.forge_options import forge_options
+from cluster.cli.questions import confirm, is_user_present
 from cluster.cli.report import print_report
 from cluster.cli.shared import FILE, FOLDER, KEY_FILE, PLAN, address, fail, key_option, plain, run
 from cluster.cli.usage import BudgetType
@@ -115,6 +116,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     help="The test command that approved work must pass before it is merged, such as 'make test'; '' for none. "
     "Default with --agent: the repository's usual test command.",
 )
+@check_timeout_option
 @click.option("--setup", help="The command that prepares each workspace, such as 'npm ci'; '' for none.")
 @click.option(
     "--protect",
@@ -223,6 +225,7 @@ def up(
     until_done: bool,
     detach: bool,
     check: str | None,
+    check_timeout: float,
     setup: str | None,
     protect: tuple[str, ...],
     cache: tuple[str, ...],
@@ -301,6 +304,7 @@ def up(
     request = Request(
         repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
+        check_seconds=check_timeout, confirm=confirm if is_user_present() else None,
     )  # fmt: skip
     _run(request)
 

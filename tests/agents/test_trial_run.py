@@ -5,7 +5,7 @@ import pytest
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.merging.interfaces import CheckStatus
-from cluster.agents.merging.trial_run import trial_run
+from cluster.agents.merging.trial_run import Progress, trial_run
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
@@ -25,7 +25,7 @@ async def trial(atlas, **rules):
     root = atlas.path.parent / "spaces"
     workspaces = Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF, root=root)
     try:
-        return await trial_run(workspaces, atlas.git("rev-parse", "HEAD"), TaskRules("main", **rules), 60)
+        return await trial_run(workspaces, atlas.git("rev-parse", "HEAD"), TaskRules("main", **rules), 60, Progress())
     finally:
         assert not list(root.rglob("lock")), "no workspace is left"
 

@@ -24,6 +24,7 @@ from cluster.agents.merging.merger import Merger
 from cluster.agents.policy.forge.polling import poll_seconds
 from cluster.agents.policy.merge_problems import as_notice
 from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import until_one_ends
@@ -36,11 +37,17 @@ class Deliverer:
     """Runs the merger, and with a forge also the issue sync."""
 
     def __init__(
-        self, board: Board, repository: MergeRepository, use: ForgeUse, clock: Clock, say: Callable[[str], None]
+        self,
+        board: Board,
+        repository: MergeRepository,
+        use: ForgeUse,
+        clock: Clock,
+        say: Callable[[str], None],
+        check_seconds: float = CHECK_SECONDS,
     ) -> None:
         self._board = MergerBoard(board.client, board.project, clock)
         self._repository, self._use, self._clock = repository, use, clock
-        self._say = say
+        self._say, self._check_seconds = say, check_seconds
         self._merger: Merger | None = None
         self._issues: IssueSync | None = None
         self._rule: Delivery | None = None
@@ -68,7 +75,13 @@ class Deliverer:
         while True:
             self._rule, forge = rule, self._forge(rule)
             merger = self._merger = Merger(
-                self._board, self._repository, self._clock, self._say, forge=forge, tells_news=False
+                self._board,
+                self._repository,
+                self._clock,
+                self._say,
+                check_seconds=self._check_seconds,
+                forge=forge,
+                tells_news=False,
             )
             self._issues = IssueSync(self._board, forge, self._clock, self._say, label=LABEL) if forge else None
             if compare_first and self._issues:

@@ -32,6 +32,11 @@ def no_check_file(home: Home) -> Path:
     return home.folder / "no-check"
 
 
+def trial_file(home: Home) -> Path:
+    """The last trial run that passed."""
+    return home.folder / "trial.json"
+
+
 def listen_file(home: Home) -> Path:
     """The address of ``--listen``, while the repository's own nodes listen for other machines."""
     return home.folder / "listen"

@@ -1,30 +1,39 @@
 """Before `swoosh up` starts agents: finds a check if the board has none, and tries setup and check once.
 
-If the check that it has found fails on the base commit, the agents work without a check. Otherwise the merger would
-refuse all their work, for a command that the user never chose. A check that the user named always stays.
+``cluster.agents.policy.trial`` decides what follows from a failure.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from itertools import chain, repeat
 
 from msgspec.structs import replace
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import git
+from cluster.agents.git.command import git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.local import passed_trial
+from cluster.agents.merging.interfaces import CheckResult, Conflict
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.merging.trial_run import trial_run
-from cluster.agents.policy.rules import CHECK_SECONDS, RuleOptions
+from cluster.agents.merging.trial_run import Progress, Trial, trial_run
+from cluster.agents.policy.rules import RuleOptions
 from cluster.agents.policy.start import Start
+from cluster.agents.policy.text import clean, short_line
+from cluster.agents.policy.trial import Consequence, consequence, fails_already, target_broken, unchecked
 from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
+from cluster.runtime.together import end_all
+from swoosh.hlc import duration_text
 from swoosh.state import TaskRules
 
+Confirm = Callable[[str], Awaitable[bool]]
+
+PROGRESS_SECONDS = (5, 10, 15, 30)
 _NONE_FOUND = "because SWOOSH found no test command. Name one with --check 'COMMAND'."
 
 
@@ -36,35 +45,105 @@ class TriedRules:
     warnings: tuple[str, ...] = ()
 
 
-async def try_rules(workspaces: Workspaces, rules: TaskRules, start: Start, say: Callable[[str], None]) -> TriedRules:
-    """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
+@dataclass(frozen=True, slots=True)
+class Trials:
+    """Makes the trial runs of one start. ``confirm`` asks the user a question, if one is present."""
 
-    Raises:
-        SetupFailed: the setup command fails, so no agent could work.
-        RepositoryError: no workspace can be made.
-    """
-    home, commit = workspaces.home, await first_commit(workspaces, rules)
-    needs_check = start.finds_check and not rules.check
-    found = await find_check(home, commit) if needs_check else None
-    tried = _with_found(rules, found, start.options.rules, say) if found else rules
-    commands = " and ".join(f"`{command}`" for command in (tried.setup, tried.check) if command)
-    say(f"Trying {commands or 'a workspace'} once before the agents start.")
-    try:
-        trial = await trial_run(workspaces, commit, tried, CHECK_SECONDS)
-    except SetupFailed as error:
-        raise SetupFailed(
-            f"{error}\nNo agent was started. Fix the cause, name another command with --setup 'COMMAND', or go without "
-            "one: --setup ''"
-        ) from None
-    unchecked = f"{'pull requests are opened' if rules.delivery else 'work is merged'} WITHOUT A CHECK"
-    warnings = (f"{unchecked}, {_NONE_FOUND}", *trial.warnings) if needs_check and not found else trial.warnings
-    if found and not trial.check.passed:
-        tried = replace(tried, check="")
-        others = (warning for warning in warnings if trial.check.text not in warning)
-        warnings = (f"{unchecked}, {_fails_already(found, trial.check.text)}", *others)
-    for warning in warnings:
-        say(f"Warning: {warning}")
-    return TriedRules(tried, warnings)
+    workspaces: Workspaces
+    check_seconds: float
+    say: Callable[[str], None]
+    confirm: Confirm | None = None
+
+    async def try_rules(self, rules: TaskRules, start: Start) -> TriedRules:
+        """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
+
+        Raises:
+            SetupFailed: the setup command fails, so no agent could work.
+            RepositoryError: no workspace can be made.
+            ValueError: the check fails, and the user does not want to go on without it.
+        """
+        home, commit = self.workspaces.home, await first_commit(self.workspaces, rules)
+        own = await _without_agents_work(home, rules, commit)
+        needs_check = start.finds_check and not rules.check
+        found = (await find_check(home, own) or await find_check(home, commit)) if needs_check else None
+        tried = _with_found(rules, found, start.options.rules, self.say) if found else rules
+        try:
+            trial = await self._trial(commit, tried)
+        except SetupFailed as error:
+            advice = "Fix the cause, name another command with --setup 'COMMAND', or go without one: --setup ''"
+            if own != commit and await self._passes(own, replace(tried, check="")):
+                advice = target_broken(tried, str(tried.setup))
+            raise SetupFailed(f"{error}\nNo agent was started. {advice}") from None
+        result = TriedRules(tried, trial.warnings)
+        if needs_check and not found:
+            result = TriedRules(tried, (f"{unchecked(rules)}, {_NONE_FOUND}", *trial.warnings))
+        elif not trial.check.passed:
+            passes = own != commit and await self._passes(own, tried)
+            decided = consequence(passes_on_branch=passes, is_new=bool(found), can_ask=self.confirm is not None)
+            result = await self._after_failure(decided, tried, trial)
+        for warning in result.warnings:
+            self.say(f"Warning: {warning}")
+        return result
+
+    async def _after_failure(self, decided: Consequence, rules: TaskRules, trial: Trial) -> TriedRules:
+        failure, (_, *others) = trial.check.text, trial.warnings
+        if decided is Consequence.KEEP:
+            return TriedRules(rules, trial.warnings)
+        if decided is Consequence.TARGET_BROKEN:
+            stays = "The check stays on, so only work that makes it pass is merged."
+            return TriedRules(rules, (f"{target_broken(rules, rules.check)} {stays}\n{failure}", *others))
+        if decided is Consequence.ASK and self.confirm:
+            self.say(f"{failure}\n\n{fails_already(rules)}")
+            if not await self.confirm(f"Start the agents anyway? Then {unchecked(rules)}."):
+                raise ValueError("No agent was started. To go without a check and not be asked, add --check ''")
+        warning = f"{unchecked(rules)}, because {fails_already(rules)}\n{failure}"
+        return TriedRules(replace(rules, check=""), (warning, *others))
+
+    async def _trial(self, commit: str, rules: TaskRules) -> Trial:
+        """Run the trial, unless the same one has passed before."""
+        home = self.workspaces.home
+        commands = " and ".join(f"`{command}`" for command in (rules.setup, rules.check) if command) or "a workspace"
+        inputs = await passed_trial.inputs_of(self.workspaces, commit, rules, self.check_seconds)
+        if last := passed_trial.recall(home, inputs):
+            self.say(f"Nothing has changed since {commands} passed the last trial run.")
+            return Trial(CheckResult(), last.warnings)
+        self.say(f"Trying {commands} once before the agents start.")
+        trial = await self._run(commit, rules)
+        if trial.check.passed:
+            passed_trial.remember(home, passed_trial.PassedTrial(inputs, trial.warnings))
+        return trial
+
+    async def _passes(self, own: str, rules: TaskRules) -> bool:
+        self.say(f"That has failed. Trying it on {rules.base} too, without the agents' work.")
+        try:
+            return (await self._run(own, rules)).check.passed
+        except SetupFailed:
+            return False
+
+    async def _run(self, commit: str, rules: TaskRules) -> Trial:
+        progress = Progress()
+        showing = asyncio.ensure_future(self._show(progress))
+        try:
+            return await trial_run(self.workspaces, commit, rules, self.check_seconds, progress)
+        finally:
+            await end_all([showing])
+
+    async def _show(self, progress: Progress) -> None:
+        """Say what the trial does: often at first, and then once a minute."""
+        clock = self.workspaces.clock
+        began = clock.monotonic()
+        for pause in chain(PROGRESS_SECONDS, repeat(60)):
+            await clock.sleep(pause)
+            took = duration_text(round(clock.monotonic() - began) * 1000)
+            self.say(f"  {took}: {progress.step}" + (f": {short_line(clean(progress.line))}" if progress.line else ""))
+
+
+async def _without_agents_work(home: Home, rules: TaskRules, commit: str) -> str:
+    """The tip of the user's branch, or ``commit`` itself if that has the same files."""
+    if rules.delivery:
+        return commit
+    own = (await Branches(home.git_folder, home.remote).tips(rules.base)).get(rules.base, commit)
+    return commit if await succeeds(home.git_folder, "diff-tree", "--quiet", own, commit) else own
 
 
 async def missing_commit(home: Home, rules: TaskRules) -> str | None:
@@ -106,11 +185,3 @@ def _with_found(rules: TaskRules, found: UsualCheck, options: RuleOptions, say: 
         say(f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none.")
         return replace(rules, check=found.command, setup=found.setup)
     return replace(rules, check=found.command)
-
-
-def _fails_already(found: UsualCheck, failure: str) -> str:
-    return (
-        f"because `{found.command}` already fails before any agent has worked. Fix it, "
-        "give it what it needs with --setup or .worktreeinclude, or name another command with --check. The next start "
-        f"tries it again.\n{failure}"
-    )

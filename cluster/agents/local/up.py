@@ -35,7 +35,8 @@ from cluster.agents.local.remote import wait_for_remote, why_away
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import share_branches
 from cluster.agents.local.teams import Agents
-from cluster.agents.local.trial import TriedRules, first_commit, missing_commit, try_rules
+from cluster.agents.local.trial import Confirm, Trials, TriedRules, first_commit, missing_commit
+from cluster.agents.local.unseen import UnseenFiles, start_folder, subfolder_warning
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.notifications.notifier import Notifier
 from cluster.agents.notifications.sending import check_urls
@@ -46,7 +47,7 @@ from cluster.agents.policy.goals import NewGoal, standing
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.notifications import with_end, with_failure
 from cluster.agents.policy.report import Report, RunRecord, RunState
-from cluster.agents.policy.rules import NOTIFY_VARIABLE, RuleOptions, rules_with
+from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_VARIABLE, RuleOptions, rules_with
 from cluster.agents.policy.start import BoardOptions, Start, decide
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.usage import cost_warning
@@ -73,7 +74,7 @@ class Request:
 
     ``on_terminal`` says that a terminal gets the output. Anything else may store it, and so gets no token.
     ``notify`` are the URLs for notifications, which hold secrets. With ``plan_only``, the id of a goal, one agent plans
-    for that goal, and no other work is done or merged.
+    for that goal, and no other work is done or merged. ``confirm`` asks the user a question, if one is present.
     """
 
     repository: Path
@@ -90,6 +91,8 @@ class Request:
     plan_only: str | None = None
     forge: ForgeOptions = field(default_factory=ForgeOptions)
     tag: str | None = None
+    check_seconds: float = CHECK_SECONDS
+    confirm: Confirm | None = None
 
 
 async def up(request: Request, server: Server, display: Display, clock: Clock) -> Report | None:
@@ -115,6 +118,8 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
             log.say(text)
         for text in on_sandbox:
             log.warn(text)
+        if (folder := start_folder(home, request.repository)).parts:
+            log.warn(subfolder_warning(folder))
         forge = ForgeUse(home, request.forge, clock)
         await forge.begin(request.rules.base or last_base(home) or base, log.say)
         home = forge.home
@@ -182,6 +187,7 @@ class _Run:
     nodes: LocalNodes | None
     notices: dict[NoticeKind, Notice] = field(default_factory=dict)
     start: Start = field(init=False)
+    unseen: UnseenFiles = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
@@ -207,7 +213,9 @@ class _Run:
         if tried.rules.base != stored.base and not stored.delivery:
             await project.check_new_base(home, stored, tried.rules.base)
         if start.tries_rules and self.remote_is_usable.is_set():
-            tried = await try_rules(Workspaces(home, self.clock, self.sandbox), tried.rules, start, say)
+            workspaces = Workspaces(home, self.clock, self.sandbox)
+            trials = Trials(workspaces, self.request.check_seconds, say, self.request.confirm)
+            tried = await trials.try_rules(tried.rules, start)
         await project.store_rules(board, start.rights, stored, tried.rules)
         if warning := cost_warning(options.task_budget, options.day_budget):
             self.log.warn(warning)
@@ -219,6 +227,8 @@ class _Run:
         if goal := start.options.goal:
             say(standing(goal.id, await add_goal_once(board, goal)))
         seen = await board.read()
+        self.unseen = UnseenFiles(home, start_folder(home, self.request.repository), say)
+        await self.unseen.look(seen)
         url = page_url(self.page_port)
         with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
         lines = await greeting(home, seen, agents, self.sandbox, url, self.forge.url, detached=self.request.detached)
@@ -281,13 +291,14 @@ class _Run:
         """Run all parts until one of them, or of those already ``running``, ends. Returns the final record."""
         home, board, agents = self.home, self.board, self.request.agents
         repository = GitMergeRepository(home, self.clock, self.sandbox)
-        deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say)
+        deliverer = Deliverer(board, repository, self.forge, self.clock, self.log.say, self.request.check_seconds)
         monitor = Monitor(home, board, record, self.log, self.clock, partial(self._notices, deliverer))
         self.page.notices = monitor.notices
         parts: list[Awaitable[object]] = [monitor.follow_board(), monitor.refresh(self.display), self._stay_up(monitor)]
         if self.start.merges:
             parts[:0] = [
                 self.plans.run(board, self.log.say, self._explain),
+                self.unseen.follow(board, self.clock),
                 self._deliver(deliverer, record.rules),
                 self.server.serve_council(self.client, board, home.folder / "content", self.log.say),
             ]
@@ -306,7 +317,7 @@ class _Run:
 
     def _notices(self, deliverer: Deliverer) -> list[Notice]:
         own = [*self.notices.values(), *(self.nodes.notices.values() if self.nodes else ())]
-        return [*own, *deliverer.notices(), *self.plans.notices, *self.notifier.notices()]
+        return [*own, *deliverer.notices(), *self.plans.notices, *self.notifier.notices(), *self.unseen.notices()]
 
     def _notice(self, kind: NoticeKind, text: str) -> None:
         self.notices[kind] = Notice(kind, text)
@@ -353,7 +364,7 @@ class _Run:
         """
         await self.remote_is_usable.wait()
         teams = agents.teams(self.home, rules.approvals, self.clock)
-        options = Options(until_done=agents.until_done, labels=agents.labels)
+        options = Options(until_done=agents.until_done, labels=agents.labels, check_seconds=self.request.check_seconds)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await first_commit(Workspaces(self.home, self.clock, self.sandbox), rules)
             teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))

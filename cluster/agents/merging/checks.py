@@ -6,6 +6,7 @@ that failed or was stopped may have left them half written, and the next task wo
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from cluster.agents.merging.caches import Caches
@@ -45,7 +46,13 @@ async def check(
 
 
 async def run_commands(
-    workspaces: Workspaces, workspace: GitWorkspace, setup: str, command: str, seconds: float
+    workspaces: Workspaces,
+    workspace: GitWorkspace,
+    setup: str,
+    command: str,
+    seconds: float,
+    *,
+    on_line: Callable[[str], None] | None = None,
 ) -> CheckResult:
     """Run a setup command and, if that succeeds, a check. Either may be empty. Their output is kept."""
     status, text, outputs = CheckStatus.PASSED, "", dict[Path, str]()
@@ -56,7 +63,7 @@ async def run_commands(
     for script, limit, failure, name in steps:
         if not script:
             continue
-        output = Output(running_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"))
+        output = Output(running_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line)
         outputs[output.path] = script
         ended = await run(workspace.command(("sh", "-c", script)), output=output, seconds=limit, clock=workspaces.clock)
         if not ended.succeeded:

@@ -24,13 +24,27 @@ _FILES_NAMED = 8
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """What a trial run has found. Each warning names the next step; one is about the check, if that has failed."""
+    """What a trial run has found. Each warning names the next step. If the check has failed, the first says so."""
 
     check: CheckResult
     warnings: tuple[str, ...]
 
 
-async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float) -> Trial:
+@dataclass(slots=True)
+class Progress:
+    """What a trial run is doing, and the last line that its check has printed."""
+
+    step: str = "making a workspace"
+    line: str | None = None
+
+    def begin(self, step: str) -> None:
+        self.step, self.line = step, None
+
+    def printed(self, line: str) -> None:
+        self.line = line.strip() or self.line
+
+
+async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, progress: Progress) -> Trial:
     """Try the rules on a commit. No cache is used, as in the workspaces of agents.
 
     Raises:
@@ -41,9 +55,11 @@ async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, secon
     try:
         at_first = await _unignored(workspace)
         unusable = Caches(workspaces.root, workspace.folder, rules.caches or ()).unusable
+        progress.begin(f"running `{rules.setup}`")
         await workspace.run_setup(rules)
         after_setup = await _unignored(workspace)
-        result = await run_commands(workspaces, workspace, "", rules.check, seconds)
+        progress.begin(f"running `{rules.check}`")
+        result = await run_commands(workspaces, workspace, "", rules.check, seconds, on_line=progress.printed)
         warnings = [] if result.passed else [await _check_warning(workspaces.home, workspace, result)]
         left = {"setup command": after_setup - at_first, "check": await _unignored(workspace) - after_setup - at_first}
         warnings += [
@@ -57,6 +73,7 @@ async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, secon
                 f"{_named(unusable)} cannot be kept between checks, because a new workspace has tracked or included "
                 "files there, or a link on the way. Give --cache a folder that only the setup or the check makes"
             )
+        progress.begin("running your commit hooks")
         return Trial(result, (*warnings, *await _hook_warnings(workspaces, workspace, rules)))
     except OSError as error:
         raise RepositoryError(f"the trial run cannot be made: {error}") from None

@@ -25,6 +25,8 @@ class NoticeKind(StrEnum):
     MACHINE = "machine"
     NOTIFICATIONS = "notifications"
     """A notification was not sent."""
+    UNCOMMITTED = "uncommitted"
+    """Tasks name files that agents do not see."""
 
 
 class Heading(NamedTuple):

@@ -27,6 +27,7 @@ from cluster.agents.policy.availability import Availability, RunFacts
 from cluster.agents.policy.pool import Finish, Idle, Quit, Situation, Take, Wait
 from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.routing import Workers, present, worker_pool
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
@@ -67,6 +68,7 @@ class Options:
         once: each agent ends after one attempt.
         until_done: the agents end when only a person can help, or the day's budget is spent.
         labels: workers take tasks that need no other labels than these.
+        check_seconds: how long a check of their work may take.
     """
 
     lease: float = 60.0
@@ -74,6 +76,7 @@ class Options:
     until_done: bool = False
     only_goal: OnlyGoal | None = None
     labels: tuple[str, ...] = ()
+    check_seconds: float = CHECK_SECONDS
 
 
 class Result(Enum):

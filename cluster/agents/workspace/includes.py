@@ -58,11 +58,17 @@ def hook_command(hook: Path, *arguments: str) -> tuple[str, ...]:
 
 async def copy_included(git: Git, source: Source) -> None:
     """Copy the ignored files of the user's checkout that match a pattern in its ``.worktreeinclude``."""
+    if names := await included_files(source):
+        await _copy_as_ignored(git, source, names)
+
+
+async def included_files(source: Source) -> list[str]:
+    """The ignored files of the user's checkout that a workspace gets."""
     if not (source.top / INCLUDE_FILE).is_file():
-        return
+        return []
     words = ("--others", "--ignored", f"--exclude-from={INCLUDE_FILE}", "--", f":(exclude){IN_CHECKOUT}")
     named = await source.git.entries("ls-files", "-z", *words)
-    await _copy_as_ignored(git, source, await ignored_among(source.git, named))
+    return await ignored_among(source.git, named)
 
 
 async def _copy_as_ignored(git: Git, source: Source, names: Sequence[str]) -> None:

@@ -1,0 +1,123 @@
+"""No night is unchecked by accident, and the user learns what agents will not see."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode, SetupFailed
+from cluster.agents.local import trial
+from cluster.agents.local.trial import Trials
+from cluster.agents.local.unseen import UnseenFiles, start_folder
+from cluster.agents.policy.start import BoardOptions, Rights, Start
+from cluster.agents.workspace.factory import Workspaces
+from cluster.runtime.clock import SystemClock
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, PlanOrigin, TaskRules
+from tests.helpers.gits import Repository
+
+START = Start(Rights.COLLEAGUE, BoardOptions(), merges=True, tries_rules=True, finds_check=True)
+RULES = TaskRules("main", "swoosh/merged")
+
+
+@pytest.fixture
+def atlas(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    made = Repository(tmp_path / "atlas")
+    made.commit({"Makefile": f"test:\n\techo ran >>{tmp_path}/runs\n\tgrep good value\n", "value": "good\n"})
+    return made
+
+
+async def start(atlas, confirm=None, say=print, seconds=60, **rules):
+    workspaces = Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF)
+    return await Trials(workspaces, seconds, say, confirm).try_rules(TaskRules("main", RULES.target, **rules), START)
+
+
+def merge_unchecked(atlas, files):
+    atlas.git("switch", "-c", RULES.target)
+    atlas.commit(files)
+    atlas.git("switch", "main")
+
+
+async def no(question):
+    assert "WITHOUT A CHECK" in question
+    return False
+
+
+async def yes(_question):
+    return True
+
+
+@pytest.mark.parametrize("damage", [{"value": "bad\n"}, {"Makefile": "all:\n"}])
+async def test_a_check_that_passes_on_the_users_branch_stays_on(atlas, damage):
+    merge_unchecked(atlas, damage)
+    tried = await start(atlas, no)
+    assert tried.rules.check == "make test"
+    assert tried.warnings[0].startswith("swoosh/merged is broken: `make test` passes on your branch main")
+
+
+async def test_a_setup_that_agents_have_broken_is_not_blamed_on_the_user(atlas):
+    merge_unchecked(atlas, {"value": "bad\n"})
+    with pytest.raises(SetupFailed, match="swoosh/merged is broken"):
+        await start(atlas, setup="grep good value")
+
+
+async def test_a_user_who_is_present_decides_about_a_detected_check_that_fails(atlas):
+    atlas.commit({"value": "bad\n"})
+    with pytest.raises(ValueError, match="No agent was started"):
+        await start(atlas, no)
+    for confirm in (yes, None):
+        tried = await start(atlas, confirm)
+        assert not tried.rules.check and "already fails on your branch main" in tried.warnings[0]
+    assert (await start(atlas, no, check="make test")).rules.check == "make test"
+
+
+async def test_a_trial_that_passed_is_repeated_only_after_a_change(atlas, tmp_path, monkeypatch):
+    async def runs():
+        assert (await start(atlas)).rules.check == "make test"
+        return (tmp_path / "runs").read_text().count("ran")
+
+    (tmp_path / "bin").mkdir()
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
+    assert [await runs(), await runs()] == [1, 1]
+    (tmp_path / "bin" / "tox").touch()
+    assert await runs() == 2
+    atlas.commit({"value": "very good\n"})
+    assert await runs() == 3
+
+
+async def test_a_trial_shows_what_the_check_prints(atlas, tmp_path, monkeypatch):
+    def say(text):
+        if text.endswith(": test 7 of 9"):
+            (tmp_path / "shown").touch()
+
+    monkeypatch.setattr(trial, "PROGRESS_SECONDS", [0.05] * 2_000)
+    check = f"echo test 7 of 9; until test -e {tmp_path}/shown; do sleep 0.1; done"
+    assert not (await start(atlas, say=say, check=check)).warnings
+
+
+async def test_the_check_has_the_users_time_limit(atlas):
+    assert "the check fails" in (await start(atlas, seconds=0.1, check="sleep 50")).warnings[0]
+
+
+async def test_files_that_tasks_name_are_reported_until_they_are_committed(atlas):
+    atlas.commit({".gitignore": "dist/\n*.local\n", ".worktreeinclude": "env.local\n", "api/main.py": ""})
+    missed = ["api/notes.md", "docs/the spec.md", "idea.local", "specs/1/spec.md"]
+    for name in (*missed, "specs/1/tasks.md", "dist/app.js", "env.local", "unrelated.md"):
+        (atlas.path / name).parent.mkdir(parents=True, exist_ok=True)
+        (atlas.path / name).touch()
+    text = "See `docs/the spec.md`, idea.local, env.local, specs/1/tasks.md and ../x. Write new.py, main.py and dist/."
+    board = Seen(RULES, {"one": BoardTask("Follow notes.md.", text=text, origin=PlanOrigin("specs/1/tasks.md"))})
+    home, said = await home_of(atlas.path), []
+    assert start_folder(home, atlas.path) == Path()
+    unseen = UnseenFiles(home, start_folder(home, atlas.path / "api"), said.append)
+    await unseen.look(board)
+    await unseen.look(Seen(RULES, {}))
+    [notice] = unseen.notices()
+    assert said == [f"Warning: {notice.text}"] and f": {', '.join(missed)}. Commit" in notice.text
+    atlas.git("add", "-f", *missed)
+    atlas.git("commit", "-m", "Add the specs")
+    await unseen.look(board)
+    assert not unseen.notices()
