@@ -874,6 +874,48 @@ project:
       logged: [branch, commit, discarded, tasks, drop]
       effect: reset_target
       why: A person moves the target branch back. The merged tasks that it loses are opened again or dropped.
+    BASE_FOLLOWED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [following_unchanged]
+      inputs: FollowedCommit
+      unseen: true
+      logged: [branch, commit]
+      effect: follow_base
+      why: A merger records the user's newest commit before it brings that into the target, so that a later rewrite is noticed.
+    WORK_LOCATED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [following_unchanged]
+      inputs: WorkLocations
+      unseen: true
+      effect: locate_work
+      why: A merger has found merged work in other commits, such as the user's squash.
+    TARGET_REBUILD_REQUESTED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [following_unchanged]
+      inputs: RebuildRequest
+      unseen: true
+      effect: request_rebuild
+      why: A person wants the target rebuilt on their branch, and says what becomes of work that is in doubt.
+    TARGET_REBUILT:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [target_unchanged, following_unchanged]
+      inputs: TargetRebuild
+      unseen: true
+      logged: [branch, commit, base]
+      effect: rebuild_target
+      why: The user's branch was rewritten. The target is now that branch, plus the work that they have not taken.
     MERGE_WARNING_RAISED:
       region: tasks
       from: [OPEN]

@@ -77,6 +77,7 @@ TASK_CHECKS_KEPT = 3  # checks per task
 CONFLICTS_KEPT = 16
 WARNINGS_KEPT = 24  # warnings of mergers
 TARGET_COMMITS_KEPT = 16
+LOCATIONS_MAX = 200  # merges that one step says something about
 SUBMISSIONS_KEPT = 64
 HISTORY_KEPT = 64
 

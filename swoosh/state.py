@@ -528,7 +528,10 @@ class LineComment(Item, frozen=True):
 
 
 class PastVerdict(Item, frozen=True):
-    """A verdict of the principal ``by`` on the submission ``commit``, which attempt number ``attempt`` had made."""
+    """A verdict of the principal ``by`` on the submission ``commit``, which attempt number ``attempt`` had made.
+
+    Statechart 6 adds the submission's ``base``, and the id of its ``change``.
+    """
 
     attempt: int
     commit: str
@@ -537,6 +540,8 @@ class PastVerdict(Item, frozen=True):
     given_ms: int
     reason: str = ""
     comments: tuple[LineComment, ...] = ()
+    base: str | msgspec.UnsetType = msgspec.UNSET
+    change: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class FindingKind(StrEnum):
@@ -817,6 +822,50 @@ class MergeWarning(Item, frozen=True):
         return self.code, self.task
 
 
+class TakenWork(Item, frozen=True):
+    """The ``commit`` of the user's ``branch`` that has a copy of the work of a ``merge``, as a squash does."""
+
+    merge: str
+    commit: str
+    branch: str
+
+
+class RebuildChoice(StrEnum):
+    """What a person wants for merged work when the target is rebuilt."""
+
+    KEEP = "keep"
+    """Carry it over, and offer it again."""
+    TAKEN = "taken"
+    """Their branch has as much of it as they want."""
+    REDO = "redo"
+    DROP = "drop"
+
+
+class RebuildAnswer(Item, frozen=True):
+    """A value of ``RebuildChoice`` for a ``commit`` of the target: the merge of a ``task``, or a foreign commit."""
+
+    commit: str
+    choice: str
+    task: str = ""
+
+
+class Following(Item, frozen=True):
+    """How the target follows the user's ``branch``. ``version`` counts the steps that have changed this record.
+
+    ``commit`` contains every commit that the target has got from that branch. A person may have ``requested`` that the
+    target be rebuilt, with ``answers``. ``replaced`` are the latest tips that rebuilding has left behind, and
+    ``removed`` the oldest commits below them that the user had taken out of their branch.
+    """
+
+    branch: str = ""
+    commit: str = ""
+    version: int = 0
+    requested: bool = False
+    answers: tuple[RebuildAnswer, ...] = ()
+    replaced: tuple[str, ...] = ()
+    removed: tuple[str, ...] = ()
+
+
 class MergeQueue(Item, frozen=True):
     """What the log knows of the target and its checks. The queue itself consists of the accepted tasks.
 
@@ -827,7 +876,7 @@ class MergeQueue(Item, frozen=True):
     ``discarded`` are the latest tips that a person has given up by resetting the target. ``resets`` counts the resets,
     and ``resetting`` is true until a merger has confirmed that the branch has followed the last one.
 
-    Statechart 6 adds the mergers' ``warnings``, newest last.
+    Statechart 6 adds the mergers' ``warnings``, newest last, and ``following``. A rebuild counts as a reset.
     """
 
     branch: str = ""
@@ -841,6 +890,7 @@ class MergeQueue(Item, frozen=True):
     resetting: bool = False
     resets: int = 0
     warnings: tuple[MergeWarning, ...] | msgspec.UnsetType = msgspec.UNSET
+    following: Following | msgspec.UnsetType = msgspec.UNSET
 
 
 class IssueDetails(Item, frozen=True):
@@ -892,6 +942,10 @@ class BoardTask(Item, frozen=True):
     ``acceptance`` is an operator's shell command that must fail before the work and pass after it. One that only a
     planner has named is its ``proposed_acceptance``, and is not run. ``earlier_summary`` is the ``note`` of a
     submission that was sent back, until the next one.
+
+    The submission's change is the difference between ``base`` and ``commit``, and ``change`` is its id. If the target
+    is rebuilt, ``merged`` becomes the new merge, and ``carried_from`` is the first one. ``taken`` says which commits of
+    the user have copies of its merged work.
     """
 
     title: str
@@ -951,6 +1005,15 @@ class BoardTask(Item, frozen=True):
     acceptance: str | msgspec.UnsetType = msgspec.UNSET
     proposed_acceptance: str | msgspec.UnsetType = msgspec.UNSET
     earlier_summary: str | msgspec.UnsetType = msgspec.UNSET
+    base: str | msgspec.UnsetType = msgspec.UNSET
+    change: str | msgspec.UnsetType = msgspec.UNSET
+    carried_from: str | msgspec.UnsetType = msgspec.UNSET
+    taken: tuple[TakenWork, ...] | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def first_merge(self) -> str:
+        """The commit that first merged its submission. Unlike ``merged``, it stays when the target is rebuilt."""
+        return self.merged and (self.carried_from or self.merged)
 
     @property
     def effective_priority(self) -> int:

@@ -38,6 +38,7 @@ from swoosh.state import (
     MergeWarning,
     ProjectUsage,
     ProposedTask,
+    RebuildAnswer,
     TaskRules,
     Usage,
 )
@@ -171,6 +172,14 @@ class Ending(NamedTuple):
     needs: tuple[str, ...] = ()
     until_merges: int = 0
     until_ms: int = 0
+
+
+class WorkLocation(NamedTuple):
+    """The ``commit`` that has the same work on a ``task`` as its ``merge``."""
+
+    task: str
+    merge: str
+    commit: str
 
 
 class FinishedCheck(NamedTuple):
@@ -390,6 +399,8 @@ class Board:
         remarks: Sequence[str] = (),
         findings: Sequence[Finding] = (),
         runs: Sequence[EvidenceRun] = (),
+        base: str = "",
+        change: str = "",
         report: Report | None = None,
         proposal: Sequence[ProposedTask] = (),
         idem_key: str | None = None,
@@ -398,10 +409,13 @@ class Board:
 
         With ``holds``, only a person can approve it, for these reasons. ``remarks`` are shown to its reviewer.
         ``runs`` says how it was tested, and ``findings`` what that has shown.
+        With a ``base``, only the difference between that and the commit is merged. ``change`` is its id.
         The result of a goal is a ``proposal``, with an ``evidence`` that differs from one proposal to the next.
         """
         more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
-        more |= _given(proposal=_dicts(proposal), findings=_dicts(findings), runs=_dicts(runs))
+        more |= _given(
+            proposal=_dicts(proposal), findings=_dicts(findings), runs=_dicts(runs), base=base, change=change
+        )
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
         return await self._signed_step("TASK_DONE", idem_key, statements.submission(self.project, task, commit), inputs)
 
@@ -616,6 +630,43 @@ class Board:
     async def clear_warning(self, warning: MergeWarning) -> Outcome:
         """Remove the warning with this one's code and task. It needs statechart 6."""
         return await self._step("MERGE_WARNING_CLEARED", None, **_given(code=warning.code, task=warning.task))
+
+    # --- following the user's branch; these steps need statechart 6 ---------------------------------------------------
+    #
+    # Each takes the ``queue`` on which it was decided, and is refused if another of these steps was taken since.
+
+    async def follow_base(self, queue: MergeQueue, branch: str, commit: str) -> Outcome:
+        """Record the newest commit of the user's branch, before it is brought into the target."""
+        return await self._following_step("BASE_FOLLOWED", queue, branch=branch, commit=commit)
+
+    async def locate_work(
+        self, queue: MergeQueue, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
+    ) -> Outcome:
+        """Record merged work that the user has ``taken``, or that was ``carried`` over to a rebuilt target."""
+        inputs = _given(taken=[each._asdict() for each in taken], carried=[each._asdict() for each in carried])
+        return await self._following_step("WORK_LOCATED", queue, **inputs)
+
+    async def request_rebuild(self, queue: MergeQueue, answers: Sequence[RebuildAnswer] = ()) -> Outcome:
+        """Ask the mergers to rebuild the target on the user's branch."""
+        return await self._following_step("TARGET_REBUILD_REQUESTED", queue, answers=_dicts(answers))
+
+    async def target_rebuilt(
+        self,
+        queue: MergeQueue,
+        commit: str,
+        *,
+        base: str,
+        replaced: Sequence[str],
+        removed: Sequence[str] = (),
+        foreign: Sequence[str] = (),
+    ) -> Outcome:
+        """Record that the target belongs at ``commit``, which is built on ``base``. A merger then moves the branch."""
+        move = {"branch": queue.branch, "commit": commit, "previous": queue.commit, "resets": queue.resets}
+        commits = {"replaced": list(replaced), "removed": list(removed), "foreign": list(foreign)}
+        return await self._following_step("TARGET_REBUILT", queue, base=base, **move, **commits)
+
+    async def _following_step(self, transition: str, queue: MergeQueue, **inputs: Any) -> Outcome:
+        return await self._step(transition, None, version=queue.following.version if queue.following else 0, **inputs)
 
     # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
     #

@@ -134,7 +134,7 @@ def submitted(c: Context) -> Mapping[str, Any]:
 def judge_task_v4(c: Context) -> Mapping[str, Any]:
     """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission. The
     acceptance commands of a plan stay proposals, unless the operator sends the tasks with them."""
-    goal, judged = tasks._task(c).goal, attempts.judge_task_v3(c)
+    goal, judged = tasks._task(c).goal, _naming_the_change(c, attempts.judge_task_v3(c))
     board = judged["tasks"]
     if c.inputs.verdict == tasks.REJECT:
         return retries.with_summary_kept(c, judged)
@@ -143,6 +143,12 @@ def judge_task_v4(c: Context) -> Mapping[str, Any]:
     if c.inputs.tasks:  # plan_fits has seen that an operator signs
         return {"tasks": _with_commands(board, c.inputs.tasks)}
     return {"tasks": _with_proposed_commands(board, goal.proposal)}
+
+
+def _naming_the_change(c: Context, judged: Mapping[str, Any]) -> Mapping[str, Any]:
+    task = tasks._task(c)
+    *earlier, given = judged["tasks"].entries[c.inputs.task].past_verdicts
+    return attempts.amended(c, judged, past_verdicts=(*earlier, replace(given, base=task.base, change=task.change)))
 
 
 def _with_proposed_commands(board: Tasks, added: Iterable[DraftWithCommand | ProposedTask]) -> Tasks:

@@ -1,4 +1,4 @@
-"""What a worker has learned by testing its work before the review. Statechart 6 adds these rules.
+"""What a worker reports with a submission: its change, and what testing has shown. Statechart 6 adds these rules.
 
 Findings and runs only inform, so no guard reads them. Their kinds and outcomes may be any word: a later release can add
 one without a new statechart.
@@ -16,6 +16,7 @@ from msgspec.structs import asdict, replace
 
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, Text, Word, check_distinct
 from swoosh.regions import acceptance, attempts, tasks
 from swoosh.state import EvidenceRun, Finding
@@ -47,17 +48,23 @@ class SubmissionWithEvidence(attempts.TaskSubmission, frozen=True):
 
     ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at. ``runs`` says how
     it was tested, and ``findings`` what that has shown. ``signature`` goes into the receipt of its merge. The
-    ``proposal`` is the plan for a goal.
+    ``proposal`` is the plan for a goal. ``change`` is the id of the difference between ``base`` and the commit.
     """
 
     proposal: acceptance.Proposal = ()
     findings: Annotated[tuple[NewFinding, ...], Meta(max_length=limits.TASK_FINDINGS_MAX)] = ()
     runs: Annotated[tuple[NewRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
+    base: str = ""
+    change: str = ""
 
     def __post_init__(self) -> None:
         super().__post_init__()
         check_distinct("findings", tuple(each.kind for each in self.findings))
         check_distinct("runs", tuple(each.kind for each in self.runs))
+        if self.base:
+            tasks.check_commit("base", self.base)
+        if self.change and not (self.base and is_hex(self.change, 64)):
+            raise ValueError("change: expected 64 lower-case hex digits, together with a base")
 
 
 @inputs
@@ -74,7 +81,8 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
     is needed. So does a proposed plan, unless its goal accepts it unreviewed."""
     findings = tuple(Finding(**asdict(each)) for each in c.inputs.findings)
     runs = tuple(EvidenceRun(**asdict(each)) for each in c.inputs.runs)
-    return attempts.amended(c, acceptance.submitted(c), findings=findings or UNSET, runs=runs or UNSET)
+    change = {"base": c.inputs.base or UNSET, "change": c.inputs.change or UNSET, "carried_from": UNSET}
+    return attempts.amended(c, acceptance.submitted(c), findings=findings or UNSET, runs=runs or UNSET, **change)
 
 
 @guard

@@ -107,4 +107,7 @@ def finish_task_late(c: Context) -> Mapping[str, Any]:
         signature=UNSET,
         findings=UNSET,
         runs=UNSET,
+        base=UNSET,
+        change=UNSET,
+        carried_from=UNSET,
     )

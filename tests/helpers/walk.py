@@ -289,6 +289,22 @@ def _reset(at: At) -> Move:
     return Move("TARGET_RESET", _target(at) | lost)
 
 
+def _following(step: str, at: At, **inputs: Any) -> Move:
+    following = (at.r.tasks.queue or MergeQueue()).following
+    return Move(step, {**inputs, "version": following.version if following else 0})
+
+
+def _locate(at: At) -> Move:
+    work = [{"task": name, "merge": "2" * 40, "commit": "4" * 40} for name in at.r.tasks.entries]
+    return _following("WORK_LOCATED", at, **{at.rng.choice(["taken", "carried"]): work})
+
+
+def _request_rebuild(at: At) -> Move:
+    choice = at.rng.choice(["keep", "taken", "redo", "drop"])
+    answers = [{"task": name, "commit": "2" * 40, "choice": choice} for name in at.r.tasks.entries]
+    return _following("TARGET_REBUILD_REQUESTED", at, answers=answers)
+
+
 def _deliver(at: At) -> Move:
     move = _on_board("TASK_DELIVERED", "ACCEPTED", "TASK_JUDGED", "op")(at)
     if move.transition != "TASK_DELIVERED":
@@ -393,6 +409,10 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "MERGE_WARNING_RAISED": lambda _: Move("MERGE_WARNING_RAISED", {"code": "base_missing", "text": "main is gone"}),
     "MERGE_WARNING_CLEARED": lambda _: Move("MERGE_WARNING_CLEARED", {"code": "base_missing"}),
     "TARGET_RESET": _reset,
+    "BASE_FOLLOWED": lambda at: _following("BASE_FOLLOWED", at, branch="main", commit="4" * 40),
+    "WORK_LOCATED": _locate,
+    "TARGET_REBUILD_REQUESTED": _request_rebuild,
+    "TARGET_REBUILT": lambda at: _following("TARGET_REBUILT", at, base="4" * 40, **_move_target(at).inputs),
     "TASK_DELIVERY_SET": lambda at: Move("TASK_DELIVERY_SET", {"forge": at.rng.choice(["gitea", ""])}, signer="op"),
     "TASK_DELIVERED": _deliver,
     "TASK_CHANGES_REQUESTED": _on_board(

@@ -24,7 +24,7 @@ from cluster.cli.local_cluster import PEOPLE
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
-from swoosh.client.tasks import FinishedCheck
+from swoosh.client.tasks import FinishedCheck, WorkLocation
 from swoosh.hashing import digest
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
@@ -39,6 +39,7 @@ from swoosh.state import (
     LineComment,
     MergeWarning,
     ProposedTask,
+    RebuildAnswer,
     Usage,
 )
 
@@ -183,6 +184,27 @@ async def fill_causes(board: Board) -> None:
     assert all(isinstance(step, Accepted) for step in steps), steps
 
 
+async def fill_following(board: Board) -> None:
+    """A change that was carried over to a rebuilt target and then taken, and a request to rebuild it again."""
+
+    async def queue():
+        return (await board.read_with_queue())[1]
+
+    steps = [await board.add([{"id": "carried", "title": "A task that was carried over"}])]
+    steps.append(await board.claim("carried", agent="ada", seconds=3600))
+    steps.append(await board.done("carried", commit=WORK, base=FOREIGN, change="c" * 64))
+    steps.append(await board.judge("carried", WORK, "approve"))
+    steps.append(await board.merged("carried", WORK, MERGED))
+    steps.append(await board.follow_base(await queue(), "main", FOREIGN))
+    rebuilt, base, squash = (digit * 40 for digit in "abc")
+    old = {"replaced": [MERGED], "removed": [FOREIGN], "foreign": [FOREIGN]}
+    steps.append(await board.target_rebuilt(await queue(), rebuilt, base=base, **old))
+    steps.append(await board.locate_work(await queue(), carried=[WorkLocation("carried", MERGED, rebuilt)]))
+    steps.append(await board.locate_work(await queue(), taken=[WorkLocation("carried", rebuilt, squash)]))
+    steps.append(await board.request_rebuild(await queue(), [RebuildAnswer(rebuilt, "keep", "carried")]))
+    assert all(isinstance(step, Accepted) for step in steps), steps
+
+
 async def add_follow_up(admin: Client, endpoints: list[str]) -> None:
     """A task that an agent has added."""
     key = Key.generate()
@@ -221,6 +243,7 @@ async def main(target: Path) -> None:
             await fill_queue(Board(client, "atlas"))
             await fill_plans(Board(client, "atlas"))
             await fill_causes(Board(client, "atlas"))
+            await fill_following(Board(client, "atlas"))
             await add_follow_up(client, cluster.endpoints)
             await invite(client, cluster.endpoints)
             await fill_forge(Board(client, "atlas"))

@@ -40,8 +40,8 @@ def _plain_return(inputs: Inputs) -> Inputs:
 
 
 def _findings_as_remarks(inputs: Inputs) -> Inputs:
-    """Statechart 5 has no findings, so the reviewer gets them as sentences."""
-    older = without("findings", "runs")(inputs)
+    """Statechart 5 has no findings, so the reviewer gets them as sentences. Nor does it record the change."""
+    older = without("findings", "runs", "base", "change")(inputs)
     if said := [sentence(Finding(**each)) for each in inputs.get("findings", ())]:
         older["remarks"] = [*said, *inputs.get("remarks", ())][:NOTES_MAX]
     return older

@@ -54,6 +54,7 @@ _STEERING_VERBS = {
 _MERGER_STEPS = (
     *("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED"),
     *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
+    *("BASE_FOLLOWED", "WORK_LOCATED", "TARGET_REBUILT"),
 )
 """The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
 _VERDICTS = {"approve": "approved", "reject": "rejected"}
@@ -107,6 +108,14 @@ def _action(record: Record) -> str:
             reset = f"reset {logged['branch']} from {logged['discarded'][:SHORT]} to {logged['commit'][:SHORT]}"
             verb = "dropped" if logged.get("drop") else "reopened"
             return f"{reset} and {verb} {listed(tasks, _TASKS_NAMED)}" if tasks else reset
+        case "BASE_FOLLOWED":
+            return f"saw {logged['branch']} at {logged['commit'][:SHORT]}"
+        case "WORK_LOCATED":
+            return "recorded which commits have merged work"
+        case "TARGET_REBUILD_REQUESTED":
+            return "asked for the target to be rebuilt"
+        case "TARGET_REBUILT":
+            return f"rebuilt {logged['branch']} on {logged['base'][:SHORT]}"
         case "MERGE_WARNING_RAISED" | "MERGE_WARNING_CLEARED":
             verb = "raised" if step == "MERGE_WARNING_RAISED" else "cleared"
             return f"{verb} the warning {logged['code']}" + (f" for {tasks[0]}" if tasks else "")

@@ -21,7 +21,7 @@ _REASON = "\n\nThe reason for the revert: "
 
 def source_for(name: str, task: BoardTask) -> str:
     """The ``source`` of the task that reverts the last merge of this one."""
-    return f"revert:{name}:{task.merged}"
+    return f"revert:{name}:{task.first_merge}"
 
 
 def reverted_by(revert: BoardTask) -> str | None:
