@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.chaos.report import page
+from cluster.chaos.report import lines, page
 from cluster.chaos.result import Ending, Result
 
 OUT = Path(__file__).resolve().parent.parent / "out"
@@ -41,9 +41,7 @@ def tell(result: Result, pictures: str = "", more: str = "", *, again: Path | No
         append("chaos", summary)
         file.parent.mkdir(exist_ok=True)
     file.write_text(page(result, pictures, more), encoding="utf-8")
-    for line in (*result.wrong, *result.thin, *(f"skipped: {reason}" for reason in result.skipped)):
+    for line in lines(result):
         print(f"  {line}")
-    print(f"  {summary['answers']}")
-    print(f"  latency {summary['latency_ms']} ms, gaps {summary['gap_s']} s, recovery {summary['recovery_s']} s")
     print(f"{result.plan.name}: {result.ending.name}; report in {file}")
     return result.ending

@@ -93,8 +93,8 @@ class Injector(ABC, Generic[N]):
         except Unfit as reason:
             self.skip(step.do, reason)
             return
-        self.teller.tell(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
         try:
+            self.teller.tell(f"{step.do} {', '.join(fault.nodes)} {fault.said}")
             await asyncio.sleep(step.hold)
             fault.effective = await self._has_effect(fault)
         finally:
@@ -122,8 +122,10 @@ class Injector(ABC, Generic[N]):
 
     async def end(self, fault: Fault) -> None:
         """Repair what `cause` did."""
-        await anext(self._open.pop(id(fault)), None)
-        fault.end = time.monotonic()
+        try:
+            await anext(self._open.pop(id(fault)), None)
+        finally:
+            fault.end = time.monotonic()
         for complaint in filter(None, (fault.violation, fault.shortfall)):
             self.teller.warn(complaint)
 

@@ -6,6 +6,7 @@ repairs it. faults.py carries them out.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from enum import StrEnum
 from pathlib import Path
 
@@ -174,6 +175,12 @@ class Plan(_Document, frozen=True, kw_only=True):
     def faults(self) -> frozenset[Do]:
         """What its steps do, and nodes must be prepared for."""
         return frozenset(step.do for step in self.steps)
+
+
+def default_plan(possible: Collection[Do]) -> Plan:
+    """The leader suffers each of the usual faults that can be caused, under a load that leaves room for others."""
+    usual = [do for do in (Do.KILL, Do.STOP, Do.PAUSE, Do.ISOLATE) if do in possible] or sorted(possible)
+    return Plan(name="chaos", callers=6, pause=0.05, steps=tuple(Step(do=do, to=To.LEADER, hold=5.0) for do in usual))
 
 
 class BadPlan(Exception):

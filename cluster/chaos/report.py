@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import html
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count, pairwise
 
@@ -26,6 +27,22 @@ td, th { padding: .15em 1em .15em 0; text-align: left; vertical-align: top } td.
 .verdict { color: #fff; padding: .1em .6em; border-radius: .3em } code { background: #f3f3f3; padding: .1em .3em }
 svg text { font: 11px system-ui, sans-serif; fill: #444 } svg { display: block; max-width: 100% }
 """
+
+
+def lines(result: Result) -> Iterator[str]:
+    """The verdict and the main figures, for a terminal."""
+    name, _, says = ENDINGS[result.ending]
+    yield f"Verdict:  {name}. {says}"
+    yield from (f"  {line}" for line in (*result.wrong, *result.thin, *(f"skipped: {why}" for why in result.skipped)))
+    counts = Counter(result.counts)
+    yield (
+        f"Checked:  {counts['acknowledged']:,} acknowledged writes, {counts['unknown']:,} with an unknown outcome, "
+        f"{counts['reads']:,} reads"
+    )
+    if marks := percentiles([1000 * each for each in result.latencies]):
+        yield f"Latency:  median {marks[50]:,.0f} ms, 99th percentile {marks[99]:,.0f} ms, worst {marks[100]:,.0f} ms"
+    if gaps := [gap for gap in result.gaps if gap is not None]:
+        yield f"Faults:   {len(result.faults)}; after one began, the next write took at most {_seconds(max(gaps))}"
 
 
 def page(result: Result, pictures: str = "", more: str = "") -> str:

@@ -20,7 +20,7 @@ from cluster.config import packaged_chart
 
 PERCENTILES = (50, 90, 99, 100)
 UNRECORDED = {
-    *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED", "PROJECT_CLOSED"),
+    *("MEMBER_REJOINED", "IDENTITY_ADDED", "IDENTITY_REVOKED"),
     *(name for name in packaged_chart().project.transitions if name.startswith("TASK")),
 }
 """Transitions that operators propose with the command line, and those of boards. They are not in the history."""
@@ -139,7 +139,7 @@ def judge(run: Run, history: Sequence[Event], dumps: Mapping[str, Dump]) -> Resu
     """Compare what callers were told with what the nodes hold, if they agreed in the end, and with the plan."""
     found = Findings([], Counter())
     if dumps:
-        found = check(history, dumps, converged=True, unrecorded=frozenset(UNRECORDED))
+        found = check(history, dumps, converged=not run.accidents, unrecorded=frozenset(UNRECORDED))
     acknowledged = accepted(history)
     recovery = next_acknowledged(acknowledged, run.mended)
     return Result(

@@ -12,7 +12,7 @@ import cluster.runtime.signals  # noqa: F401  (it takes them)
 import atexit
 import gc
 from importlib import import_module
-from importlib.util import find_spec
+from importlib.util import find_spec, resolve_name
 
 import click
 from click.shell_completion import CompletionItem
@@ -69,6 +69,7 @@ _GROUPS = {
         "leader": "leader",
         "snapshot": "snapshot",
         "verify": "verify",
+        "chaos": ".chaos.command",
         "upgrade": "upgrade",
         "keys": "keys",
         "certs": "certs",
@@ -89,14 +90,14 @@ _GROUPS = {
         "debug": "debug",
     },
 }
-"""{what for: {command: the module of this package that defines it under the same name, with _ for -}}."""
+"""{what for: {command: the module, relative to this package, that defines it under the same name, with _ for -}}."""
 _COMMON = {
     *("up", "plan", "open", "report", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
     *("agent", "mcp", "invite", "join", "doctor", "init", "serve", "status"),
 }
 """What `--help` lists, besides the commands of plugins. `--help-all` lists the others too."""
 _LISTS_ALL = "swoosh.help_all"
-_COMMANDS = {name: f"{__name__}.{module}" for group in _GROUPS.values() for name, module in group.items()}
+_COMMANDS = {name: resolve_name(f".{module}", __name__) for group in _GROUPS.values() for name, module in group.items()}
 for _plugin in plugins.packages():
     _its_own = {name: f"{_plugin.__name__}.commands.{name}" for name in _plugin.COMMANDS}
     _GROUPS.setdefault(_plugin.TITLE, {}).update(_its_own)

@@ -18,6 +18,7 @@ from chaos.live import Program, free_port, swoosh
 from tests.helpers import scripted_claude
 from tests.helpers.gits import Repository
 from tests.helpers.needs import needs
+from tests.helpers.pseudo_terminal import Terminal
 from tests.helpers.scripted_claude import WORK, script
 
 pytestmark = [needs("make", "bwrap"), pytest.mark.timeout(300)]
@@ -190,6 +191,17 @@ def test_a_found_check_that_already_fails_does_not_block_the_work(user):
     assert user.types(*user.up, "--until-done").returncode == 0
     assert user.stored()["rules"]["Check"] == "make test"
     assert "@true" in user.atlas.git("show", "swoosh/merged:seen"), "agents begin with the user's newest commits"
+
+
+@pytest.mark.extended
+async def test_in_a_terminal_a_found_check_that_fails_stops_the_start_unless_the_user_agrees(user):
+    user.atlas.commit({"Makefile": "test:\n\t@echo no database; false\n"})
+    for answer, said, code in (("", "No agent was started", 1), ("y", "It goes on in the background", 0)):
+        with Terminal(user, *map(str, user.up), "--detach") as terminal:
+            assert "no database" in await terminal.answers("[y/N]", answer)
+            await terminal.shows(said)
+            assert await terminal.ends() == code
+    assert user.types("stop").returncode == 0
 
 
 @pytest.mark.extended

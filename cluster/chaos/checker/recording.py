@@ -20,19 +20,21 @@ PAGE = 1_000
 
 
 class Journal:
-    """The history so far, which is also on disk: one JSON line for each event."""
+    """The history so far. With a ``path`` it is also on disk, as one JSON line for each event."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path | None = None) -> None:
         self.events: list[Event] = []
-        self._file = path.open("ab")
+        self._file = path.open("ab") if path else None
 
     def add(self, event: Event) -> None:
         """Note what was asked and how it was answered. What was never answered is unknown, and noted as well."""
         self.events.append(event)
-        self._file.write(msgspec.json.encode(event) + b"\n")
+        if self._file:
+            self._file.write(msgspec.json.encode(event) + b"\n")
 
     def close(self) -> None:
-        self._file.close()
+        if self._file:
+            self._file.close()
 
 
 def history(path: Path) -> list[Event]:

@@ -1,0 +1,110 @@
+"""An operator's fault commands: what they are told, and that each fault is undone or stays on record."""
+
+import subprocess
+from contextlib import closing
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+
+from cluster.chaos.command_faults import CommandFaults, FaultCommands, read_commands, undo_all
+from cluster.chaos.faults import Aborted
+from cluster.chaos.leftovers import Record, recorded_cluster
+from cluster.chaos.nodes import Nodes
+from cluster.chaos.plan import BadPlan, Do, Step, To, read
+from cluster.chaos.remote import nodes_of
+from cluster.cli.inspect import Survey
+
+URLS = {"a; touch injected": "http://a.example:1", "b": "http://b.example:1", "c": "http://c.example:1"}
+EXAMPLES = sorted((Path(__file__).parents[2] / "deploy" / "chaos").glob("*.toml"))
+
+
+@pytest.fixture
+def record(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+    with closing(Record("atlas", list(URLS.values()))) as made:
+        yield made
+
+
+async def kill(record, commands, to=To.LEADER):
+    cluster = Nodes("atlas", URLS)
+    cluster.ready, cluster.up = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
+    cluster.survey = AsyncMock(return_value=Survey({name: {} for name in URLS}, {}))
+    faults = CommandFaults(cluster, {Do.KILL: commands}, record, 0)
+    await faults.once(Step(do=Do.KILL, to=to, hold=0))
+    return faults.faults
+
+
+async def test_the_undo_is_on_disk_before_the_fault_begins(record, tmp_path):
+    cause = f'grep "touch undone" {record.path}; echo "$CHAOS_NODE|$CHAOS_HOST|$CHAOS_OTHER_HOSTS" >told'
+    [fault] = await kill(record, FaultCommands(cause, "touch undone"))
+    assert (tmp_path / "told").read_text() == "a; touch injected|a.example|b.example c.example\n"
+    assert (tmp_path / "undone").exists() and not record.path.exists() and not (tmp_path / "injected").exists()
+    assert not fault.effective, "the node has answered all the time"
+
+
+@pytest.mark.parametrize(("cause", "words"), [("echo denied; false; true", "code 1: denied"), ("sleep 99", "unknown")])
+async def test_a_command_that_fails_or_hangs_is_undone_too(record, tmp_path, cause, words):
+    with pytest.raises(Aborted, match=words):
+        await kill(record, FaultCommands(cause, "touch undone", timeout=3))
+    assert (tmp_path / "undone").exists()
+
+
+async def test_an_undo_that_fails_stays_for_the_next_run_and_keeps_no_other_from_running(record, tmp_path):
+    with pytest.raises(Aborted, match="--repair"):
+        await kill(record, FaultCommands("true", 'test "$CHAOS_NODE" != b -o -e fixed'), To.ALL)
+    assert [each.node for each in record.left.undo] == ["b"] and recorded_cluster([URLS["c"]]) == "atlas"
+    with pytest.raises(Aborted, match="is running"):
+        Record("atlas", [])
+    (tmp_path / "fixed").touch()
+    await undo_all(record)
+    assert recorded_cluster([URLS["c"]]) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("", "has no fault"),
+        ("[kill]\ncause = 'x'", r"\[kill\].*undo"),
+        ("[wipe]", "can cause only"),
+        ("[", "mine.toml"),
+    ],
+)
+def test_a_wrong_file_of_commands_says_what_is_wrong(tmp_path, text, words):
+    (tmp_path / "mine.toml").write_text(text)
+    with pytest.raises(Aborted, match=words):
+        read_commands(tmp_path / "mine.toml")
+
+
+def test_a_plan_cannot_contain_a_command(tmp_path):
+    (tmp_path / "plan.yaml").write_text("steps: [{do: kill, cause: reboot}]")
+    with pytest.raises(BadPlan, match="unknown field `cause`"):
+        read(tmp_path / "plan.yaml")
+
+
+@pytest.mark.parametrize("example", EXAMPLES, ids=lambda path: path.stem)
+def test_the_examples_are_valid_shell(example):
+    for commands in read_commands(example).values():
+        subprocess.run(["sh", "-nc", f"{commands.cause}\n{commands.undo}"], check=True)
+
+
+def answer(node, members="abc", cluster="atlas", missing=()):
+    peers = [{"id": each} for each in members if each != node]
+    return Survey({node: {"node": node, "cluster_id": cluster, "missing": missing, "consensus": {"peers": peers}}}, {})
+
+
+@pytest.mark.parametrize(
+    ("answers", "words"),
+    [
+        ([answer("a")], "not the load balancer"),
+        ([answer("a"), answer("b"), answer("c"), answer("a")], "not the load balancer"),
+        ([answer("a", "a")], "one node"),
+        ([answer("a"), answer("b"), answer("c", cluster="other")], "different clusters"),
+        ([answer("a"), answer("b"), answer("c", missing=["leader"])], "c is not ready"),
+        ([answer("a"), answer("b"), Survey({}, {"c": "cannot connect"})], "cannot connect"),
+    ],
+)
+def test_only_a_whole_and_ready_cluster_is_tested(answers, words):
+    with pytest.raises(Aborted, match=words):
+        nodes_of(dict(enumerate(answers)), None)

@@ -1,0 +1,142 @@
+"""`swoosh chaos` from the wheel, outside the checkout: on a throwaway cluster, and on nodes that it has not started."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import zipfile
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from chaos.live import LiveCluster, Program
+from cluster.chaos.command_faults import run
+from cluster.chaos.leftovers import Command
+from cluster.chaos.nodes import Nodes
+from cluster.runtime.system import processes, variable_of
+
+pytestmark = pytest.mark.timeout(400)
+
+ROOT = Path(__file__).parents[2]
+LENIENT = "callers: 3\npause: 0.05\nrecovered_within: 60\nminimum: {acknowledged: 5, reads: 1, per_second: 0}\n"
+KILL = 'kill -9 "$(cat "$CHAOS_NODE.pid")"; rm "$CHAOS_NODE.pid"'
+START = (
+    f'test ! -e "$CHAOS_NODE.pid" || exit 0; {sys.executable} -m cluster serve '
+    '--config "nodes/$CHAOS_NODE/swoosh.toml" >>"$CHAOS_NODE.log" 2>&1 & echo $! >"$CHAOS_NODE.pid"'
+)
+
+
+@pytest.fixture(scope="module")
+def wheel(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("wheel")
+    uv = Path(sys.executable).parent / "uv"
+    subprocess.run([uv, "build", "--quiet", "--wheel", "--out-dir", folder], cwd=ROOT, check=True)
+    with zipfile.ZipFile(next(folder.glob("*.whl"))) as archive:
+        archive.extractall(folder)
+    (folder / "chaos.py").write_text("raise ImportError('the folder chaos/ is not installed')")
+    return folder
+
+
+@pytest.fixture
+def chaos(wheel, tmp_path):
+    """Starts the command with a plan of these steps."""
+    started = []
+
+    def start(steps, *words):
+        (tmp_path / "plan.yaml").write_text(f"{LENIENT}steps: [{steps}]")
+        variables = {"PYTHONPATH": str(wheel), "XDG_STATE_HOME": str(tmp_path / "state")}
+        command = (sys.executable, "-m", "cluster", "chaos", "--plan", "plan.yaml", "--report", "run.html", *words)
+        started.append(Program(tmp_path / f"said-{len(started)}", *command, cwd=tmp_path, variables=variables))
+        started[-1].start()
+        return started[-1]
+
+    yield start
+    for program in started:
+        program.stop()
+
+
+@pytest.fixture
+async def theirs(tmp_path):
+    """Three nodes that run under an operator's scripts."""
+    made = LiveCluster.create(tmp_path / "nodes")
+    for node in made.nodes:
+        await run(Command(node, START, str(tmp_path), {"CHAOS_NODE": node}, 60))
+    try:
+        await Nodes(made.cluster_id, made.nodes).ready()
+        yield made
+    finally:
+        for file in tmp_path.glob("*.pid"):
+            with suppress(ProcessLookupError):
+                os.kill(int(file.read_text()), signal.SIGKILL)
+
+
+def with_commands(cluster, **faults):
+    sections = (f"[{name}]\ncause = '{cause}'\nundo = '{undo}'\n" for name, (cause, undo) in faults.items())
+    (cluster.directory.parent / "commands.toml").write_text("".join(sections))
+    return "--commands", "commands.toml", *cluster.addressed("operator")
+
+
+def ends(program, code):
+    assert program.wait(300) == code, program.said()
+    return program.said()
+
+
+def throwaway_nodes(folder):
+    return [each for each in processes() if (variable_of(each.pid, "CHAOS_THROWAWAY") or "").startswith(str(folder))]
+
+
+async def phases(cluster):
+    async with cluster.client() as client:
+        rows = (await client.get("/projects"))["projects"]
+    return {(row["phases"]["Lifecycle"], row["phases"]["Council"]) for row in rows if row["project"][:6] == "chaos-"}
+
+
+@pytest.mark.extended
+def test_a_throwaway_cluster_holds_and_that_of_a_killed_run_is_removed(chaos, tmp_path):
+    killed = chaos("{do: pause, after: 0, for: 300}")
+    killed.until_said("pause node")
+    killed.end(signal.SIGKILL)
+    assert len(throwaway_nodes(tmp_path)) >= 3
+    said = ends(
+        chaos("{do: kill, to: leader, after: 1, for: 1}, {do: isolate, to: leader, after: 1, for: 8}", "-o", "json"), 0
+    )
+    summary = json.loads(said[said.index("{") :])
+    assert (summary["verdict"], summary["faults"]) == ("held", 2) and summary["checked"]["acknowledged"] >= 5
+    assert "worst latency" in (tmp_path / "run.html").read_text()
+    assert not throwaway_nodes(tmp_path) and not list(tmp_path.glob("state/swoosh/chaos/*"))
+
+
+@pytest.mark.extended
+async def test_an_operators_cluster_is_left_as_it_was_however_a_run_ends(chaos, theirs, tmp_path):
+    words, step = with_commands(theirs, kill=(KILL, START)), "{do: kill, to: leader, after: 1, for: 4}"
+    assert "add --yes" in ends(chaos(step, *words), 3) and not await phases(theirs)
+    assert "one --endpoint for each" in ends(chaos(step, "--yes", *words[:-2]), 3)
+
+    killed = chaos("{do: kill, to: all, after: 0, for: 300}", "--yes", *words)
+    killed.until_said("kill node-1")
+    assert "another `swoosh chaos` is running" in ends(chaos(step, "--yes", *words), 3)
+    killed.end(signal.SIGKILL)
+    assert "Undoing a fault of node-3" in ends(chaos(step, "--yes", *words), 0)
+
+    failing = with_commands(theirs, kill=("echo no route to host; exit 255", START))
+    assert "exit code 255: no route to host" in ends(chaos(step, "--yes", *failing), 3)
+
+    interrupted = chaos("{do: kill, after: 0, for: 300}", "--yes", *with_commands(theirs, kill=(KILL, START)))
+    interrupted.until_said("kill node-")
+    interrupted.send(signal.SIGINT)
+    assert "interrupted" in ends(interrupted, 3)
+
+    await Nodes(theirs.cluster_id, theirs.nodes).ready()
+    assert await phases(theirs) == {("TERMINATED", "PLAN_ROLES")}
+    assert not list(tmp_path.glob("state/swoosh/chaos/*.json"))
+
+
+@pytest.mark.extended
+def test_writes_that_all_disks_have_lost_are_found(chaos, theirs):
+    keep = f'{KILL}; sleep 1; cp -a "nodes/$CHAOS_NODE" "$CHAOS_NODE.old"'
+    lose = f'{KILL}; sleep 1; rm -r "nodes/$CHAOS_NODE"; mv "$CHAOS_NODE.old" "nodes/$CHAOS_NODE"'
+    words = with_commands(theirs, stop=(keep, START), kill=(lose, START))
+    steps = "{do: stop, to: all, after: 0, for: 0}, {do: kill, to: all, after: 8, for: 0}"
+    assert "acknowledged and lost" in ends(chaos(steps, "--yes", *words), 1)
