@@ -1,11 +1,13 @@
 # Everything a person or the CI runs. `make` alone explains itself.
-# Needs Python 3.11+ and make; the rest is installed into .venv from uv.lock.
+# Needs Python 3.11 to 3.14 and make; the rest is installed into .venv from uv.lock.
+
+SUPPORTED := (3, 11) <= sys.version_info < (3, 15)
 
 # Without PYTHON=, the first python3 on PATH that was built with its optimisations, as those of Linux distributions are.
 # Any other takes about 15 % more processor time.
 QUICK_PYTHON := import ensurepip, sys, sysconfig; options = str(sysconfig.get_config_var("CONFIG_ARGS")); \
-  sys.exit(sys.version_info < (3, 11) or not ("--enable-optimizations" in options or sys.base_prefix == "/usr"))
-PYTHON ?= $(or $(shell for each in $$(which -a python3); do \
+  sys.exit(not $(SUPPORTED) or not ("--enable-optimizations" in options or sys.base_prefix == "/usr"))
+PYTHON ?= $(or $(shell for each in $$(which -a python3 python3.14 python3.13 python3.12 python3.11); do \
   $$each -c '$(QUICK_PYTHON)' && echo $$each && break; done 2>/dev/null),python3)
 BIN    := .venv/bin
 STAMP  := .venv/.synced
@@ -32,8 +34,8 @@ install: $(BIN)/uv ## Install the swoosh command for you, or for all users if yo
 venv: $(STAMP) ## Create .venv, with exactly the packages in uv.lock
 
 $(BIN)/uv:
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
-	  { echo "SWOOSH needs Python 3.11 or newer; try: make PYTHON=python3.11 $(MAKECMDGOALS)" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(not $(SUPPORTED))' || \
+	  { echo "SWOOSH needs Python 3.11 to 3.14; try: make PYTHON=python3.14 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo 'The first time, this takes about a minute.'
 	@$(BIN)/python -m ensurepip >/dev/null 2>&1 || $(PYTHON) -m venv --clear .venv  # an earlier try may have left half of it
 	@$(BIN)/python -m pip install --quiet --ignore-installed uv
