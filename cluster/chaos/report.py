@@ -51,7 +51,7 @@ def page(result: Result, pictures: str = "", more: str = "") -> str:
     parts = [
         f"<!doctype html><meta charset=utf-8><title>{_e(result.plan.name)}: {name}</title><style>{STYLE}</style>",
         f'<h1>{_e(result.plan.name)} <span class=verdict style="background:{colour}">{name}</span></h1>',
-        f"<p>{_e(result.plan.why)}</p><p>{says}</p>",
+        f"<p>What must hold: {_e(result.plan.why)}</p><p>{says}</p>",
         _items([*result.wrong, *result.thin]),
         "<h2>Timeline</h2>",
         timeline(result),
