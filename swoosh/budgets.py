@@ -105,6 +105,12 @@ def day_spent(rules: TaskRules, usage: ProjectUsage | UnsetType, now_ms: int) ->
     return spent and f"today the agents have used {spent}"
 
 
+def run_spent(budget: Budget, usage: Usage) -> str | None:
+    """In words, that the agents of one process have used up their budget. None if they have not."""
+    spent = _spent(budget, usage)
+    return spent and f"in this run the agents have used {spent}"
+
+
 def _spent(budget: Budget, usage: Usage) -> str | None:
     if budget.cost_micros and (usage.cost_micros or 0) >= budget.cost_micros:
         return f"{money_text(usage.cost_micros or 0)} of a budget of {money_text(budget.cost_micros)}"

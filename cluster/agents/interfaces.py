@@ -195,8 +195,23 @@ class Workspace(Protocol):
         """A folder for files such as the prompt. Commands can read and write it, and it is never saved."""
         ...
 
-    def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
-        """How to run a program in this workspace. A strict sandbox also lets it write the paths ``writable``."""
+    @property
+    def caches(self) -> Sequence[Path]:
+        """The folders outside of it that the project's tools write to."""
+        ...
+
+    @property
+    def offline_variables(self) -> Mapping[str, str]:
+        """The environment variables with which those tools work without a network."""
+        ...
+
+    @property
+    def replaced_settings(self) -> Sequence[str]:
+        """The settings of coding agents that are here as the user has them, and not as the work has."""
+        ...
+
+    def command(self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()) -> Command:
+        """How to run a program here. Its sandbox also lets it write the paths ``writable``, and hides ``hidden``."""
         ...
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
@@ -303,7 +318,7 @@ class Repository(Protocol):
         ...
 
     def shortage(self) -> str | None:
-        """Why no attempt should start now, if disk space or memory is low, and what to do about it."""
+        """Why no attempt should start now, if disk space is low, and what to do about it."""
         ...
 
 
@@ -311,6 +326,8 @@ class Shell(Enum):
     """Which programs an agent can run. Its prompt promises no more than that."""
 
     ANY = auto()
+    TOOLS = auto()
+    """The project's check and ordinary tools, and local git commands. The launcher adds the list to the prompt."""
     CHECK = auto()
     """Only the project's check."""
     NONE = auto()
@@ -324,7 +341,8 @@ class Job:
 
     ``log_name`` names its transcript. ``attachments`` are files that the prompt refers to, by name and content. They
     are put into the workspace's folder first. A follow-up in the same workspace has the same ``log_name``, and
-    continues the transcript. For a goal, the agent writes its proposal into ``plan_file``.
+    continues the transcript. For a goal, the agent writes its proposal into ``plan_file``. A stranger's task, or a
+    follow-up of one, ``is_untrusted``. ``acceptance`` is the task's acceptance command.
     """
 
     role: AttemptRole
@@ -337,6 +355,8 @@ class Job:
     attachments: Mapping[str, str] = field(default_factory=dict)
     is_follow_up: bool = False
     plan_file: Path | None = None
+    is_untrusted: bool = False
+    acceptance: str | None = None
 
 
 class Execution(Protocol):
@@ -392,8 +412,8 @@ class Launcher(Protocol):
         """What its agents are called, such as ``claude``."""
         ...
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
-        """Which programs the agent can run in this role."""
+    def shell(self, check: str, *, is_untrusted: bool) -> Shell:
+        """Which programs the agent can run for a task."""
         ...
 
     def prepare(self, job: Job, workspace: Workspace) -> Execution:

@@ -15,6 +15,7 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from pathlib import Path
 
 from cluster.agents.interfaces import Command
@@ -36,6 +37,17 @@ GAP = b"\n[SWOOSH has left out the middle of this output, because it was too lon
 _READ_BYTES, _PIPE_BYTES, _TAIL_BYTES, _FREE_BYTES_MIN = 16 << 10, 64 << 10, 16 << 10, 64 << 10
 _FOLDER = "SWOOSH_FOLDER"
 """The variable that tells a command its workspace."""
+_TRACKED: ContextVar[set[int]] = ContextVar("tracked")
+
+
+@contextmanager
+def tracking() -> Iterator[set[int]]:
+    """Yields a set that always has the process ids of the commands which the block, or a task that it began, runs."""
+    token = _TRACKED.set(commands := set[int]())
+    try:
+        yield commands
+    finally:
+        _TRACKED.reset(token)
 
 
 class Output:
@@ -276,10 +288,13 @@ async def run(
             stdin=source, stdout=sink, stderr=log,
         )  # fmt: skip
         ended = asyncio.ensure_future(process.wait())
+        tracked = _TRACKED.get(set[int]())
         try:
+            tracked.add(process.pid)
             watchdog.watch(process.pid)
             result = await _watch(ended, follower, clock, seconds, silence, is_hopeless, is_waiting)
         finally:
+            tracked.discard(process.pid)
             await _stop(ProcessTree(process.pid, command.folder, watchdog.mark), ended, clock)
             streams.close()
             follower.look()

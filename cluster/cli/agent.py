@@ -10,8 +10,10 @@ from pathlib import Path
 import click
 
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.shared import fail, run, say
 from swoosh import limits
+from swoosh.state import Budget
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}")
 
@@ -74,6 +76,9 @@ label_option = click.option(
     is_flag=True,
     help="Review the work of others instead of doing tasks. COMMAND approves by exiting with 0.",
 )
+@allow_commands_option
+@memory_option
+@run_budget_option
 @click.option(
     "--sandbox",
     type=click.Choice(["off", "protect", "strict"]),
@@ -103,6 +108,9 @@ def agent(
     name: str,
     labels: tuple[str, ...],
     review: bool,
+    allow_commands: bool,
+    memory: int | None,
+    run_budget: Budget | None,
     sandbox: str | None,
     timeout: float,
     check_timeout: float,
@@ -122,10 +130,12 @@ def agent(
     from cluster.agents.home import home_of
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.forge_use import use_in_command
+    from cluster.agents.local.readiness import check_agents
+    from cluster.agents.policy.usage import cost_warning
     from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
     from cluster.agents.runner.pool import Options
     from cluster.agents.runner.start import Team, run_agents
-    from cluster.agents.workspace.sandbox import choose
+    from cluster.agents.workspace.sandbox import choose, default_mode
     from cluster.runtime.clock import SystemClock
     from swoosh.state import AttemptRole
 
@@ -142,8 +152,12 @@ def agent(
         adapter = Plain(command) if known is None else adapter_for(known)
         home = await home_of(Path.cwd())
         await use_in_command(home, SystemClock())
-        default = SandboxMode.OFF if known is None else SandboxMode.PROTECT
+        default = default_mode(has_adapter=known is not None, allows_commands=allow_commands)
         mode = await choose(SandboxMode(sandbox) if sandbox else None, default, say)
+        for line in await check_agents([adapter], home.top, mode, SystemClock()):
+            say(line)
+        if warning := cost_warning(run_budget):
+            say(warning)
         launcher = ProcessLauncher(
             adapter,
             home.folder / "logs",
@@ -151,9 +165,12 @@ def agent(
             seconds=timeout,
             silence=None if known is None else SILENCE_SECONDS,
             show=(lambda who, line: say(f"{who} | {line}")) if verbose else None,
+            allows_commands=allow_commands,
         )
         team = Team(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
-        options = Options(lease, once, until_done, labels=labels, check_seconds=check_timeout)
+        options = Options(
+            lease, once, until_done, labels=labels, check_seconds=check_timeout, memory=memory, run_budget=run_budget
+        )
         working = asyncio.ensure_future(run_agents(home, [team], options, mode, say))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)
         return await working

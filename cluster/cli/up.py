@@ -15,6 +15,7 @@ from msgspec import UNSET, UnsetType
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
 from cluster.cli.agent import check_timeout_option, label_option
+from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.forge_options import forge_options
 from cluster.cli.questions import confirm, is_user_present
 from cluster.cli.report import print_report
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from cluster.agents.local.up import Request
     from swoosh.state import Budget
 
-_NEED_AGENT = ("reviewer", "count", "labels", "timeout", "until_done")
+_NEED_AGENT = ("reviewer", "count", "labels", "timeout", "until_done", "allow_commands", "memory", "run_budget")
 
 
 def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | None) -> int | UnsetType | None:
@@ -131,6 +132,9 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     help="An ignored folder that is kept from one check to the next, such as node_modules. May be repeated; replaces "
     "earlier ones; '' for none.",
 )
+@allow_commands_option
+@memory_option
+@run_budget_option
 @click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
@@ -229,6 +233,9 @@ def up(
     setup: str | None,
     protect: tuple[str, ...],
     cache: tuple[str, ...],
+    allow_commands: bool,
+    memory: int | None,
+    run_budget: Budget | None,
     sandbox: str | None,
     base: str | None,
     approvals: int | None,
@@ -289,7 +296,13 @@ def up(
             cluster = Join(
                 tuple(map(address, join.replace(",", " ").split())), key, token_file, project, context.meta[KEY_FILE]
             )
-        agents = None if agent is None else Agents(agent, reviewer or agent, count, timeout, until_done, labels)
+        agents = (
+            None
+            if agent is None
+            else Agents(
+                agent, reviewer or agent, count, timeout, until_done, labels, allow_commands, memory, run_budget
+            )
+        )
         new_goal = None if goal is None else acting.new_goal(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:
         fail(str(error))

@@ -11,13 +11,14 @@ import errno
 import fcntl
 import mmap
 import os
+import re
 import resource
 import shutil
 import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
@@ -25,7 +26,7 @@ from typing import IO, Any, NamedTuple
 
 IS_LINUX = sys.platform == "linux"
 
-_PROC = Path("/proc")
+_PROC, _CGROUPS = Path("/proc"), Path("/sys/fs/cgroup")
 _PR_SET_PDEATHSIG, _PR_SET_DUMPABLE = 1, 4
 _FICLONE = 0x40049409
 _PARENT_POLL_SECONDS = 0.1
@@ -43,10 +44,68 @@ def uptime_ns() -> int:
 
 
 def available_memory() -> int:
-    """The bytes that programs can get without swapping."""
+    """The bytes that programs can get without swapping, within the limits of this process's control groups."""
     import psutil
 
-    return psutil.virtual_memory().available
+    return min([psutil.virtual_memory().available, *_left_in_cgroups()])
+
+
+def _left_in_cgroups() -> Iterator[int]:
+    """What is left of each memory limit, such as a container's (cgroup v2). Cached files give way, so they are free."""
+    with suppress(OSError):
+        own = Path((_PROC / "self" / "cgroup").read_text().rpartition("0::/")[2].strip())
+        for group in (_CGROUPS / each for each in (own, *own.parents)):
+            with suppress(OSError, ValueError):  # it has no limit
+                left = int((group / "memory.max").read_text()) - int((group / "memory.current").read_text())
+                cached = re.findall(r"(?m)^(?:in)?active_file (\d+)", (group / "memory.stat").read_text())
+                yield max(left + sum(map(int, cached)), 0)
+
+
+class Resident(NamedTuple):
+    """The bytes of memory that processes have ``now``, and the sum of the most that each has had."""
+
+    now: int = 0
+    peak: int = 0
+
+
+def memory_of_trees(leaders: Collection[int]) -> dict[int, Resident]:
+    """The memory of each of these session leaders, with its session and all descendants. macOS tells no peaks."""
+    below: dict[int, set[int]] = {}
+    for pid, parent, session in _lineage() if leaders else ():
+        below.setdefault(session if session in leaders else parent, set()).add(pid)
+    found = {}
+    for leader in leaders:
+        tree = [leader]
+        for pid in tree:
+            tree += below.pop(pid, set()) - {leader}
+        found[leader] = Resident(*map(sum, zip(*map(_resident, tree), strict=True)))
+    return found
+
+
+def _lineage() -> Iterator[tuple[int, int, int]]:
+    """The id, the parent and the session of each process."""
+    import psutil
+
+    for pid in filter(None, psutil.pids()):
+        with suppress(OSError, ValueError, psutil.Error):  # it has ended
+            if IS_LINUX:
+                with open(f"{_PROC}/{pid}/stat", "rb", buffering=0) as file:
+                    _, parent, _, session, _ = file.read(1_024).rpartition(b")")[2].split(maxsplit=4)
+                yield pid, int(parent), int(session)
+            else:
+                yield pid, psutil.Process(pid).ppid(), os.getsid(pid)
+
+
+def _resident(pid: int) -> Resident:
+    import psutil
+
+    with suppress(OSError, psutil.Error):
+        if not IS_LINUX:
+            return Resident(size := psutil.Process(pid).memory_info().rss, size)
+        sizes = dict(re.findall(rb"Vm(RSS|HWM):\s*(\d+) kB", (_PROC / str(pid) / "status").read_bytes()))
+        now = int(sizes.get(b"RSS", 0)) << 10
+        return Resident(now, max(now, int(sizes.get(b"HWM", 0)) << 10))
+    return Resident()
 
 
 # --- files ------------------------------------------------------------------------------------------------------------

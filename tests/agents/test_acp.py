@@ -13,6 +13,7 @@ from cluster.agents.adapters.acp.calls import Call
 from cluster.agents.adapters.acp.permissions import Permissions
 from cluster.agents.adapters.acp.usage import Meter
 from cluster.agents.adapters.registry import adapter_for
+from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.doctor import Level, _chosen_agent
 from cluster.agents.policy.agent_requests import as_question
 from cluster.agents.policy.runs import Stop
@@ -324,7 +325,7 @@ async def test_a_silent_agent_is_stopped(rig):
 async def test_the_doctor_begins_a_session_and_sends_no_prompt(rig, trouble, level, words):
     agent = await rig.serve()
     vars(agent).update(trouble)
-    found = await _chosen_agent(f"acp {agent.command}", SystemClock())
+    found = await _chosen_agent(f"acp {agent.command}", None, SandboxMode.OFF, SystemClock())
     assert found.level is level and words in found.text and agent.prompts == []
 
 

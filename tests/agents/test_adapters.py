@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cluster.agents.adapters.base import Access
 from cluster.agents.adapters.events import Message, ToolCall
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.registry import AGENTS, NAMES, adapter_for, edits_outside_its_folder, installed
@@ -79,7 +80,9 @@ def test_a_wrong_agent_is_refused_with_the_next_step(machine, spec, message):
 @each_agent
 @pytest.mark.parametrize("role", AttemptRole)
 def test_no_agent_gets_a_blanket_permission(machine, name, role):
-    started = adapter_for(f"{name} --model 'a b'").invocation(job(role=role, check="make test"), machine, "")
+    started = adapter_for(f"{name} --model 'a b'").invocation(
+        job(role=role, check="make test"), machine, "", Access(Shell.CHECK, machine)
+    )
     assert started.words[0] == str(machine / name) and "a b" in started.words and started.reads_stdin
     assert not [
         word for word in started.words[1:] if word in ("yolo", "--auto") or "danger" in word or "bypass" in word
@@ -100,8 +103,8 @@ def test_no_agent_gets_a_blanket_permission(machine, name, role):
     ],
 )
 def test_flags_of_the_user_win(machine, spec, ours):
-    assert ours in adapter_for(spec.split()[0]).invocation(job(), machine, "").words
-    assert ours not in adapter_for(spec).invocation(job(), machine, "").words
+    assert ours in adapter_for(spec.split()[0]).invocation(job(), machine, "", Access(Shell.CHECK, machine)).words
+    assert ours not in adapter_for(spec).invocation(job(), machine, "", Access(Shell.CHECK, machine)).words
 
 
 @pytest.mark.parametrize(
@@ -126,13 +129,13 @@ def test_flags_of_the_user_win(machine, spec, ours):
     ],
 )
 def test_it_is_known_which_programs_an_agent_can_run(machine, spec, check, shell):
-    assert adapter_for(spec).shell(AttemptRole.WORK, check) is shell
+    assert adapter_for(spec).shell(Shell.CHECK if check else Shell.NONE) is shell
 
 
 @each_agent
 def test_a_follow_up_names_the_session_of_the_run_before(machine, name):
     adapter = fed(name, recorded(name, "work")).resuming()
-    words = adapter.invocation(job(), machine, "").words
+    words = adapter.invocation(job(), machine, "", Access(Shell.CHECK, machine)).words
     assert words[words.index(adapter.sessions.word) + 1] == adapter.resumed.id
     assert adapter.resumed.usage.output_tokens == 30
     assert fed(name, [{adapter.sessions.key: "--yolo"}]).resuming() is None
@@ -152,14 +155,14 @@ def test_any_other_check_goes_into_a_script(tmp_path, check):
 
 def test_codex_is_told_that_tests_may_lack_the_network(machine):
     def note(spec):
-        return adapter_for(spec).invocation(job(check="make"), machine, "").note
+        return adapter_for(spec).invocation(job(check="make"), machine, "", Access(Shell.CHECK, machine)).note
 
     assert "local ports" in note("codex") and note("codex -c sandbox_workspace_write.network_access=true") is None
 
 
 def test_gemini_keeps_the_policies_of_its_user(machine):
     (machine / ".gemini" / "policies").mkdir(parents=True)
-    words = adapter_for("gemini").invocation(job(check="a && b"), machine, "").words
+    words = adapter_for("gemini").invocation(job(check="a && b"), machine, "", Access(Shell.CHECK, machine)).words
     ours, theirs = (Path(words[number + 1]) for number, word in enumerate(words) if word == "--policy")
     assert tomllib.loads(ours.read_text())["rule"][0]["commandPrefix"] == ["a", "b"]
     assert theirs == machine / ".gemini" / "policies"

@@ -176,7 +176,7 @@ async def test_a_message_reaches_claude_while_it_runs_and_its_input_then_ends(wo
     await until(lambda: execution.tell("/clear"), running)
     assert (await running).reply == "Done." and not execution.tell("Too late")
     prompt, message = taken(workspace)
-    assert prompt == "# Write a note\n" and "\n/clear\n" in message and not message.startswith("/")
+    assert prompt.startswith("# Write a note\n") and "\n/clear\n" in message and not message.startswith("/")
     assert [each["kind"] for each in entries(execution)] == ["prompt", "person", "message"]
 
 
@@ -218,7 +218,7 @@ async def test_a_follow_up_continues_the_session_and_the_transcript(workspace, r
     assert (await execution.run()).reply == reply
     assert execution.usage == Usage(input_tokens=used, cost_micros=used * 1_000)
     texts = [each["text"] for each in entries(execution)]
-    assert texts[:3] == ["# Write a note\n", "New.", "Again"] and texts[-1] == reply
+    assert [each.splitlines()[0] for each in texts[:3]] == ["# Write a note", "New.", "Again"] and texts[-1] == reply
     assert json.loads(execution.transcript.read_text().splitlines()[0])["result"] == "New."
 
 
@@ -238,5 +238,5 @@ async def test_no_secret_of_the_environment_leaves_a_run(workspace, monkeypatch)
 async def test_a_prompt_may_be_larger_than_a_pipe_whether_it_is_read_or_not(workspace):
     about = job(prompt="é" * 100_000)
     await prepare(workspace, claude(workspace, f"head -n 1 > taken; {result('Done.')}"), about).run()
-    assert taken(workspace) == [about.prompt]
+    assert [each.splitlines()[0] for each in taken(workspace)] == [about.prompt]
     assert (await prepare(workspace, claude(workspace, result("Done.")), about).run()).reply == "Done."

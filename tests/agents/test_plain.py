@@ -4,8 +4,10 @@ from datetime import datetime
 
 import pytest
 
+from cluster.agents.adapters.base import Access
 from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.resets import reset_time
+from cluster.agents.interfaces import Shell
 from cluster.agents.policy.runs import Exit, Stop
 from swoosh.state import AttemptCause
 from tests.helpers.launching import job
@@ -46,8 +48,9 @@ def test_it_is_known_which_commands_answer_in_words(words, conversational):
 
 def test_a_strict_sandbox_lets_a_known_agent_in_a_command_keep_its_state(tmp_path, monkeypatch):
     monkeypatch.setenv("CODEX_HOME", str(tmp_path / "state"))
-    assert Plain(["sh", "-c", "make && codex exec -"]).invocation(job(), tmp_path, "").writable == (tmp_path / "state",)
-    assert Plain(["sh", "-c", "make"]).invocation(job(), tmp_path, "").writable == ()
+    adapter, access = Plain(["sh", "-c", "make && codex exec -"]), Access(Shell.TOOLS, tmp_path)
+    assert adapter.invocation(job(), tmp_path, "", access).writable == (tmp_path / "state",)
+    assert Plain(["sh", "-c", "make"]).invocation(job(), tmp_path, "", access).writable == ()
 
 
 @pytest.mark.parametrize(

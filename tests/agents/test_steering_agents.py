@@ -62,7 +62,7 @@ class Puppets:
         self.started = asyncio.Queue()
         self.next = self.started.get
 
-    def shell(self, role, check):
+    def shell(self, check, *, is_untrusted):
         return Shell.ANY
 
     def prepare(self, job, workspace):

@@ -294,12 +294,10 @@ async def test_swoosh_signs_with_the_agents_key_wherever_the_agent_goes(user, mo
         (await home_of(check.folder)).key()
 
 
-async def test_a_shortage_of_disk_or_memory_is_named(user, monkeypatch):
+async def test_a_shortage_of_disk_space_is_named(user, monkeypatch):
     repository = await user.repository()
     monkeypatch.setattr(resources, "DISK_BYTES_MIN", 1)
     assert repository.shortage() is None
-    monkeypatch.setattr("cluster.runtime.system.available_memory", lambda: 10 << 20)
-    assert "only 10 MiB of memory" in repository.shortage()
     monkeypatch.setattr(resources, "DISK_BYTES_MIN", 1 << 70)
     assert f"are free on the disk of {user.home_folder}" in repository.shortage()
 

@@ -20,10 +20,11 @@ class Folder:
 
     def __init__(self, root):
         self.folder, self.scratch, self.writable = root / "folder", root / "scratch", ()
+        self.caches, self.offline_variables, self.replaced_settings = (), {}, ()
         self.folder.mkdir(parents=True)
         self.scratch.mkdir()
 
-    def command(self, words, *, writable=()):
+    def command(self, words, *, writable=(), hidden=()):
         self.writable = writable
         return Command(tuple(words), self.folder, {**os.environ, "PWD": str(self.folder)})
 

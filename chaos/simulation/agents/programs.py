@@ -91,7 +91,7 @@ class ScriptedLauncher:
     approve_later: Callable[[Job], None]
     name: str = "script"
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
+    def shell(self, check: str, *, is_untrusted: bool) -> Shell:
         return Shell.ANY if self.life.has_adapter else Shell.UNKNOWN
 
     def prepare(self, job: Job, workspace: Workspace) -> Program:

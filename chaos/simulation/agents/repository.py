@@ -99,6 +99,9 @@ class FakeWorkspace:
     number: int = 0
     is_review: bool = False
     strays: tuple[str, ...] = ()
+    caches: tuple[Path, ...] = ()
+    offline_variables: dict[str, str] = field(default_factory=dict)
+    replaced_settings: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         self._clone = self.repository.clone
@@ -113,7 +116,7 @@ class FakeWorkspace:
     def scratch(self) -> Path:
         return self.folder.with_suffix(".scratch")
 
-    def command(self, words: Sequence[str], *, writable: Sequence[Path] = ()) -> Command:
+    def command(self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()) -> Command:
         return Command(tuple(words), self.folder, {})
 
     def read(self, name: str, bytes_max: int) -> bytes | None:

@@ -9,11 +9,59 @@ from typing import Protocol
 
 from cluster.agents.adapters.events import Event
 from cluster.agents.interfaces import Job, Shell
+from cluster.agents.policy.permissions import Cloud
 from cluster.agents.policy.runs import Exit, Run
-from swoosh.state import AttemptRole, Usage
+from swoosh.state import Usage
 
 MCP_START_SECONDS = 30
 """Some agents wait only a few seconds for an MCP server, and a busy machine may take longer to start it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """What SWOOSH lets an agent use for one job in the workspace ``folder``.
+
+    Attributes:
+        checkout: the user's, from which the project's settings come.
+        tools: how the commands begin that ``Shell.TOOLS`` permits besides the check.
+        caches: the folders outside the workspace that the project's tools write to.
+        offline: variables with which those tools work without a network.
+    """
+
+    shell: Shell
+    folder: Path
+    checkout: Path | None = None
+    tools: tuple[str, ...] = ()
+    caches: tuple[Path, ...] = ()
+    offline: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Account:
+    """Who pays for an agent's model.
+
+    Attributes:
+        text: follows the words "paid for by". It never has a secret.
+        clouds: those whose credentials the agent needs to reach its model.
+        declined: variables with a key that the user has told the agent not to use. It does not get them.
+    """
+
+    text: str = "whichever account it is logged in to"
+    clouds: tuple[Cloud, ...] = ()
+    declined: tuple[str, ...] = ()
+
+    @classmethod
+    def at(cls, cloud: Cloud) -> Account:
+        """The user's account at a cloud."""
+        return cls(f"your {cloud} account", (cloud,))
+
+
+@dataclass(frozen=True, slots=True)
+class OwnSandbox:
+    """An agent's own sandbox. ``trial`` runs a command in it, and ``switch_off`` says how to do without it."""
+
+    trial: tuple[str, ...]
+    switch_off: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,12 +114,20 @@ class Adapter(Protocol):
         """What its agents are called, such as ``claude``."""
         ...
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
-        """Which programs the agent can run in this role."""
+    def shell(self, offered: Shell) -> Shell:
+        """Which programs the agent can run if SWOOSH permits those ``offered``."""
         ...
 
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it. It may put files into ``scratch``. ``argument`` is the prompt, cut to fit a command line."""
+        ...
+
+    def account(self, checkout: Path | None) -> Account | None:
+        """Who pays when it works on this checkout. None for a program that is not known to be a coding agent."""
+        ...
+
+    def own_sandbox(self, checkout: Path | None) -> OwnSandbox | None:
+        """The sandbox in which it runs commands, if it has one."""
         ...
 
     def reader(self) -> Reader:

@@ -1,7 +1,7 @@
 """Claude Code: `claude -p` with lines of JSON as its input and output.
 
 Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and
-both roles may run the check. The user's own settings of Claude Code may allow more.
+both roles may run what SWOOSH offers. The user's and the project's settings may allow more, and what they deny wins.
 """
 
 from __future__ import annotations
@@ -14,23 +14,25 @@ from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
-from cluster.agents.adapters.base import Invocation, McpClient
+from cluster.agents.adapters.base import Access, Account, Invocation, McpClient, OwnSandbox
+from cluster.agents.adapters.claude_settings import ClaudeSettings
 from cluster.agents.adapters.conversation import Context, Conversation, introduced
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Error, Event, Message, Progress, Thinking, ToolResult, Used
+from cluster.agents.adapters.events import Denied, Error, Event, Message, Progress, Thinking, ToolResult, Used
 from cluster.agents.adapters.structured import (
     CodingAgent,
     EventReader,
     LoginProbe,
     Sessions,
-    check_commands,
     micros,
     state_folder,
     total,
+    write_anew,
 )
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
 from cluster.agents.process import Pipes
+from cluster.runtime import system
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _CAUSES = {
@@ -69,8 +71,8 @@ class Claude(CodingAgent):
         """Where it keeps its login and its sessions."""
         return state_folder("CLAUDE_CONFIG_DIR", ".claude"), Path.home() / ".claude.json"
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
-        """Only the check, unless the user's flags allow or forbid the whole shell."""
+    def shell(self, offered: Shell) -> Shell:
+        """What is offered, unless the user's flags allow or forbid the whole shell."""
         mode = self.values("--permission-mode")[-1:]
         tools = " ".join(self.values("--tools"))
         is_left_out = not re.search(r"\b(?:Bash|default)\b", tools) and self.has("--tools", "--restricted")
@@ -79,24 +81,47 @@ class Claude(CodingAgent):
         is_allowed = self._names_shell("--allowedTools", "--allowed-tools")
         if is_allowed or self.has(_BYPASS) or mode in (["bypassPermissions"], ["auto"]):
             return Shell.ANY
-        return Shell.CHECK if check else Shell.NONE
+        return offered
 
     def _names_shell(self, *flags: str) -> bool:
         return any(map(_WHOLE_SHELL.search, self.values(*flags)))
 
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it."""
-        commands, note = check_commands(job.check if self.shell(job.role, job.check) is Shell.CHECK else "", scratch)
+        commands, note = self.listed_commands(job, scratch, access)
         rules = ["Bash({}:*)".format(re.sub(r"[\\()]", r"\\\g<0>", command)) for command in commands]
+        if access.shell is self.shell(access.shell) is Shell.ANY:
+            rules.append("Bash")
+        settings, project = ClaudeSettings(None if self.has("--setting-sources") else access.checkout), []
+        if not job.is_untrusted:
+            rules += settings.allowed(access.folder)
+            project = [word for folder in settings.further_folders() for word in ("--add-dir", str(folder))]
+        elif local := settings.local_without_permissions():
+            write_anew(scratch / "settings.json", local)
+            project = ["--setting-sources", "user,project", "--settings", str(scratch / "settings.json")]
+        denied = settings.denied(access.folder)
         mode = "acceptEdits" if job.role is AttemptRole.WORK else "dontAsk"
         words = (
             *(self.program, "-p", "--output-format", "stream-json", "--input-format", "stream-json"),
             *("--replay-user-messages", *self.resume_words),
             *(("--allowedTools", *rules) if rules else ()),
+            *(("--disallowedTools", *denied) if denied else ()),
+            *project,
             *(() if self.has("--permission-mode", _BYPASS) else ("--permission-mode", mode)),
             *("--verbose", *self.flags),
         )
         return Invocation(words, writable=self.state(), note=note)
+
+    def account(self, checkout: Path | None) -> Account:
+        """Who pays."""
+        return ClaudeSettings(checkout).account()
+
+    def own_sandbox(self, checkout: Path | None) -> OwnSandbox | None:
+        """It has one if its settings say so. Only a model can make it run a command, so bubblewrap itself is tried."""
+        if not (system.IS_LINUX and ClaudeSettings(checkout).has_sandbox):
+            return None
+        trial = ("bwrap", "--ro-bind", "/", "/", "--unshare-net", "--unshare-pid", "true")
+        return OwnSandbox(trial, "set sandbox.enabled to false in .claude/settings.local.json")
 
     def reader(self) -> ClaudeConversation:
         """A reader for a new run."""
@@ -112,6 +137,8 @@ class Claude(CodingAgent):
                 cause = _CAUSES.get(kind) or (AttemptCause.OUTAGE if status is None else None)
                 until = now_ms + delay if delay and cause is AttemptCause.LIMIT else None
                 yield Error(f"{kind} (HTTP {status})" if status else "no connection", cause, until, retrying=True)
+            case {"type": "system", "subtype": "permission_denied", "tool_use_id": str(call)}:
+                yield Denied(call)
             case {"type": "rate_limit_event", "rate_limit_info": {"status": "rejected", **limit}}:
                 if not limit.get("isUsingOverage"):  # else the user pays for more, and it goes on
                     reset = total(limit.get("resetsAt"))
@@ -224,6 +251,12 @@ def _blocks(blocks: list[object]) -> Iterator[Event]:
 
 def _result(result: Mapping[Any, Any], now_ms: int) -> Iterator[Event]:
     """The last event of a turn. Its ``modelUsage`` counts delegated tasks too, unlike its ``usage``."""
+    for denial in denials if isinstance(denials := result.get("permission_denials"), list) else ():
+        match denial:
+            case {"tool_use_id": str(call), "tool_input": {"command": str(command)}}:
+                yield Denied(call, command)
+            case _:
+                pass
     if isinstance(by_model := result.get("modelUsage"), dict):
         models = [each for each in by_model.values() if isinstance(each, dict)]
 

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.agents.adapters.base import Reader
+from cluster.agents.adapters.base import Access, Reader
 from cluster.agents.adapters.events import Event
 from cluster.agents.interfaces import Job
 from cluster.agents.process import Pipes
@@ -24,13 +24,13 @@ class Context:
 
     Attributes:
         prompt: the job's prompt with all additions.
-        folder, scratch: those of the workspace.
+        scratch: that of the workspace.
         emit: adds an event to the transcript.
     """
 
     job: Job
     prompt: str
-    folder: Path
+    access: Access
     scratch: Path
     clock: Clock
     emit: Callable[[Event], None]

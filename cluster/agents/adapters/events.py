@@ -55,6 +55,14 @@ class ToolResult:
 
 
 @dataclass(frozen=True, slots=True)
+class Denied:
+    """The agent was not permitted to run a command: that of the tool call ``id``, unless ``command`` names it."""
+
+    id: str
+    command: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Error:
     """Something keeps the agent from going on. If it gets further afterwards, it has recovered.
 
@@ -126,6 +134,6 @@ class Note:
 
 
 Event = (
-    (Message | Thinking | ToolCall | ToolResult | Error | Used | Progress | Printed)  # from the agent
+    (Message | Thinking | ToolCall | ToolResult | Denied | Error | Used | Progress | Printed)  # from the agent
     | (Prompt | PersonMessage | Asked | Answered | Note)  # from whoever runs it
 )

@@ -1,23 +1,33 @@
 """Gemini CLI: `gemini --output-format stream-json`.
 
 Without a terminal it refuses whatever it would otherwise ask about. A worker may edit the files of its workspace, and a
-policy file lets both roles run the check. Gemini CLI reports tokens only when it ends, and no cost.
+policy file lets both roles run what SWOOSH offers. Gemini CLI reports tokens only when it ends, and no cost.
 """
 
 from __future__ import annotations
 
 import json
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import ClassVar
 
-from cluster.agents.adapters.base import Invocation, McpClient
+from cluster.agents.adapters.base import Access, Account, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Error, Event, Message, Progress, ToolResult, Used
-from cluster.agents.adapters.structured import CodingAgent, LoginProbe, Sessions, check_commands, state_folder, total
+from cluster.agents.adapters.events import Denied, Error, Event, Message, Progress, ToolResult, Used
+from cluster.agents.adapters.settings import Settings
+from cluster.agents.adapters.structured import (
+    CodingAgent,
+    LoginProbe,
+    Sessions,
+    state_folder,
+    total,
+    write_anew,
+)
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
+from cluster.agents.policy.permissions import Cloud
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _FATAL = "An unexpected critical error occurred: "
@@ -26,7 +36,6 @@ _WHOLE_SHELL = re.compile(r"(?:^|,) ?(?:run_shell_command|ShellTool)(?:$|,)")
 _RULE = """\
 [[rule]]
 toolName = "run_shell_command"
-commandPrefix = {commands}
 decision = "allow"
 priority = 100
 allowRedirection = true
@@ -59,8 +68,8 @@ class Gemini(CodingAgent):
         """Where it keeps its login and its sessions."""
         return (state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
-        """Only the check, unless the user's flags allow or forbid the whole shell."""
+    def shell(self, offered: Shell) -> Shell:
+        """What is offered, unless the user's flags allow or forbid the whole shell."""
         mode = self.values("--approval-mode")[-1:]
         if mode == ["plan"]:
             return Shell.NONE
@@ -70,22 +79,36 @@ class Gemini(CodingAgent):
             or any(map(_WHOLE_SHELL.search, self.values("--allowed-tools")))
         ):
             return Shell.ANY
-        return Shell.CHECK if check else Shell.NONE
+        return offered
 
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it. A workspace is always new to it, and in a folder it does not trust it would edit nothing."""
         (state,) = self.state()
-        commands, note = check_commands(job.check if self.shell(job.role, job.check) is Shell.CHECK else "", scratch)
+        commands, note = self.listed_commands(job, scratch, access)
         words = [self.program, "--output-format", "stream-json"]
-        if commands:
-            policy = scratch / "check-policy.toml"
-            policy.write_text(_RULE.format(commands=json.dumps(commands, ensure_ascii=False)), encoding="utf-8")
+        if commands or access.shell is self.shell(access.shell) is Shell.ANY:
+            policy = scratch / "policy.toml"
+            only = f"commandPrefix = {json.dumps(commands, ensure_ascii=False)}\n" if commands else ""
+            write_anew(policy, _RULE + only)
             words += ["--policy", str(policy)]
             if not self.has("--policy") and (state / "policies").is_dir():  # --policy replaces the user's own folder
                 words += ["--policy", str(state / "policies")]
         if not self.has("--approval-mode", "--yolo", "-y"):
             words += ["--approval-mode", "auto_edit" if job.role is AttemptRole.WORK else "default"]
         return Invocation((*words, "--skip-trust", *self.resume_words, *self.flags), writable=(state,), note=note)
+
+    def account(self, checkout: Path | None) -> Account:
+        """Who pays. What the user has chosen in its settings wins over its variables."""
+        folders = [*([checkout / ".gemini"] if checkout else []), *self.state()]
+        choices = (Settings.read(each / "settings.json")["security"]["auth"]["selectedType"].text for each in folders)
+        chosen = next(filter(None, choices), None)
+        if chosen == "oauth-personal":
+            return Account("your Google login")
+        if chosen != "gemini-api-key" and (chosen or os.environ.get("GOOGLE_GENAI_USE_VERTEXAI") == "true"):
+            return Account.at(Cloud.GOOGLE)
+        if os.environ.get("GEMINI_API_KEY"):
+            return Account("the API key in GEMINI_API_KEY")
+        return Account("the API key that it has stored") if chosen else Account()
 
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means."""
@@ -96,7 +119,9 @@ class Gemini(CodingAgent):
                 yield Message(said, fragment=more.get("delta") is True)
             case {"type": "tool_use", "tool_name": str(tool), **more}:
                 yield tool_call(tool, more.get("parameters"), more.get("tool_id"))
-            case {"type": "tool_result", "tool_id": str(call), "error": {"message": str(said)}}:
+            case {"type": "tool_result", "tool_id": str(call), "error": {"message": str(said), **error}}:
+                if error.get("type") in ("policy_violation", "tool_not_registered"):
+                    yield Denied(call)
                 yield ToolResult(call, said, failed=True)
             case {"type": "tool_result", "tool_id": str(call), **more}:
                 yield ToolResult(call, text_of(more.get("output")), failed=more.get("status") == "error")

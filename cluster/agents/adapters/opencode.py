@@ -10,12 +10,14 @@ import json
 import os
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, ClassVar
 
-from cluster.agents.adapters.base import MCP_START_SECONDS, Invocation, McpClient
+from cluster.agents.adapters.base import MCP_START_SECONDS, Access, Account, Invocation, McpClient
 from cluster.agents.adapters.errors import KnownMessages, service_error
-from cluster.agents.adapters.events import Error, Event, Message, Progress, Thinking, ToolResult, Used
+from cluster.agents.adapters.events import Denied, Error, Event, Message, Progress, Thinking, ToolResult, Used
+from cluster.agents.adapters.settings import Settings
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
@@ -27,7 +29,8 @@ from cluster.agents.adapters.structured import (
 )
 from cluster.agents.adapters.tools import text_of, tool_call
 from cluster.agents.interfaces import Job, Shell
-from swoosh.state import AttemptCause, AttemptRole, Usage
+from cluster.agents.policy.permissions import Cloud
+from swoosh.state import AttemptCause, Usage
 
 _SETTINGS = "OPENCODE_CONFIG_CONTENT"
 _FOLDERS = {"DATA": ".local/share", "STATE": ".local/state", "CACHE": ".cache", "CONFIG": ".config"}
@@ -36,6 +39,10 @@ _SCHEMA = '\n  "$schema": "https://opencode.ai/config.json",'
 """OpenCode writes this into each of those files that names no schema."""
 _STREAM_ERROR = re.compile(r'timestamp=\S+ level=ERROR \S+ message="stream error" .* small=false .*error\.error="(.*)"')
 """A request for the task has failed. Those to the small model only make a title."""
+_DENIED = re.compile(r"The user (?:rejected permission|has specified a rule which prevents)")
+_MODEL = re.compile(r'(?m)^(?!\s*//).*?"model"\s*:\s*"([\w.-]+/)')
+"""Its settings may have comments, so they are not read as JSON."""
+_CLOUDS = {"amazon-bedrock": Cloud.AWS, "google-vertex": Cloud.GOOGLE, "azure": Cloud.AZURE}
 
 
 class OpenCode(CodingAgent):
@@ -69,11 +76,11 @@ class OpenCode(CodingAgent):
         """Where it keeps its login and its sessions."""
         return tuple(state_folder(f"XDG_{kind}_HOME", default, "opencode") for kind, default in _FOLDERS.items())
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
+    def shell(self, offered: Shell) -> Shell:
         """Any program, unless the user's settings of OpenCode say otherwise."""
         return Shell.ANY
 
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it. Its log is printed too, because no event tells that it waits for a limit."""
         commands, note = check_commands(job.check, scratch)
         settings = {
@@ -85,10 +92,29 @@ class OpenCode(CodingAgent):
             *(() if self.has("--print-logs") else ("--print-logs",)),
             *(() if self.has("--log-level") else ("--log-level", "ERROR")),
             *(() if self.has("--title") else (f"--title=SWOOSH {job.log_name}",)),  # saves a request for a title
+            *(("--auto",) if access.shell is Shell.ANY and not self.has("--auto") else ()),
             *(*self.resume_words, *self.flags),
         )
         variables = {_SETTINGS: os.environ.get(_SETTINGS) or json.dumps(settings)}
         return Invocation(words, variables, self.state(), note, insertions=dict.fromkeys(_PROJECT_FILES, _SCHEMA))
+
+    def account(self, checkout: Path | None) -> Account:
+        """The provider of the model that its flags or settings name, or else of the one that it has used last."""
+        _, state, _, config = self.state()
+        models = [*self.values("--model", "-m")[-1:], *_MODEL.findall(os.environ.get(_SETTINGS, ""))]
+        for file in (folder / name for folder in (checkout, config) if folder for name in _PROJECT_FILES):
+            with suppress(OSError):
+                models += _MODEL.findall(file.read_text(errors="replace"))
+        match Settings.read(state / "model.json").value:
+            case {"recent": [{"providerID": str(last)}, *_]}:
+                models.append(last)
+            case _:
+                pass
+        if not models:
+            return Account()
+        provider = models[0].partition("/")[0]
+        clouds = tuple(cloud for name, cloud in _CLOUDS.items() if provider.startswith(name))
+        return Account(f"your account at its model provider {provider}", clouds)
 
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means."""
@@ -101,7 +127,10 @@ class OpenCode(CodingAgent):
                 yield Thinking(said)
             case {"type": "tool_use", "part": {"tool": str(tool), "state": dict(state), **part}}:
                 call = tool_call(tool, state.get("input"), part.get("callID"))  # it tells of a call only at its end
-                yield from (call, _result(call.id, state))
+                yield call
+                if _DENIED.match(text_of(state.get("error"))):
+                    yield Denied(call.id)
+                yield _result(call.id, state)
             case {"type": "step_finish", "part": {"id": str(step), "tokens": dict(tokens), **part}}:
                 yield Used(_usage(tokens, part.get("cost")), step)
             case {"type": "error", "error": {"name": str(kind), **error}}:

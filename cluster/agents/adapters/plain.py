@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path, PurePath
 
-from cluster.agents.adapters.base import Invocation
+from cluster.agents.adapters.base import Access, Account, Invocation
 from cluster.agents.adapters.errors import KnownMessages, known_error
 from cluster.agents.adapters.events import Event, Printed
 from cluster.agents.adapters.registry import AGENTS, NAMES
@@ -15,7 +15,7 @@ from cluster.agents.interfaces import Job, Shell
 from cluster.agents.names import word_of
 from cluster.agents.policy.runs import Exit, Run, Unavailability
 from cluster.agents.policy.text import short_line
-from swoosh.state import AttemptCause, AttemptRole, Usage
+from swoosh.state import AttemptCause, Usage
 
 PROMPT = "{}"
 """The word of a command that stands for the prompt. Without it, the prompt is the standard input."""
@@ -44,6 +44,8 @@ class Plain:
             raise ValueError(f"there is no program {words[0]}; {hint}")
         self.words = (str(Path(program).absolute()), *words[1:])
         self.name = word_of(program)
+        named = {PurePath(word).name for word in " ".join(self.words).split()}
+        self._agents = [agent(name) for name, agent in AGENTS.items() if name in named]
 
     @property
     def conversational(self) -> bool:
@@ -51,16 +53,22 @@ class Plain:
         words = " ".join(self.words).split()  # `sh -c` has a whole command in one word
         return PROMPT in self.words or any(_CONVERSATIONAL.search(PurePath(word).name) for word in words)
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
+    def shell(self, offered: Shell) -> Shell:
         """SWOOSH cannot tell."""
         return Shell.UNKNOWN
 
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """The command as it was given."""
         words = tuple(argument if word == PROMPT else word for word in self.words)
-        named = {PurePath(word).name for word in " ".join(self.words).split()}
-        state = tuple(path for name, agent in AGENTS.items() if name in named for path in agent.state())
+        state = tuple(path for agent in self._agents for path in agent.state())
         return Invocation(words, writable=state, reads_stdin=PROMPT not in self.words)
+
+    def account(self, checkout: Path | None) -> Account | None:
+        """That of the coding agent which the command names, if it names one."""
+        return self._agents[0].account(checkout) if self._agents else None
+
+    def own_sandbox(self, checkout: Path | None) -> None:
+        """SWOOSH cannot tell."""
 
     def reader(self) -> TextReader:
         """A reader for a new run."""

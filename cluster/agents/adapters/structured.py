@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,13 +16,13 @@ from typing import ClassVar, NamedTuple
 
 from msgspec.structs import astuple
 
-from cluster.agents.adapters.base import Invocation, McpClient
+from cluster.agents.adapters.base import Access, Account, Invocation, McpClient, OwnSandbox
 from cluster.agents.adapters.errors import KnownMessages, known_error, unavailability
-from cluster.agents.adapters.events import Error, Event, Message, Printed, ToolCall, Used
+from cluster.agents.adapters.events import Denied, Error, Event, Message, Printed, ToolCall, Used
 from cluster.agents.interfaces import Job, Shell
 from cluster.agents.policy import text
 from cluster.agents.policy.runs import Exit, Run, Stop
-from swoosh.state import AttemptCause, AttemptRole, Usage
+from swoosh.state import AttemptCause, Usage
 
 LOGIN_RETRIES = 3
 """After so many refusals in a row the login is bad. One or two may come while the agent renews its token."""
@@ -112,16 +113,38 @@ class CodingAgent(ABC):
         """Where it keeps its login and its sessions. A strict sandbox lets it write there."""
 
     @abstractmethod
-    def shell(self, role: AttemptRole, check: str) -> Shell:
-        """Which programs the agent can run in this role."""
+    def shell(self, offered: Shell) -> Shell:
+        """Which programs the agent can run if SWOOSH permits those ``offered``."""
 
     @abstractmethod
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """How to start it."""
 
     @abstractmethod
     def events(self, record: object, now_ms: int) -> Iterator[Event]:
         """What one line of JSON means. An unknown record means nothing."""
+
+    @abstractmethod
+    def account(self, checkout: Path | None) -> Account:
+        """Who pays when it works on this checkout, as far as its files and variables tell."""
+
+    def own_sandbox(self, checkout: Path | None) -> OwnSandbox | None:
+        """The sandbox in which it runs commands, if it has one."""
+        return None
+
+    def listed_commands(self, job: Job, scratch: Path, access: Access) -> tuple[list[str], str | None]:
+        """How the commands begin that must be permitted one by one, and what to add to the prompt."""
+        if self.shell(access.shell) not in (Shell.CHECK, Shell.TOOLS):
+            return [], None
+        commands, note = check_commands(job.check, scratch)
+        if job.acceptance and access.shell is Shell.TOOLS:
+            more, how = check_commands(job.acceptance, scratch, "acceptance")
+            commands, note = [*commands, *more], " ".join(filter(None, (note, how))) or None
+        return list(dict.fromkeys([*commands, *access.tools])), note
+
+    def logged_denial(self, line: str) -> Denied | None:
+        """The denied command in a line that is not JSON."""
+        return None
 
     def logged_error(self, line: str, now_ms: int) -> Error | None:
         """The error in a line that is not JSON. Some agents tell only there that they wait to try again."""
@@ -183,13 +206,14 @@ class EventReader:
             record = None
         if record is None:
             events: list[Event] = [self._agent.logged_error(line, now_ms) or Printed(line)]
+            events += filter(None, [self._agent.logged_denial(line)])
         else:
             self._notice(record, now_ms)
             events = list(self._agent.events(record, now_ms))
         for event in events:
             if isinstance(event, Printed):
                 self._printed.append(event.text[:_ERROR_CHARS])
-            else:
+            elif not isinstance(event, Denied):
                 self._printed.clear()
                 self._take(event, now_ms)
         return events
@@ -300,7 +324,16 @@ def state_folder(variable: str, default: str, below: str = "") -> Path:
     return folder
 
 
-def check_commands(check: str, scratch: Path) -> tuple[list[str], str | None]:
+def write_anew(path: Path, content: str) -> None:
+    """Replace whatever has this name with a new file, and follow no link."""
+    if path.is_dir() and not path.is_symlink():
+        shutil.rmtree(path)
+    path.unlink(missing_ok=True)
+    with path.open("xb") as file:
+        file.write(content.encode(errors="replace"))
+
+
+def check_commands(check: str, scratch: Path, name: str = "check") -> tuple[list[str], str | None]:
     """The commands that an agent must be allowed to run for the check, and what to add to its prompt.
 
     Agents grant permission for one simple command at a time, and refuse what they cannot take apart. So a check with
@@ -311,7 +344,7 @@ def check_commands(check: str, scratch: Path) -> tuple[list[str], str | None]:
     parts = [part.strip() for part in re.split(r"&&|\|\||[;|]", check)]
     if all(_SIMPLE.fullmatch(part) for part in parts):
         return list(dict.fromkeys(parts)), None
-    script = scratch / "check.sh"
-    script.write_text(f"{check}\n", encoding="utf-8")
+    script = scratch / f"{name}.sh"
+    write_anew(script, f"{check}\n")
     command = shlex.join(["sh", str(script)])
-    return [command], f"If you are not permitted to run that test command, run `{command}`, which does the same."
+    return [command], f"If you are not permitted to run the {name} command, run `{command}`, which does the same."

@@ -10,21 +10,21 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
-from cluster.agents import process
 from cluster.agents.adapters.registry import AGENTS, adapter_for
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.connecting import client_of, is_stopped
 from cluster.agents.copies import IsACopy
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home, home_of
-from cluster.agents.interfaces import Command, RepositoryError, SandboxMode
+from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local import node_ports
 from cluster.agents.local.files import forge_file, listen_file
 from cluster.agents.local.forge_use import TROUBLES, ForgeOptions, ForgeUse, describe
+from cluster.agents.local.readiness import run_briefly, try_own_sandbox
 from cluster.agents.local.records import last_base
-from cluster.agents.policy.text import clean, short_line
+from cluster.agents.policy import memory
+from cluster.agents.policy.text import clean, one_line, short_line
 from cluster.agents.workspace import ports, resources, sandbox
 from cluster.network.ports import is_taken
 from cluster.runtime import system
@@ -32,7 +32,7 @@ from cluster.runtime.clock import Clock
 from swoosh.client import ClientError, Policy
 
 GIT_VERSION_MIN = (2, 34)
-PROGRAM_SECONDS, CLUSTER_SECONDS = 30.0, 3.0
+CLUSTER_SECONDS = 3.0
 _VERSION = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
 _INSTALL_GIT = "install git {}.{} or newer, for example with `sudo apt install git` or `brew install git`".format(
     *GIT_VERSION_MIN
@@ -73,15 +73,19 @@ async def examine(
             found.append(Finding("repository", Level.WARNING, str(error)))
     if home and (forge or forge_file(home).exists()):  # first, since it takes the token out of the environment
         found.append(await _forge(home, forge or ForgeOptions(), clock))
-    agents = await _agents(clock) if agent is None else [await _chosen_agent(agent, clock)]
-    found += [await _sandbox(), *agents, await _cluster(home, clock), _workspace_ports()]
+    on_sandbox, checkout = await _sandbox(), home.top if home else None
+    mode = SandboxMode.PROTECT if on_sandbox.level is Level.OK else SandboxMode.OFF
+    agents = (
+        await _agents(checkout, mode, clock) if agent is None else [await _chosen_agent(agent, checkout, mode, clock)]
+    )
+    found += [on_sandbox, *agents, await _cluster(home, clock), _workspace_ports()]
     return [*found, *_machine(home.git_folder if home else folder)]
 
 
 async def _git(clock: Clock) -> Finding:
     if shutil.which("git") is None:
         return Finding("git", Level.PROBLEM, f"git is not installed; {_INSTALL_GIT}")
-    succeeded, said = await _run(clock, "git", "--version")
+    succeeded, said = await run_briefly(clock, "git", "--version")
     if not succeeded or not (version := _VERSION.search(said)):
         return Finding("git", Level.PROBLEM, f"git does not start ({short_line(clean(said))}); {_INSTALL_GIT}")
     if (int(version[1]), int(version[2])) < GIT_VERSION_MIN:
@@ -113,10 +117,10 @@ async def _sandbox() -> Finding:
 # --- agents -----------------------------------------------------------------------------------------------------------
 
 
-async def _agents(clock: Clock) -> list[Finding]:
+async def _agents(checkout: Path | None, mode: SandboxMode, clock: Clock) -> list[Finding]:
     """One finding for each installed agent. There is a problem only if none of them is ready."""
     installed = [agent for agent in AGENTS.values() if shutil.which(agent.name)]
-    found = await asyncio.gather(*(_agent(agent, clock) for agent in installed))
+    found = await asyncio.gather(*(_agent(agent(agent.name), checkout, mode, clock) for agent in installed))
     if any(each.level is Level.OK for each in found):
         return found
     if found:
@@ -128,24 +132,24 @@ async def _agents(clock: Clock) -> list[Finding]:
     ]
 
 
-async def _chosen_agent(spec: str, clock: Clock) -> Finding:
+async def _chosen_agent(spec: str, checkout: Path | None, mode: SandboxMode, clock: Clock) -> Finding:
     from cluster.agents.adapters.acp.adapter import Acp
     from cluster.agents.adapters.acp.handshake import why_unusable
 
     try:
         adapter = adapter_for(spec)
-        if not isinstance(adapter, Acp):
-            found = await _agent(AGENTS[adapter.name], clock)
+        if isinstance(adapter, CodingAgent):
+            found = await _agent(adapter, checkout, mode, clock)
             return found if found.level is Level.OK else Finding(found.topic, Level.PROBLEM, found.text)
-        if why := await why_unusable(adapter, clock):
+        if isinstance(adapter, Acp) and (why := await why_unusable(adapter, clock)):
             return Finding(adapter.name, Level.PROBLEM, why)
     except (OSError, ValueError) as error:
         return Finding("agents", Level.PROBLEM, str(error))
     return Finding(adapter.name, Level.OK, "it speaks the Agent Client Protocol, and has begun a session")
 
 
-async def _agent(agent: type[CodingAgent], clock: Clock) -> Finding:
-    succeeded, said = await _run(clock, agent.name, "--version")
+async def _agent(agent: CodingAgent, checkout: Path | None, mode: SandboxMode, clock: Clock) -> Finding:
+    succeeded, said = await run_briefly(clock, agent.name, "--version")
     if not succeeded:
         text = f"{agent.title} does not start ({short_line(clean(said))}); install it again: {_install_command(agent)}"
         return Finding(agent.name, Level.WARNING, text)
@@ -153,33 +157,29 @@ async def _agent(agent: type[CodingAgent], clock: Clock) -> Finding:
     title = f"{agent.title} {version[0]}" if version else agent.title
     if not version or version[0] != tested:
         title += f" (SWOOSH was tested with {tested})"
+    try:
+        doubt = await try_own_sandbox(agent, checkout, mode, clock)
+    except RepositoryError as error:
+        return Finding(agent.name, Level.WARNING, str(error))
     if await _has_login(agent, clock):
-        return Finding(agent.name, Level.OK, f"{title} has a login or a key")
+        text = one_line(f"{title} has a login or a key, and is paid for by {agent.account(checkout).text}")
+        return Finding(agent.name, Level.OK, f"{text}. {doubt}" if doubt else text)
     return Finding(agent.name, Level.WARNING, f"{title} shows no login. {agent.login}")
 
 
-async def _has_login(agent: type[CodingAgent], clock: Clock) -> bool:
+async def _has_login(agent: CodingAgent, clock: Clock) -> bool:
     probe = agent.login_probe
     if any(map(os.environ.get, probe.variables)) or any(
         os.path.exists(agent.state()[0] / each) for each in probe.files
     ):
         return True
-    return bool(probe.arguments and re.search(probe.answer, (await _run(clock, agent.name, *probe.arguments))[1]))
+    return bool(
+        probe.arguments and re.search(probe.answer, (await run_briefly(clock, agent.name, *probe.arguments))[1])
+    )
 
 
-def _install_command(agent: type[CodingAgent]) -> str:
+def _install_command(agent: CodingAgent | type[CodingAgent]) -> str:
     return f"`npm install -g {agent.package.rpartition('@')[0]}`"
-
-
-async def _run(clock: Clock, *words: str) -> tuple[bool, str]:
-    """Run a program in an empty folder. Returns whether it succeeded, and its output or else how it ended."""
-    try:
-        with TemporaryDirectory() as folder:
-            command, output = Command(words, Path(folder), dict(os.environ)), process.Output(Path(folder, "output"))
-            ended = await process.run(command, output=output, seconds=PROGRAM_SECONDS, clock=clock)
-            return ended.succeeded, output.raw_tail().strip() or f"it {ended}"
-    except OSError as error:
-        return False, str(error)
 
 
 # --- ports, disk and memory -------------------------------------------------------------------------------------------
@@ -230,6 +230,9 @@ def _workspace_ports() -> Finding:
 def _machine(folder: Path) -> Iterator[Finding]:
     if why := resources.shortage([folder, Path.home()]):
         yield Finding("resources", Level.PROBLEM, why)
+    elif (available := system.available_memory()) < memory.ASSUMED:
+        text = f"only {memory.size_text(available)} of memory are free, so agents may have to take turns"
+        yield Finding("resources", Level.WARNING, f"{text}; close other programs")
     else:
         yield Finding("resources", Level.OK, "there is enough disk space and memory to start")
     if not system.can_sync(folder):

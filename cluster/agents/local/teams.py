@@ -7,12 +7,17 @@ from dataclasses import dataclass
 from cluster.agents.adapters.registry import adapter_for
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local.readiness import check_agents
+from cluster.agents.policy.memory import MB
+from cluster.agents.policy.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.routing import label_options
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, reviewers_for
+from cluster.agents.policy.usage import budget_setting
 from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
+from cluster.agents.runner.pool import Options
 from cluster.agents.runner.start import Team
 from cluster.runtime.clock import Clock
-from swoosh.state import AttemptRole
+from swoosh.state import AttemptRole, Budget
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,10 +34,23 @@ class Agents:
     seconds: float = ATTEMPT_SECONDS
     until_done: bool = False
     labels: tuple[str, ...] = ()
+    allows_commands: bool = False
+    memory: int | None = None
+    run_budget: Budget | None = None
 
     def __post_init__(self) -> None:
         adapter_for(self.worker)
         adapter_for(self.reviewer)
+
+    async def check(self, home: Home, sandbox: SandboxMode, clock: Clock) -> list[str]:
+        """What to tell the user before they start. Raises RepositoryError if one of them could run no command."""
+        adapters = map(adapter_for, dict.fromkeys((self.worker, self.reviewer)))
+        return await check_agents(adapters, home.top, sandbox, clock)
+
+    @property
+    def pool_options(self) -> Options:
+        """How they work."""
+        return Options(until_done=self.until_done, labels=self.labels, memory=self.memory, run_budget=self.run_budget)
 
     def teams(self, home: Home, approvals: int, clock: Clock) -> list[Team]:
         """The workers, and the reviewers if tasks need approvals.
@@ -41,7 +59,14 @@ class Agents:
         """
         logs = home.folder / "logs"
         launchers = {
-            spec: ProcessLauncher(adapter_for(spec), logs, clock, seconds=self.seconds, silence=SILENCE_SECONDS)
+            spec: ProcessLauncher(
+                adapter_for(spec),
+                logs,
+                clock,
+                seconds=self.seconds,
+                silence=SILENCE_SECONDS,
+                allows_commands=self.allows_commands,
+            )
             for spec in (self.worker, self.reviewer)
         }
         workers = Team(launchers[self.worker], AttemptRole.WORK, self.count)
@@ -55,4 +80,7 @@ class Agents:
         words += ["--count", str(self.count)] if self.count != WORKERS else []
         words += label_options(self.labels)
         words += ["--timeout", f"{self.seconds:g}"] if self.seconds != ATTEMPT_SECONDS else []
+        words += [ALLOW_COMMANDS] if self.allows_commands else []
+        words += ["--memory", f"{self.memory // MB}MB"] if self.memory else []
+        words += ["--run-budget", budget_setting(self.run_budget)] if self.run_budget else []
         return (*words, "--sandbox", sandbox.value) if sandbox else tuple(words)

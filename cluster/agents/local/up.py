@@ -55,7 +55,7 @@ from cluster.agents.runner.pool import OnlyGoal, Options
 from cluster.agents.runner.start import run_agents
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.sandbox import choose
+from cluster.agents.workspace.sandbox import choose, default_mode
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import stop_signal
 from cluster.runtime.together import end_all, end_in_order, until_one_ends
@@ -109,12 +109,13 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
     on_sandbox = list[str]()
     plans = await PlanSync.read(await PlanCheckout.of(home, request.tag), request.plans, request.rules.base, clock)
     base = await project.default_base(home, request.rules.base)
-    sandbox = await choose(
-        request.sandbox, SandboxMode.PROTECT if request.agents else SandboxMode.OFF, on_sandbox.append
-    )
+    agents = request.agents
+    default = default_mode(has_adapter=agents is not None, allows_commands=bool(agents and agents.allows_commands))
+    sandbox = await choose(request.sandbox, default, on_sandbox.append)
+    on_agents = await agents.check(home, sandbox, clock) if agents else []
     with exclusively(home):
         log, own = _StartLog(home, display, clock), request.cluster
-        for text in plans.how_read():
+        for text in (*plans.how_read(), *on_agents):
             log.say(text)
         for text in on_sandbox:
             log.warn(text)
@@ -217,7 +218,7 @@ class _Run:
             trials = Trials(workspaces, self.request.check_seconds, say, self.request.confirm)
             tried = await trials.try_rules(tried.rules, start)
         await project.store_rules(board, start.rights, stored, tried.rules)
-        if warning := cost_warning(options.task_budget, options.day_budget):
+        if warning := cost_warning(options.task_budget, options.day_budget, agents.run_budget if agents else None):
             self.log.warn(warning)
         if options.check == "":
             no_check_file(home).touch()
@@ -364,7 +365,7 @@ class _Run:
         """
         await self.remote_is_usable.wait()
         teams = agents.teams(self.home, rules.approvals, self.clock)
-        options = Options(until_done=agents.until_done, labels=agents.labels, check_seconds=self.request.check_seconds)
+        options = replace(agents.pool_options, check_seconds=self.request.check_seconds)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await first_commit(Workspaces(self.home, self.clock, self.sandbox), rules)
             teams, options = [replace(teams[0], count=1)], Options(only_goal=OnlyGoal(goal, commit))

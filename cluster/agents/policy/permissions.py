@@ -1,4 +1,4 @@
-"""Decides whose tasks get the project's tools, and words what an agent may run.
+"""Decides whose tasks get the project's tools, and how the user can allow more.
 
 A list of commands keeps an honest agent from surprises. It is no defence: whoever may edit the tests and run the check
 can run any code. The sandbox is what limits that.
@@ -7,6 +7,7 @@ can run any code. The sandbox is what limits that.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import StrEnum
 
 from swoosh.state import BoardTask
 
@@ -20,6 +21,14 @@ LOCAL_GIT = tuple(
     )
 )
 """These read or change only the workspace's private repository."""
+
+
+class Cloud(StrEnum):
+    """A cloud through which an agent may reach its model. Its credentials are then the agent's own login."""
+
+    AWS = "AWS"
+    GOOGLE = "Google Cloud"
+    AZURE = "Azure"
 
 
 def is_untrusted(task: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:

@@ -1,13 +1,14 @@
 """What an agent of a pool does after it has read the board. The first rule that fits decides:
 
 1. It quits if its command only fails.
-2. With ``until_done``, it finishes if only a person can help, or if the day's budget is spent.
-3. It waits while the board lets nothing begin.
+2. With ``until_done``, it finishes if only a person can help, or if the budget of the day or the run is spent.
+3. It waits while the board or the budget of the run lets nothing begin.
 4. It is idle if there is no task for it.
-5. It waits while its machine is short of space or memory, and during a cooldown of its command.
-6. It takes a task.
+5. It waits while its machine is short of disk space, and during a cooldown of its command.
+6. It queues while the running attempts leave no memory for another one.
+7. It takes a task.
 
-With ``once``, an agent quits where it would wait.
+With ``once``, an agent quits where it would wait, but it does queue.
 """
 
 from __future__ import annotations
@@ -49,6 +50,8 @@ class Situation:
         candidates: the best tasks that it could take.
         wanted: the tasks that any agent of its process wants. At most one is read.
         shortage: what its machine is short of.
+        no_room: why one more attempt would not fit into memory.
+        run_hold: set once the budget of the run is spent.
     """
 
     snapshot: Snapshot
@@ -61,6 +64,8 @@ class Situation:
     shortage: str | None
     once: bool
     until_done: bool
+    no_room: str | None = None
+    run_hold: supervision.Hold | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +81,13 @@ class Idle:
 
 
 @dataclass(frozen=True, slots=True)
+class Queue:
+    """Rest until a running attempt ends, or there is more memory. That needs no person."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class Wait:
     """Begin nothing, and decide again after ``seconds`` or when the board changes."""
 
@@ -86,7 +98,7 @@ class Wait:
 
     @property
     def is_hold(self) -> bool:
-        """Whether the board is the cause. That concerns all agents, also those that have no task."""
+        """Whether a pause or a budget is the cause. That concerns all agents, also those that have no task."""
         return self.cause in (AttemptCause.PAUSE, AttemptCause.BUDGET)
 
     def continues(self, other: Wait | None) -> bool:
@@ -114,24 +126,24 @@ class Finish:
     hold: supervision.Hold | None = None
 
 
-def decide(now: Situation) -> Take | Idle | Wait | Quit | Finish:
+def decide(now: Situation) -> Take | Idle | Queue | Wait | Quit | Finish:
     """What the agent does next."""
     if now.availability.only_fails(now.agents):
         return Quit(AttemptCause.UNKNOWN, ONLY_FAILS)
-    board, hold = now.snapshot.board, supervision.hold(now.snapshot, now.now_ms)
+    board, hold = now.snapshot.board, now.run_hold or supervision.hold(now.snapshot, now.now_ms)
     if now.until_done and _is_all_done(now, hold):
         grace = DELAYED_MERGE_SECONDS if scheduling.has_delayed_merge(board) else 0.0
         return Finish(grace, None if scheduling.only_a_person_can_help(board, now.workers) else hold)
     if not hold and not now.candidates:
         return Idle()
     if (wait := _why_wait(now, hold)) is None:
-        return Take(now.candidates)
+        return Queue(now.no_room) if now.no_room else Take(now.candidates)
     is_hopeless = now.until_done and wait.cooldown is not None and wait.cooldown.is_hopeless
     return Quit(wait.cause, wait.reason) if now.once or is_hopeless else wait
 
 
 def _is_all_done(now: Situation, hold: supervision.Hold | None) -> bool:
-    """Whether only a person can help, or the day's budget is spent and all accepted work is merged.
+    """Whether only a person can help, or a budget for all agents is spent and all accepted work is merged.
 
     New reviewers first look at what earlier ones have left to a person, and the workers stay meanwhile, because a
     rejection gives them work.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -12,19 +11,24 @@ from pathlib import Path
 from weakref import WeakKeyDictionary
 
 from cluster.agents import process
-from cluster.agents.adapters.base import Adapter
+from cluster.agents.adapters.base import Account, Adapter, Invocation
 from cluster.agents.adapters.conversation import Context, Conversation, introduced, talking
+from cluster.agents.adapters.denials import Denials
 from cluster.agents.adapters.events import Answered, Asked, Event, Note, PersonMessage, Prompt
-from cluster.agents.adapters.structured import EventReader, added
-from cluster.agents.interfaces import Job, Shell, Workspace
+from cluster.agents.adapters.structured import EventReader, added, write_anew
+from cluster.agents.interfaces import Command, Job, Shell, Workspace
 from cluster.agents.policy.runs import Run, Stop
-from cluster.agents.policy.text import clean, one_line
+from cluster.agents.policy.text import clean, one_line, short_line
+from cluster.agents.runner.access import access_for, notes, offered_shell
+from cluster.agents.runner.run_budget import RunBudget
+from cluster.agents.runner.supervisor import Stopped, supervise
 from cluster.agents.transcripts import files
 from cluster.agents.transcripts.scrubbing import scrubber_for
 from cluster.agents.transcripts.writer import TranscriptWriter
+from cluster.agents.workspace import cloud_credentials
 from cluster.runtime.clock import Clock
 from swoosh import limits
-from swoosh.state import AgentRequest, AttemptRole, Choice, Usage
+from swoosh.state import AgentRequest, Choice, Usage
 
 SILENCE_SECONDS = 1_200.0
 """An agent prints nothing while one of its commands runs, and agents allow a command up to ten minutes."""
@@ -40,7 +44,7 @@ class ProcessLauncher:
     """Starts the program of one adapter, with transcripts in the folder ``logs``.
 
     A run is stopped after ``seconds``, or after ``silence`` seconds without output. ``show`` receives the agent's name
-    and each line about what it does.
+    and each line about what it does. ``checkout`` is the user's, from which the agent's permissions come.
     """
 
     adapter: Adapter
@@ -49,6 +53,9 @@ class ProcessLauncher:
     seconds: float = field(default=3_600.0, kw_only=True)
     silence: float | None = field(default=None, kw_only=True)
     show: Callable[[str, str], None] | None = field(default=None, kw_only=True)
+    checkout: Path | None = field(default=None, kw_only=True)
+    allows_commands: bool = field(default=False, kw_only=True)
+    budget: RunBudget | None = field(default=None, kw_only=True)
     resuming: WeakKeyDictionary[Workspace, Adapter] = field(
         default_factory=WeakKeyDictionary, init=False, compare=False
     )
@@ -59,9 +66,9 @@ class ProcessLauncher:
         """What its agents are called, such as ``claude``."""
         return self.adapter.name
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
-        """Which programs the agent can run in this role."""
-        return self.adapter.shell(role, check)
+    def shell(self, check: str, *, is_untrusted: bool) -> Shell:
+        """Which programs the agent can run for a task."""
+        return self.adapter.shell(offered_shell(check, is_untrusted=is_untrusted, allows_commands=self.allows_commands))
 
     def prepare(self, job: Job, workspace: Workspace) -> ProcessExecution:
         """A run that has not started yet."""
@@ -90,6 +97,8 @@ class ProcessExecution:
         self._last_number = 0
         self._unread: list[str] = []
         """The accepted messages without which the program has ended by itself."""
+        self._denials: list[Denials] = []
+        """Those of each start of the program."""
 
     @property
     def activity(self) -> str:
@@ -131,7 +140,16 @@ class ProcessExecution:
 
         Raises:
             OSError: it could not be started, or the disk is full.
+            Stopped: the budget of all runs is spent.
         """
+        if (budget := self._launcher.budget) is None:
+            return await self._run()
+        if stop := budget.stop():
+            raise Stopped(stop)
+        with budget.counting(self):
+            return await supervise(self._launcher.clock, self._run(), budget.stop)
+
+    async def _run(self) -> Run:
         launcher, job = self._launcher, self._job
         files.delete_oldest(launcher.logs, self._now_ms() / 1_000 - launcher.seconds)
         show = partial(launcher.show, job.agent.public_name) if launcher.show else None
@@ -174,18 +192,21 @@ class ProcessExecution:
         self._used, self._reader, self._requests_before = self.usage, reader, self._last_number
         output = process.Output(self.transcript, self._read, append=append)
         argument = _fitting(prompt, file)
-        invocation = adapter.invocation(job, workspace.scratch, argument)
-        prompt = f"{prompt}\n{invocation.note}\n" if invocation.note else prompt
-        _write(file, prompt)
+        self._denials.append(Denials())
+        offered = offered_shell(job.check, is_untrusted=job.is_untrusted, allows_commands=launcher.allows_commands)
+        access = await access_for(offered, launcher.checkout, workspace)
+        invocation = adapter.invocation(job, workspace.scratch, argument, access)
+        additions = (*notes(job, adapter.shell(offered), access.tools, workspace.replaced_settings), invocation.note)
+        prompt += "".join(f"\n{each}\n" for each in additions if each)
+        write_anew(file, prompt)
         self._emit(Prompt(prompt))
-        command = workspace.command(invocation.words, writable=invocation.writable)
-        environment = {**command.environment, **invocation.variables, **_variables(job, argument, file)}
-        context = Context(job, prompt, workspace.folder, workspace.scratch, launcher.clock, self._emit)
+        command = self._command(invocation, _variables(job, argument, file))
+        context = Context(job, prompt, access, workspace.scratch, launcher.clock, self._emit)
         try:
             async with talking(reader, context) as pipes:
                 with _undoing(workspace.folder, invocation.insertions):
                     ended = await process.run(
-                        replace(command, environment=environment),
+                        command,
                         output=output,
                         seconds=launcher.seconds - self._seconds,
                         clock=launcher.clock,
@@ -205,6 +226,18 @@ class ProcessExecution:
             self._emit(Note("Nobody answered within the time limit, so the attempt ends with this question."))
             return Run(replace(ended, seconds=self._seconds), "", True, structured=True, unanswered=unanswered)
         return reader.conclude(replace(ended, seconds=self._seconds), output.raw_tail(), self._now_ms())
+
+    def _command(self, invocation: Invocation, variables: Mapping[str, str]) -> Command:
+        """The program in its sandbox, without the credentials that it must not have."""
+        launcher = self._launcher
+        account = launcher.adapter.account(launcher.checkout) or Account()
+        hidden, removed = list[Path](), set(account.declined)
+        if launcher.allows_commands:
+            hidden += cloud_credentials.paths(account.clouds)
+            removed.update(cloud_credentials.variables(account.clouds))
+        command = self._workspace.command(invocation.words, writable=invocation.writable, hidden=hidden)
+        inherited = {name: value for name, value in command.environment.items() if name not in removed}
+        return replace(command, environment={**inherited, **invocation.variables, **variables})
 
     def _look_for_request(self) -> bool:
         """Bring ``request`` up to date. Returns whether there is one."""
@@ -234,6 +267,7 @@ class ProcessExecution:
         scrub, unavailable = self._scrubber.scrub, run.unavailable
         return replace(
             run,
+            denied=tuple(short_line(scrub(command)) for each in self._denials for command in each.commands),
             reply=scrub(run.reply),
             error=run.error and scrub(run.error),
             unavailable=unavailable and replace(unavailable, message=scrub(unavailable.message)),
@@ -244,6 +278,8 @@ class ProcessExecution:
             self._emit(event)
 
     def _emit(self, event: Event) -> None:
+        if self._denials:
+            self._denials[-1].take(event)
         if self._writer:
             self._writer.write(event)
 
@@ -279,16 +315,7 @@ def _attach(folder: Path, name: str, content: str) -> None:
         if folder.is_symlink() or not folder.is_dir():
             folder.unlink(missing_ok=True)
             folder.mkdir()
-    _write(folder / last, content)
-
-
-def _write(path: Path, content: str) -> None:
-    """Replace whatever has this name with a new file, and follow no link."""
-    if path.is_dir() and not path.is_symlink():
-        shutil.rmtree(path)
-    path.unlink(missing_ok=True)
-    with path.open("xb") as file:
-        file.write(content.encode(errors="replace"))
+    write_anew(folder / last, content)
 
 
 @contextmanager

@@ -19,12 +19,13 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from enum import Enum, auto
+from math import inf
 
 from cluster.agents.interfaces import Identity, Launcher, Repository
 from cluster.agents.policy import pool as policy
 from cluster.agents.policy import scheduling
 from cluster.agents.policy.availability import Availability, RunFacts
-from cluster.agents.policy.pool import Finish, Idle, Quit, Situation, Take, Wait
+from cluster.agents.policy.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
 from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.routing import Workers, present, worker_pool
 from cluster.agents.policy.rules import CHECK_SECONDS
@@ -33,6 +34,8 @@ from cluster.agents.policy.status import until_text
 from cluster.agents.policy.text import short_line
 from cluster.agents.runner.connection import Connection, SharedView
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
+from cluster.agents.runner.memory import Memory
+from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.status import Activity, AgentStatus
 from cluster.agents.runner.supervisor import LOOK_SECONDS, in_background
 from cluster.runtime.clock import Bell, Clock, done_by
@@ -41,12 +44,14 @@ from cluster.runtime.together import end_all, until_one_ends
 from swoosh.client import Client, ClientError, Rejected
 from swoosh.client.tasks import Ending, Seen, Snapshot
 from swoosh.hlc import duration_text
-from swoosh.state import AgentPool, AttemptCause, AttemptRole, TaskRules, TaskState
+from swoosh.state import AgentPool, AttemptCause, AttemptRole, Budget, TaskRules, TaskState
 
 REREAD_SECONDS = 20.0
 """While agents run, the board is read at least this often, in case the news was missed."""
 STOP_SECONDS = 10.0
 """How long an agent that is being stopped waits for the cluster and the remote."""
+REMINDER_SECONDS = 1_800.0
+"""After what time the user is told again that agents wait for memory."""
 DETAIL_CHARS = 600
 """Of an agent's status. The report shows all of it, with the advice in the reason for a pause."""
 
@@ -68,6 +73,8 @@ class Options:
         once: each agent ends after one attempt.
         until_done: the agents end when only a person can help, or the day's budget is spent.
         labels: workers take tasks that need no other labels than these.
+        memory: how many bytes all attempts may take together.
+        run_budget: what all agents may use together.
         check_seconds: how long a check of their work may take.
     """
 
@@ -76,6 +83,8 @@ class Options:
     until_done: bool = False
     only_goal: OnlyGoal | None = None
     labels: tuple[str, ...] = ()
+    memory: int | None = None
+    run_budget: Budget | None = None
     check_seconds: float = CHECK_SECONDS
 
 
@@ -95,8 +104,8 @@ Reserve = Callable[[str, int], AbstractContextManager[bool]]
 class Shared:
     """What all pools of one process share: the view of the board, and which tasks their agents have chosen."""
 
-    def __init__(self) -> None:
-        self.view = SharedView()
+    def __init__(self, memory: Memory | None = None, budget: RunBudget | None = None) -> None:
+        self.view, self.memory, self.budget = SharedView(), memory, budget
         self.pools: list[Pool] = []
         self.running: list[Agent] = []
         """The agents that run. With ``until_done``, they end together."""
@@ -145,6 +154,12 @@ class Shared:
                 except ClientError:
                     self._outdated.set()
                 await clock.sleep(LOOK_SECONDS)
+
+    def wake_queued(self) -> None:
+        """Have the agents that wait for memory look again."""
+        for pool in self.pools:
+            for role in pool.queued:
+                pool.idle[role].wake_first()
 
     def offers(self, board: Seen) -> scheduling.Offers:
         """What this board offers to agents."""
@@ -226,6 +241,10 @@ class Pool:
         """For the submissions on which its reviewers came to no verdict, by task and attempt."""
         self.announced: dict[AttemptRole, Wait] = {}
         """For each role, the reason to wait that the user was told last, unless one of its agents has gone on since."""
+        self.queued: set[AttemptRole] = set()
+        """The roles in which its agents wait for memory."""
+        self.reminder_due = -inf
+        """From when on the user is told of that again."""
 
 
 class Agent(ABC):
@@ -270,6 +289,7 @@ class Agent(ABC):
             return False
         finally:
             self.pool.shared.running.remove(self)
+            self.pool.queued.discard(self.role)
             self.pool.changed[self.role].ring()
             self._idle.wake_all()  # they may have to end for the same reason
             if self._status.activity is not Activity.STOPPED:
@@ -282,13 +302,19 @@ class Agent(ABC):
                 bell.ring()
             self._idle.begin_read()
             news, snapshot = pool.shared.news, await self.connection.snapshot()
-            match policy.decide(self._situation(snapshot)):
+            decision = policy.decide(self._situation(snapshot))
+            if self.role in pool.queued and not isinstance(decision, Queue):
+                pool.queued.remove(self.role)
+                pool.shared.wake_queued()  # they may have let this agent go first
+            match decision:
                 case Take(tasks):
                     result = await self._take_one(tasks, snapshot.board, news)
                     if pool.options.once and result is not Result.NOT_STARTED:
                         return result is Result.SUBMITTED
                 case Idle():
                     await self._rest(snapshot.board)
+                case Queue(reason):
+                    await self._queue(reason, snapshot.board)
                 case Wait() as wait:
                     await self._wait(wait, snapshot.board)
                 case Quit(cause, reason):
@@ -315,19 +341,40 @@ class Agent(ABC):
             shortage=pool.repository.shortage() if candidates else None,
             once=pool.options.once,
             until_done=pool.options.until_done,
+            no_room=self._why_no_room() if candidates else None,
+            run_hold=pool.shared.budget.hold() if pool.shared.budget else None,
         )
+
+    def _why_no_room(self) -> str | None:
+        """Reviews go first. Otherwise each worker that ends would begin again, and nothing would be merged."""
+        shared = self.pool.shared
+        why = shared.memory.why_no_room(self.pool.launcher.name, self.role) if shared.memory else None
+        yields = self.role is AttemptRole.WORK and any(AttemptRole.REVIEW in each.queued for each in shared.pools)
+        return why or ("a review goes first" if yields else None)
 
     async def _take_one(self, tasks: Sequence[str], board: Seen, news: asyncio.Future[None]) -> Result:
         pool, task = self.pool, self._pick(tasks, board)
         pool.announced.pop(self.role, None)
         with pool.shared.choosing(self, task, board):
             self._wake_next(board)
-            result = await self.take(task, board)
+            result = await self._take_measured(task, board)
         self._beaten = self._beaten + 1 if result is Result.NOT_STARTED else 0
         if self._beaten:
             seconds = policy.retry_seconds(self._beaten, pool.entropy.random())
             await done_by(pool.clock, pool.clock.monotonic() + seconds, news)
         return result
+
+    async def _take_measured(self, task: str, board: Seen) -> Result:
+        shared = self.pool.shared
+        if shared.memory is None:
+            return await self.take(task, board)
+        try:
+            with shared.memory.measuring(self.pool.launcher.name, self.role) as measurement:
+                result = await self.take(task, board)
+                measurement.is_typical = result is Result.SUBMITTED and not board.tasks[task].goal
+                return result
+        finally:
+            shared.wake_queued()
 
     def _pick(self, tasks: Sequence[str], board: Seen) -> str:
         """One of these tasks at random; if possible, one that shares no files with unmerged work."""
@@ -348,7 +395,7 @@ class Agent(ABC):
             if any(other._free_tasks(board)):
                 self._idle.wake(other)
                 return
-            if other._status.activity is not Activity.IDLE:
+            if other._status.activity is not Activity.IDLE or other._status.detail:
                 other.show(Activity.IDLE)
 
     async def _rest(self, board: Seen) -> None:
@@ -359,6 +406,18 @@ class Agent(ABC):
         self.show(Activity.IDLE)
         self._wake_next(board)
         await self._idle.rest(self, self.idle_seconds(board))
+
+    async def _queue(self, reason: str, board: Seen) -> None:
+        """Wait for memory, and show that for all idle agents that have work."""
+        pool, detail = self.pool, f"waits for memory: {reason}"
+        pool.queued.add(self.role)
+        if pool.clock.monotonic() >= pool.reminder_due:
+            pool.reminder_due = pool.clock.monotonic() + REMINDER_SECONDS
+            self.say(detail)
+        for agent in (self, *self._idle.agents):
+            if any(agent._free_tasks(board)):
+                agent.show(Activity.IDLE, detail=detail)
+        await self._idle.rest(self, policy.SHORTAGE_SECONDS)
 
     async def _wait(self, wait: Wait, board: Seen) -> None:
         """Wait, say why once for the pool, and show it for all idle agents that it concerns."""
@@ -377,9 +436,9 @@ class Agent(ABC):
 
     def settle(self, task: str, began_ms: int, result: Ending | Unavailability) -> Ending:
         """Note what a run has shown about the command, and return the outcome for the task."""
-        run = RunFacts(
-            began_ms, self.connection.now_ms, self.pool.size[self.role], bool(self.pool.repository.shortage())
-        )
+        memory = self.pool.shared.memory
+        is_short = bool(self.pool.repository.shortage() or (memory and memory.is_exhausted))
+        run = RunFacts(began_ms, self.connection.now_ms, self.pool.size[self.role], is_short)
         for role, other in self.pool.availability.items():
             if role is not self.role:
                 other.note_other_role(result, run)

@@ -195,7 +195,7 @@ def review(
         ]
     if change is not None:
         parts = [f"{done} The result is in this folder. Changed files: {listed(change.files)}"]
-        if shell in (Shell.ANY, Shell.UNKNOWN):
+        if shell in (Shell.ANY, Shell.TOOLS, Shell.UNKNOWN):
             parts.append(f"`git diff {change.since} HEAD` shows the change.")
         if approved and (news := _since_approval(approved, change)):
             parts += [*news, f"The whole diff is in the file {DIFF_FILE} here. That file is no part of the work."]

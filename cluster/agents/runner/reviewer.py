@@ -15,6 +15,7 @@ from functools import partial
 from cluster.agents.interfaces import Change, Execution, Identity, Job, RepositoryError
 from cluster.agents.policy import agent_requests, outcomes, supervision, text
 from cluster.agents.policy.interdiff import approved_commit
+from cluster.agents.policy.permissions import is_untrusted
 from cluster.agents.policy.replies import Approval, Rejection
 from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.runs import Run, Unavailability
@@ -148,9 +149,15 @@ class Reviewer(Agent):
     async def _run_command(self, review: _Review, change: Change | None, commit: str | None, suffix: str = "") -> Run:
         """Run the command in a new workspace with the files of ``commit``."""
         name, task, rules, launcher = review.name, review.task, review.rules, self.pool.launcher
-        prompt = prompts.review(task, change, rules, launcher.shell(self.role, rules.check), review.approved)
+        untrusted = is_untrusted(task, self.connection.latest.board.tasks)
+        prompt = prompts.review(
+            task, change, rules, launcher.shell(rules.check, is_untrusted=untrusted), review.approved
+        )
         log = name_of(name, task.claims, self.identity.public_name) + suffix
-        job = Job(self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments)
+        job = Job(
+            self.role, self.identity, name, task.title, prompt.text, rules.check, log, prompt.attachments,
+            is_untrusted=untrusted, acceptance=task.acceptance or None,
+        )  # fmt: skip
         opening = self.connection.call(lambda: self.pool.repository.open_review(self.identity, name, commit, rules))
         workspace = await supervise(self.pool.clock, opening, partial(self._why_stop, review))
         try:

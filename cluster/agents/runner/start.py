@@ -6,7 +6,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -14,11 +14,14 @@ from cluster.agents import names
 from cluster.agents.connecting import client_of
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
-from cluster.agents.interfaces import Identity, Launcher, SandboxMode
+from cluster.agents.interfaces import Identity, SandboxMode
 from cluster.agents.names import Name
+from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.memory import Memory
 from cluster.agents.runner.pool import Agent, Options, Pool, Shared
 from cluster.agents.runner.presence import announced
 from cluster.agents.runner.reviewer import Reviewer
+from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.runner.worker import Worker
 from cluster.agents.workspace.factory import Workspaces
@@ -37,7 +40,7 @@ PRESENT_MS = 180_000
 class Team:
     """So many agents with one command and role. Without a ``name``, they are named after the command."""
 
-    launcher: Launcher
+    launcher: ProcessLauncher
     role: AttemptRole
     count: int
     name: str | None = None
@@ -66,7 +69,10 @@ async def run_agents(
     await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
     repository = GitRepository(Workspaces(home, clock, sandbox))
     reserve = partial(_reserve, home.folder / "reviews")
-    shared = Shared()
+    coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.account(home.top)}
+    memory = Memory(options.memory, coding_agents, home.folder / "memory.json")
+    shared = Shared(memory, RunBudget(options.run_budget) if options.run_budget else None)
+    teams = [replace(team, launcher=replace(team.launcher, checkout=home.top, budget=shared.budget)) for team in teams]
     pools = {
         team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, shared)
         for team in teams
@@ -78,7 +84,8 @@ async def run_agents(
         except Unavailable:
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
-        stack.push_async_callback(end_all, [asyncio.ensure_future(shared.listen(person, member.project, clock))])
+        watching = (shared.listen(person, member.project, clock), memory.watch(clock))
+        stack.push_async_callback(end_all, [asyncio.ensure_future(each) for each in watching])
         agents: list[list[Agent]] = []
         for team in teams:
             kind = Reviewer if team.role is AttemptRole.REVIEW else Worker

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 from cluster.agents.interfaces import Job, MergeMissing, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
+from cluster.agents.policy.permissions import is_untrusted
 from cluster.agents.policy.replies import UNCHANGED, subject_in, summary_in
 from cluster.agents.policy.routing import worker_pool
 from cluster.agents.policy.runs import Run, Unavailability
@@ -201,15 +202,17 @@ class Worker(Agent):
         assert workspace is not None, "the workspace is open"
         board, check = self.connection.latest.board, attempt.board.rules.check
         follow_up = prompts.FollowUp(attempt.messages, before) if attempt.executions else None
-        shell = launcher.shell(self.role, check)
+        untrusted = is_untrusted(attempt.task, board.tasks)
+        shell = launcher.shell(check, is_untrusted=untrusted)
         if isinstance(attempt, Planning):
             prompt, plan_file = attempt.prompt(shell, follow_up), attempt.file
         else:
             prompt, plan_file = prompts.work(name, board, workspace.resumed, shell, follow_up).text, None
         log, title = name_of(name, attempt.number), attempt.task.title
         job = Job(
-            self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up), plan_file=plan_file
-        )
+            self.role, self.identity, name, title, prompt, check, log, is_follow_up=bool(follow_up),
+            plan_file=plan_file, is_untrusted=untrusted, acceptance=attempt.task.acceptance or None,
+        )  # fmt: skip
         execution = launcher.prepare(job, workspace)
         attempt.executions.append(execution)
         attempt.messages = board.tasks[name].messages_sent

@@ -71,7 +71,7 @@ class TranscriptWriter:
 
     def write(self, event: events.Event) -> None:
         """Add the next event. Some agents repeat their last message when they end, or a call; that is left out."""
-        if isinstance(event, events.Used | events.Progress) or self._repeats(event):
+        if isinstance(event, events.Used | events.Progress | events.Denied) or self._repeats(event):
             return
         self._last = event
         match event:

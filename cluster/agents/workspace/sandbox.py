@@ -21,6 +21,7 @@ from cluster.agents.credentials import HELD
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
 from cluster.agents.home import OUTSIDE_KEYS, Home, Membership, config_folder, known_folders
 from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.policy.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.text import tail
 from cluster.agents.workspace import hidden_tokens
 from cluster.agents.workspace.location import IN_CHECKOUT, TEMPORARY, roots
@@ -62,17 +63,26 @@ class Access(Enum):
     HIDDEN = auto()
 
 
+def default_mode(*, has_adapter: bool, allows_commands: bool) -> SandboxMode:
+    """The mode without ``--sandbox``. A plain command has no adapter."""
+    if allows_commands:
+        return SandboxMode.STRICT
+    return SandboxMode.PROTECT if has_adapter else SandboxMode.OFF
+
+
 async def choose(wanted: SandboxMode | None, default: SandboxMode, say: Callable[[str], None]) -> SandboxMode:
     """The mode to use: ``wanted``, or else the default. If the default cannot be had, ``say`` is told, and it is OFF.
 
     Raises:
-        RepositoryError: the wanted mode cannot be had.
+        RepositoryError: the wanted mode cannot be had, or the default is STRICT and cannot be had.
     """
     mode = wanted or default
     if mode is SandboxMode.OFF or (why := await _why_unavailable()) is None:
         return mode
     if wanted:
         raise RepositoryError(f"--sandbox {wanted} is not possible: {why}, or use --sandbox off")
+    if mode is SandboxMode.STRICT:
+        raise RepositoryError(f"{ALLOW_COMMANDS} needs a sandbox: {why}. To do without one, add --sandbox off")
     say(f"There is no sandbox: {why}. {_UNPROTECTED} --sandbox off silences this warning.")
     return SandboxMode.OFF
 
@@ -82,13 +92,17 @@ async def _why_unavailable() -> str | None:
         return "it needs Linux; run SWOOSH in a container or a virtual machine"
     if shutil.which("bwrap") is None:
         return "bubblewrap is not installed; install it, for example with `sudo apt install bubblewrap`"
-    words = _wrapper(["--dev-bind", "/", "/", "--proc", "/proc"])
-    process = await asyncio.create_subprocess_exec(*words, "true", stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
+    process = await asyncio.create_subprocess_exec(*isolated(["true"]), stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
     _, said = await process.communicate()
     if process.returncode == 0:
         return None
     why = tail(said.decode(errors="replace"), 1)
     return f"bubblewrap does not work here ({why}); allow it to create user namespaces"
+
+
+def isolated(words: Sequence[str]) -> tuple[str, ...]:
+    """A command in the namespaces of a sandbox, but without its mounts. It shows what can run in one."""
+    return (*_wrapper(["--dev-bind", "/", "/", "--proc", "/proc"]), *words)
 
 
 def _wrapper(options: Sequence[str]) -> tuple[str, ...]:

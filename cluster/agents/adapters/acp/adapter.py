@@ -8,18 +8,18 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.adapters.acp.conversation import AcpConversation
-from cluster.agents.adapters.base import Invocation
+from cluster.agents.adapters.base import Access, Account, Invocation
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.interfaces import Job, Shell
 from cluster.agents.names import word_of
+from cluster.agents.policy.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.text import short_line
 from swoosh.state import AttemptRole
 
-ALLOW_COMMANDS = "--allow-commands"
 _NOTES = {
-    AttemptRole.WORK: "Other commands than the project's test command may have to wait for a person's permission, "
+    AttemptRole.WORK: "Other commands than {} may have to wait for a person's permission, "
     "perhaps for hours. Use your tools for reading and editing files where they are enough.",
-    AttemptRole.REVIEW: "Other commands than the project's test command may be refused. If so, judge without them.",
+    AttemptRole.REVIEW: "Other commands than {} may be refused. If so, judge without them.",
 }
 
 
@@ -44,14 +44,25 @@ class Acp:
         self.words, self.name = (str(Path(program).absolute()), *words[1:]), word_of(program)
         self.known = agents[self.name](self.words[0]) if self.name in agents else None
 
-    def shell(self, role: AttemptRole, check: str) -> Shell:
+    def shell(self, offered: Shell) -> Shell:
         """Unless all commands are allowed, it depends on the agent and on the person who answers."""
-        return Shell.ANY if self._allows_commands else Shell.UNKNOWN
+        return Shell.ANY if self._allows_commands or offered is Shell.ANY else Shell.UNKNOWN
 
-    def invocation(self, job: Job, scratch: Path, argument: str) -> Invocation:
+    def invocation(self, job: Job, scratch: Path, argument: str, access: Access) -> Invocation:
         """The command as it was given. A known agent gets its usual variables, and may write its usual folders."""
-        usual = self.known.invocation(job, scratch, argument) if self.known else Invocation(self.words)
-        return replace(usual, words=self.words, note=None if self._allows_commands else _NOTES[job.role])
+        usual = self.known.invocation(job, scratch, argument, access) if self.known else Invocation(self.words)
+        granted = "the project's test command" + (", its tools and local git commands" if access.tools else "")
+        note = None if self.shell(access.shell) is Shell.ANY else _NOTES[job.role].format(granted)
+        if note and job.plan_file:
+            note += " The same holds for the agents that do the tasks."
+        return replace(usual, words=self.words, note=note)
+
+    def account(self, checkout: Path | None) -> Account:
+        """Who pays, if the program is a known one."""
+        return self.known.account(checkout) if self.known else Account()
+
+    def own_sandbox(self, checkout: Path | None) -> None:
+        """The protocol does not tell."""
 
     def reader(self) -> AcpConversation:
         """The conversation of a new run."""

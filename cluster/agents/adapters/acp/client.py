@@ -15,9 +15,10 @@ from cluster.agents.adapters.acp.permissions import Permissions
 from cluster.agents.adapters.acp.requests import Requests
 from cluster.agents.adapters.acp.usage import Meter
 from cluster.agents.adapters.conversation import Context
-from cluster.agents.adapters.events import Message, Note, Thinking, ToolCall, ToolResult
+from cluster.agents.adapters.events import Denied, Message, Note, Thinking, ToolCall, ToolResult
 from cluster.agents.adapters.structured import REPLY_CHARS_MAX
 from cluster.agents.adapters.tools import text_of
+from cluster.agents.interfaces import Shell
 from swoosh.state import AttemptRole, RequestKind
 
 CAPABILITIES = schema.ClientCapabilities(
@@ -58,10 +59,12 @@ class Client:
     """The SDK calls these methods. ``is_gemini`` says that the title of a shell call is its command."""
 
     def __init__(self, context: Context, *, allows_commands: bool, is_gemini: bool) -> None:
-        job = context.job
+        job, access = context.job, context.access
         self.turn, self.requests, self.meter = Turn(), Requests(), Meter(reports_each_request=is_gemini)
         self._emit, self._is_gemini, self._can_ask = context.emit, is_gemini, job.role is AttemptRole.WORK
-        self._permissions = Permissions(job.role, job.check, (context.folder, context.scratch), allows_commands)
+        tools = (*access.tools, job.acceptance) if access.shell is Shell.TOOLS and job.acceptance else access.tools
+        allows_commands = allows_commands or access.shell is Shell.ANY
+        self._permissions = Permissions(job.role, job.check, (access.folder, context.scratch), allows_commands, tools)
         self._plans = 0
 
     async def session_update(self, session_id: str, update: object, **_: Any) -> None:
@@ -102,6 +105,7 @@ class Client:
             chosen = offered[await self.requests.choose(RequestKind.PERMISSION, text, _detail(call), choices)]
         elif chosen is None:
             self._emit(Note("SWOOSH has denied this, because it needs a person's permission and cannot ask for it."))
+            self._emit(Denied(call.id))
             chosen = once.get("reject_once")
         turn.was_refused = chosen is None or chosen.kind.startswith("reject")
         if chosen is None:

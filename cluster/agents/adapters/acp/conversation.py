@@ -169,7 +169,7 @@ class AcpConversation(Conversation):
         about = await agent.initialize(acp.PROTOCOL_VERSION, client_capabilities=CAPABILITIES)
         if about.protocol_version != acp.PROTOCOL_VERSION:
             raise ValueError(f"it speaks version {about.protocol_version}, and SWOOSH version {acp.PROTOCOL_VERSION}")
-        return (await agent.new_session(cwd=str(context.folder), mcp_servers=[])).session_id
+        return (await agent.new_session(cwd=str(context.access.folder), mcp_servers=[])).session_id
 
     async def _work(self, agent: acp.Agent, client: Client, session: str, context: Context) -> None:
         """Prompt the agent until a turn ends and no message waits."""

@@ -12,8 +12,9 @@ from cluster.agents import process
 from cluster.agents.adapters.acp.adapter import Acp
 from cluster.agents.adapters.acp.client import Client
 from cluster.agents.adapters.acp.conversation import START_SECONDS, AcpConversation
+from cluster.agents.adapters.base import Access
 from cluster.agents.adapters.conversation import Context, talking
-from cluster.agents.interfaces import Command, Identity, Job
+from cluster.agents.interfaces import Command, Identity, Job, Shell
 from cluster.runtime.clock import Clock
 from swoosh.state import AttemptRole
 
@@ -41,7 +42,9 @@ async def why_unusable(adapter: Acp, clock: Clock) -> str | None:
     with TemporaryDirectory() as name:
         folder = Path(name)
         output = process.Output(folder / "output", read)
-        async with talking(conversation, Context(job, "", folder, folder, clock, lambda _: None)) as pipes:
+        async with talking(
+            conversation, Context(job, "", Access(Shell.NONE, folder), folder, clock, lambda _: None)
+        ) as pipes:
             ended = await process.run(
                 Command(adapter.words, folder, {**os.environ, "PWD": name}),
                 output=output,

@@ -1,8 +1,8 @@
 """Decides which of an agent's requests for permission need no person.
 
-They are what the other adapters allow too: reading and editing in the workspace, the check, and commands that only look
-at the workspace. This saves questions, and is no defence against an agent: one that may edit the tests and run the
-check can run anything. The sandbox is what limits it.
+They are what the other adapters allow too: reading and editing in the workspace, the check, the project's tools, and
+commands that only look at the workspace. This saves questions, and is no defence against an agent: one that may edit
+the tests and run the check can run anything. The sandbox is what limits it.
 """
 
 from __future__ import annotations
@@ -37,6 +37,7 @@ class Permissions:
     check: str
     folders: tuple[Path, ...]
     allows_commands: bool
+    tools: tuple[str, ...] = ()
 
     def grants(self, call: Call, command: str | None) -> bool:
         """Whether this call needs no question. ``command`` is what it runs, if that is known."""
@@ -55,12 +56,13 @@ class Permissions:
                 return False
 
     def _is_harmless(self, command: str) -> bool:
-        """Whether it is the check, or consists of parts of the check and of commands that only look."""
-        if command and command == self.check.strip():
+        """Whether it is the check, or consists of its parts, the project's tools, and commands that only look."""
+        if command and command in (self.check.strip(), *self.tools):
             return True
-        parts, checks = _simple_commands(command), _simple_commands(self.check)
+        parts = _simple_commands(command)
+        permitted = [each for line in (self.check, *self.tools) for each in _simple_commands(line)]
         return bool(parts) and all(
-            any(_begins(words, each) for each in checks) or self._looks(words) for words in parts
+            any(_begins(words, each) for each in permitted) or self._looks(words) for words in parts
         )
 
     def _looks(self, words: tuple[str, ...]) -> bool:

@@ -1,0 +1,85 @@
+"""What is hidden from an agent that may run any command: container services, and the usual credentials of clouds."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster.agents.home import config_folder
+from cluster.agents.policy.permissions import Cloud
+
+
+@dataclass(frozen=True, slots=True)
+class _Credentials:
+    """``pointers`` are variables that name files, folders or sockets. ``secrets`` are variables that hold a secret."""
+
+    in_home: tuple[str, ...] = ()
+    in_config: tuple[str, ...] = ()
+    pointers: tuple[str, ...] = ()
+    secrets: tuple[str, ...] = ()
+
+
+_CLOUDS = {
+    Cloud.AWS: _Credentials(
+        in_home=(".aws", ".s3cfg"),
+        pointers=(
+            *("AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"),
+            *("AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
+        ),
+        secrets=(
+            *("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_PROFILE"),
+            *("AWS_BEARER_TOKEN_BEDROCK", "AWS_CONTAINER_AUTHORIZATION_TOKEN"),
+            *("AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
+        ),
+    ),
+    Cloud.GOOGLE: _Credentials(
+        in_home=(".config/gcloud", ".boto", ".gsutil"),
+        pointers=("GOOGLE_APPLICATION_CREDENTIALS", "CLOUDSDK_CONFIG", "CLOUDSDK_AUTH_CREDENTIAL_FILE_OVERRIDE"),
+        secrets=("GOOGLE_CREDENTIALS", "GOOGLE_OAUTH_ACCESS_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN"),
+    ),
+    Cloud.AZURE: _Credentials(
+        in_home=(".azure", ".azd"),
+        pointers=("AZURE_CONFIG_DIR", "AZURE_CLIENT_CERTIFICATE_PATH", "AZURE_FEDERATED_TOKEN_FILE"),
+        secrets=(
+            *("AZURE_CLIENT_SECRET", "AZURE_PASSWORD", "AZURE_STORAGE_KEY", "AZURE_STORAGE_CONNECTION_STRING"),
+            *("ARM_CLIENT_SECRET", "ARM_ACCESS_KEY"),
+        ),
+    ),
+}
+_OTHERS = _Credentials(
+    in_home=(
+        *(".docker", ".colima", ".kube", ".oci", ".fly/config.yml", ".wrangler", ".vault-token"),
+        *(".terraformrc", ".terraform.d/credentials.tfrc.json", ".pulumi/credentials.json"),
+    ),
+    in_config=("containers/auth.json", "doctl", "hcloud", ".wrangler", "rclone"),
+    pointers=("DOCKER_HOST", "DOCKER_CONFIG", "DOCKER_CERT_PATH", "CONTAINER_HOST", "KUBECONFIG"),
+    secrets=(
+        *("DOCKER_AUTH_CONFIG", "DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "HCLOUD_TOKEN", "FLY_API_TOKEN"),
+        *("CLOUDFLARE_API_TOKEN", "CLOUDFLARE_API_KEY", "HEROKU_API_KEY", "VERCEL_TOKEN", "NETLIFY_AUTH_TOKEN"),
+        *("VAULT_TOKEN", "TF_TOKEN_app_terraform_io", "PULUMI_ACCESS_TOKEN"),
+    ),
+)
+_IN_RUNTIME_FOLDERS = ("docker.sock", "docker", "podman", "containerd", "secrets/kubernetes.io")
+
+
+def variables(kept: Collection[Cloud]) -> list[str]:
+    """The environment variables to remove. Those of the ``kept`` clouds are the agent's own login."""
+    return [name for each in _hidden(kept) for name in (*each.pointers, *each.secrets)]
+
+
+def paths(kept: Collection[Cloud]) -> Iterator[Path]:
+    """The files, folders and sockets to hide, whether they exist or not."""
+    for folder in ("/run", "/var/run", os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.getuid()}"):
+        yield from (Path(folder, name) for name in _IN_RUNTIME_FOLDERS)
+    for each in _hidden(kept):
+        yield from (Path.home() / name for name in each.in_home)
+        yield from (config_folder().parent / name for name in each.in_config)
+        for value in (os.environ.get(name, "").removeprefix("unix://") for name in each.pointers):
+            named = [] if "://" in value else [Path(part).absolute() for part in value.split(os.pathsep) if part]
+            yield from (path for path in named if not Path.home().is_relative_to(path))
+
+
+def _hidden(kept: Collection[Cloud]) -> list[_Credentials]:
+    return [_OTHERS, *(credentials for cloud, credentials in _CLOUDS.items() if cloud not in kept)]
