@@ -359,7 +359,7 @@ class ConflictCause(StrEnum):
     DISCARDED_WORK = "discarded_work"
     """It builds on a tip of the target that a person has discarded."""
     DROPPED_BASE = "dropped_base"
-    """It began on a commit that the forge's base branch lacks."""
+    """It builds on a commit that the target, or the forge's base branch, lacks."""
     PUSHED_COMMITS = "pushed_commits"
     """It lacks a commit that a person has pushed to its pull request."""
 

@@ -126,7 +126,7 @@ def locate_work(c: Context) -> Mapping[str, Any]:
     for each in c.inputs.taken:
         if task := changed.get(each.task) or board.entries.get(each.task):
             taken = (*_other_than(task, each.merge), TakenWork(each.merge, each.commit, board.rules.base))
-            changed[each.task] = replace(task, taken=taken[-limits.ATTEMPTS_KEPT :])
+            changed[each.task] = replace(task, taken=taken)
     for each in c.inputs.carried:
         task = changed.get(each.task) or board.entries.get(each.task)
         if task and (task.state, task.merged) == ("MERGED", each.merge):

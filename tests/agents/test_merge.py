@@ -304,7 +304,7 @@ async def test_a_merger_that_is_killed_at_the_move_leaves_nothing_undone_and_not
     assert len((await story.queue()).checks) == 1
 
 
-@pytest.mark.parametrize(("step", "is_heard"), [(2, False), (4, True)], ids=["result of the check", "first merge"])
+@pytest.mark.parametrize(("step", "is_heard"), [(3, False), (5, True)], ids=["result of the check", "first merge"])
 async def test_so_does_one_that_is_killed_at_a_report(story: Story, step: int, is_heard: bool) -> None:
     await story.rules("true")
     await story.work("first", {"first": "text"})
@@ -377,24 +377,6 @@ async def test_a_commit_that_a_person_takes_back_does_not_come_again(story: Stor
     newest = story.atlas.commit({"readme": "one\n"}) if way == "amend" else story.base
     await story.merge()
     assert (story.atlas.git("rev-parse", TARGET), story.said) == (newest, [])
-
-
-async def test_work_of_agents_stays_when_a_person_takes_back_what_is_below_it(story: Story) -> None:
-    await story.rules()
-    old = story.atlas.commit({"secret.env": "key"})
-    await story.work("parser", {"parser": "text"})
-    merger = await story.merger()
-    await merger.catch_up()
-    story.atlas.git("merge", "--quiet", TARGET)
-    story.atlas.git("reset", "--quiet", "--hard", old)
-    await merger.catch_up()
-    assert (story.merges(), story.said) == (["parser"], []), "only the takeover was undone"
-    story.atlas.git("reset", "--quiet", "--hard", story.base)
-    await merger.catch_up()
-    await merger.catch_up()
-    assert story.merges() == ["parser"]
-    (said,) = story.said
-    assert f"on top of its old commits {old[:10]} (a story); merging it into your branch brings them back" in said
 
 
 async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(story: Story) -> None:

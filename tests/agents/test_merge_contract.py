@@ -195,7 +195,8 @@ async def test_history_follows_first_parents_and_can_be_narrowed(world, reposito
     assert (made.tree, made.parents, made.message, made.task) == (merged.tree, (ours, side), message, "t")
     assert (made.committer, last.committer) == (Committer.MERGER, Committer.PERSON)
     assert await repository.contains(tip, side) and not await repository.contains(ours, side)
-    assert await repository.shares_beyond(tip, side, ours) and not await repository.shares_beyond(ours, side, first)
+    assert await repository.shared_beyond(tip, [side], [ours])
+    assert not await repository.shared_beyond(ours, [side], [first])
 
 
 async def test_a_merge_has_the_changes_since_the_merge_base_and_moves_no_branch(world, repository):

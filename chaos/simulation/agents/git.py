@@ -37,6 +37,8 @@ class Objects:
         self.trees: dict[str, Tree] = {}
         self.commits: dict[str, Commit] = {}
         """Oldest first."""
+        self.originals: dict[str, str] = {}
+        """For each commit that has another one's change on a new base, that other one."""
         self._histories: dict[str, frozenset[str]] = {}
 
     def tree(self, files: Tree) -> str:
@@ -55,6 +57,10 @@ class Objects:
     def files(self, commit: str) -> Tree:
         """The files of a commit."""
         return self.trees[self.commits[commit].tree]
+
+    def original(self, commit: str) -> str:
+        """The commit of which this one is a copy, or else itself."""
+        return self.originals.get(commit, commit)
 
     def history(self, *tips: str) -> set[str]:
         """These commits and their ancestors."""
@@ -81,17 +87,18 @@ class Objects:
 
     def merge_bases(self, one: str, other: str) -> list[str]:
         """The common ancestors that no other common ancestor contains."""
-        return self._newest(self._histories[one] & self._histories[other])
+        return self.newest(self._histories[one] & self._histories[other])
 
     def merge(self, onto: str, other: str) -> tuple[dict[str, str | Link], tuple[str, ...]]:
         """The files of both commits merged, and the paths that have conflict markers now."""
-        return _merged(self._common_files(self.merge_bases(onto, other)), self.files(onto), self.files(other))
+        return merged_files(self._common_files(self.merge_bases(onto, other)), self.files(onto), self.files(other))
 
     def apply(self, onto: str, work: str) -> tuple[dict[str, str | Link], tuple[str, ...]]:
         """As ``merge``, with only the changes of ``work`` against its first parent."""
-        return _merged(self.files(self.base_of(work)), self.files(onto), self.files(work))
+        return merged_files(self.files(self.base_of(work)), self.files(onto), self.files(work))
 
-    def _newest(self, commits: Set[str]) -> list[str]:
+    def newest(self, commits: Set[str]) -> list[str]:
+        """Those of these commits that are no parent of another."""
         return self.oldest_first(commits - {parent for each in commits for parent in self.commits[each].parents})
 
     def _common_files(self, bases: list[str]) -> Tree:
@@ -99,8 +106,8 @@ class Objects:
         if len(bases) <= 1:
             return self.files(bases[0]) if bases else {}
         *others, last = bases
-        below = self._newest(self.history(*others) & self._histories[last])
-        return _merged(self._common_files(below), self._common_files(others), self.files(last))[0]
+        below = self.newest(self.history(*others) & self._histories[last])
+        return merged_files(self._common_files(below), self._common_files(others), self.files(last))[0]
 
 
 def changed_paths(old: Tree, new: Tree) -> list[str]:
@@ -124,8 +131,13 @@ def appended(content: str | Link | None, *more: str) -> str:
     return "".join(f"{line}\n" for line in (*lines(content), *more))
 
 
-def _merged(base: Tree, ours: Tree, theirs: Tree) -> tuple[dict[str, str | Link], tuple[str, ...]]:
-    """All changes in a run are at the ends of files. So two to one file conflict, unless they add to the changelog."""
+def merged_files(
+    base: Tree, ours: Tree, theirs: Tree, *, by_entry: bool = False
+) -> tuple[dict[str, str | Link], tuple[str, ...]]:
+    """All changes in a run are at the ends of files. So two to one file conflict, unless they add to the changelog.
+
+    ``by_entry``, the new entries of a changelog fit even where earlier ones are missing.
+    """
     files, conflicts = dict(ours), []
     for path in changed_paths(base, theirs):
         old, mine, other = base.get(path), ours.get(path), theirs.get(path)
@@ -134,6 +146,8 @@ def _merged(base: Tree, ours: Tree, theirs: Tree) -> tuple[dict[str, str | Link]
                 files.pop(path, None)
             else:
                 files[path] = other
+        elif path == CHANGELOG and by_entry and not added_lines(other, old):
+            files[path] = appended(mine, *(line for line in added_lines(old, other) if line not in lines(mine)))
         elif path == CHANGELOG and not added_lines(mine, old) and not added_lines(other, old):
             files[path] = appended(mine, *added_lines(mine, other))
         else:

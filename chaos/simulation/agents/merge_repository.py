@@ -6,14 +6,15 @@ as it would from git.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
-from chaos.simulation.agents.git import changed_paths
+from chaos.simulation.agents.git import Tree, changed_paths, merged_files
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
-from cluster.agents.policy.target import Commit, Committer
+from cluster.agents.policy.target import Change, Commit, Committer, FileEdit
+from swoosh.hashing import digest_hex
 from swoosh.state import TaskRules
 
 MERGER, PERSON = "swoosh", "person"
@@ -117,6 +118,11 @@ class FakeMergeRepository:
             history = self._objects.history
             return history(*self._clone.reflogs.get(branch, ())) - history(self._clone.branches[branch])
 
+    async def refs_with(self, commits: Sequence[str]) -> list[str]:
+        async with self._call("refs_with"):
+            ours = {name: tip for name, tip in self._clone.branches.items() if name.startswith("swoosh/")}
+            return [name for name, tip in ours.items() if not self._objects.history(tip).isdisjoint(commits)]
+
     # --- commits ------------------------------------------------------------------------------------------------------
 
     async def has(self, commit: str, branch: str = "") -> bool:
@@ -131,11 +137,28 @@ class FakeMergeRepository:
         async with self._call("contains"):
             return self._has(tip) and self._objects.contains(tip, commit)
 
-    async def shares_beyond(self, one: str, other: str, tip: str) -> bool:
-        async with self._call("shares_beyond"):
-            self._require(one, other, tip)
+    async def lacking(self, tip: str, commits: Collection[str]) -> set[str]:
+        async with self._call("lacking"):
+            self._require(tip)
+            return set(filter(self._has, commits)) - self._objects.history(tip)
+
+    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        async with self._call("shared_beyond"):
+            self._require(commit, *others, *tips)
             history = self._objects.history
-            return bool((history(one) & history(other)) - history(tip))
+            return self._objects.newest((history(commit) & history(*others)) - history(*tips))
+
+    async def commits(self, names: Sequence[str]) -> list[Commit]:
+        async with self._call("commits"):
+            return [self._described(name) for name in names if self._has(name)]
+
+    async def edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+        async with self._call("edits"):
+            return {each: self._edits(each) for each in changes}
+
+    async def change_id(self, change: Change) -> str:
+        async with self._call("change_id"):
+            return digest_hex("change", repr(sorted(self._edits(change))).encode())
 
     async def tree(self, commit: str) -> str:
         async with self._call("tree"):
@@ -177,6 +200,27 @@ class FakeMergeRepository:
                 return Conflict(conflicts)
             merged = self._store(objects.commit(files, [onto, commit], MERGER, "Trial merge", dated=True))
             return Merged(merged, objects.commits[merged].tree)
+
+    async def apply(self, onto: str, change: Change, rules: TaskRules) -> Merged | Conflict:
+        async with self._call("apply"):
+            self._require(onto)
+            self._require_space()
+            before, after = self._sides(change)
+            files, conflicts = merged_files(before, self._objects.files(onto), after, by_entry=True)
+            if conflicts:
+                return Conflict(conflicts)
+            applied = self._store(self._objects.commit(files, [onto], MERGER, "Trial merge", dated=True))
+            self._objects.originals[applied] = change.after
+            return Merged(applied, self._objects.commits[applied].tree)
+
+    async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
+        async with self._call("copy"):
+            self._require(original, parent)
+            self._require_space()
+            objects = self._objects
+            copy = objects.commit(objects.trees[tree], [parent], objects.commits[original].author, message, dated=True)
+            objects.originals[copy] = objects.original(original)
+            return self._store(copy)
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         async with self._call("commit"):
@@ -226,6 +270,14 @@ class FakeMergeRepository:
     def _require_space(self) -> None:
         if self._clone.is_disk_full:
             raise RepositoryError("No space left on device; delete something")
+
+    def _sides(self, change: Change) -> tuple[Tree, Tree]:
+        self._require(*filter(None, change))
+        return self._objects.files(change.before) if change.before else {}, self._objects.files(change.after)
+
+    def _edits(self, change: Change) -> frozenset[FileEdit]:
+        old, new = self._sides(change)
+        return frozenset(FileEdit(path, repr(old.get(path)), repr(new.get(path))) for path in changed_paths(old, new))
 
     def _changes(self, commit: str, paths: Sequence[str]) -> bool:
         objects = self._objects

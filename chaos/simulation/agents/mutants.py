@@ -330,7 +330,7 @@ MUTANTS = {
         ("land-one-less", 6625, "a batch that has passed lands without its last task", _land_one_less),
         ("land-on-an-older-check", 6625, "a batch lands on a check of other files or rules", _land_on_an_older_check),
         ("land-dropped-tasks", 25, "the board is not read before a move", _answers(QueueLog, "still_holds", True)),
-        ("take-in-unchecked", 8317, "a user's commit is unchecked", _answers(TargetKeeper, "_ensure_checked", True)),
+        ("take-in-unchecked", 8317, "a user's commit is unchecked", _answers(TargetKeeper, "ensure_checked", True)),
         ("report-from-ancestry", 6817, "whatever the target contains is reported as merged", _report_from_ancestry),
     ),
     **_of(

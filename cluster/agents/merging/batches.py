@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.broken_target import BrokenTarget
+from cluster.agents.merging.carrying import Entangled, own_change
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import ConflictReport, QueueLog, Snapshot
 from cluster.agents.merging.messages import Landing
@@ -19,7 +20,8 @@ from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
 from cluster.agents.policy.merge_problems import Problem, submission_error
 from cluster.agents.policy.queue import Candidate, Results
-from cluster.agents.policy.target import Target, merged_tasks
+from cluster.agents.policy.target import Change, Target, merged_tasks
+from cluster.agents.policy.text import SHORT
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckPurpose, ConflictCause, ConflictSource, MergeWarning
 
@@ -27,10 +29,11 @@ _MERGES_KEPT = 1_024
 
 
 class Passed(NamedTuple):
-    """Tasks that have passed ``check`` together."""
+    """Tasks that have passed ``check`` together. Of the ``carried`` ones, only the change was applied."""
 
     batch: list[Landing]
     check: Check
+    carried: Collection[str] = ()
 
 
 class Batches:
@@ -44,9 +47,11 @@ class Batches:
     ) -> None:
         self._repository, self._log, self._checks, self._notes = repository, log, checks, notes
         self._reasons = Reasons(repository, checks)
-        self._merges: OrderedDict[tuple[str, str], Merged | Conflict] = OrderedDict()
+        self._merges: OrderedDict[tuple[str, str | Change], Merged | Conflict] = OrderedDict()
         self._usable: set[tuple[str, tuple[str, ...]]] = set()
         """Submissions that are in this repository, and have no work of these discarded tips."""
+        self._changes: tuple[Target | None, dict[str, Change | Entangled | None]] = None, {}
+        """A target, and the answers of ``own_change`` for it, by submission."""
         self._broken = BrokenTarget(clock)
         self._largest = queue.BATCH_MAX
         self._unusable: dict[str, str] = {}
@@ -70,7 +75,8 @@ class Batches:
         match queue.decide(candidates, results, retest=self._broken.is_retest_due):
             case queue.Land(size, check):
                 batch = [Landing(each.task, snapshot.waiting[each.task], each.tree) for each in candidates[:size]]
-                return Passed(batch, check)
+                carried = [each.name for each in batch if await self._own_change(snapshot, target, each.name)]
+                return Passed(batch, check, carried)
             case queue.CheckBatch(size):
                 tasks = list(row)[: min(size, self._largest)]
                 await self._check_batch(snapshot, tasks, row[tasks[-1]])
@@ -79,7 +85,8 @@ class Batches:
                 self._broken.target_checked()
             case queue.Blame(check):
                 name = candidates[0].task
-                failure = await self._reasons.failure(snapshot, target, name, check)
+                is_carried = bool(await self._own_change(snapshot, target, name))
+                failure = await self._reasons.failure(snapshot, target, name, check, is_carried=is_carried)
                 if await self._log.still_holds(snapshot, [name]):
                     await self._log.failed(name, snapshot.waiting[name], *failure)
             case queue.TargetBroken():
@@ -95,13 +102,18 @@ class Batches:
         if task.commit in self._unusable:
             return self._delay(name, self._unusable[task.commit])
         if not await self._is_here(snapshot, name):
+            if task.base and snapshot.following.replaced and not await self._repository.has(task.base):
+                return await self._send_back_without(snapshot, target, name, task.base)  # a purge has deleted both
             return self._delay(name, f"{self._repository.place} lacks its commit {task.commit}")
         if tip := await self._discarded_tip_in(snapshot, target, task.commit):
             reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
             source = ConflictSource(ConflictCause.DISCARDED_WORK, tip)
             await self._log.conflicts(name, task, ConflictReport(source, reason))
             return Progress.CHANGED
-        merged = await self.merge(target.tip, task.commit, snapshot)
+        change = await self._own_change(snapshot, target, name)
+        if isinstance(change, Entangled):
+            return await self._send_back_without(snapshot, target, name, change.commit)
+        merged = await self.merge(target.tip, change or task.commit, snapshot)
         if isinstance(merged, Merged):
             return merged
         if merged.files:
@@ -110,6 +122,21 @@ class Batches:
         else:
             await self._log.failed(name, task, f"the work has no common history with {target.branch}; begin it there")
         return Progress.CHANGED
+
+    async def _send_back_without(self, snapshot: Snapshot, target: Target, name: str, commit: str) -> Progress:
+        reason = f"it builds on {commit[:SHORT]}, which {target.branch} has lost; the next attempt begins without that"
+        source = ConflictSource(ConflictCause.DROPPED_BASE, commit)
+        await self._log.conflicts(name, snapshot.waiting[name], ConflictReport(source, reason))
+        return Progress.CHANGED
+
+    async def _own_change(self, snapshot: Snapshot, target: Target, name: str) -> Change | Entangled | None:
+        """A pull request shows the submission itself, so nothing is carried over for one."""
+        if self._changes[0] != target:
+            self._changes = target, {}
+        task, known = snapshot.waiting[name], self._changes[1]
+        if task.commit not in known and not snapshot.rules.delivery:
+            known[task.commit] = await own_change(self._repository, snapshot, target, task)
+        return known.get(task.commit)
 
     async def _row(
         self, snapshot: Snapshot, target: Target, names: Sequence[str], results: Results
@@ -138,8 +165,10 @@ class Batches:
         commit = snapshot.waiting[name].commit
         if last is not None and commit not in self._unusable and await self._is_usable(snapshot, target, name):
             with suppress(RepositoryError):  # that may be the fault of an earlier submission in the row
-                if isinstance(merged := await self.merge(last.commit, commit, snapshot), Merged):
-                    return merged
+                if not isinstance(change := await self._own_change(snapshot, target, name), Entangled):
+                    merged = await self.merge(last.commit, change or commit, snapshot)
+                    if isinstance(merged, Merged):
+                        return merged
         alone = await self._merge_alone(snapshot, target, name)
         return Progress.NOTHING if last is not None and isinstance(alone, Merged) else alone
 
@@ -169,7 +198,7 @@ class Batches:
             return None
         for tip in snapshot.queue.discarded:
             if await self._repository.has(tip):
-                if await self._repository.shares_beyond(commit, tip, target.tip):
+                if await self._repository.shared_beyond(commit, [tip], [target.tip]):
                     return tip
             elif merged_tasks(await self._repository.history(commit, without=[target.tip], first_parent=False)):
                 return tip
@@ -177,17 +206,20 @@ class Batches:
         self._usable = {each for each in self._usable if each[0] in waiting} | {(commit, snapshot.queue.discarded)}
         return None
 
-    async def merge(self, onto: str, commit: str, snapshot: Snapshot) -> Merged | Conflict:
-        """A trial merge, which is remembered."""
-        if (onto, commit) not in self._merges:
+    async def merge(self, onto: str, work: str | Change, snapshot: Snapshot) -> Merged | Conflict:
+        """A trial merge of a commit, or of only a change. It is remembered."""
+        if (onto, work) not in self._merges:
             try:
-                self._merges[onto, commit] = await self._repository.merge(onto, commit, snapshot.rules)
+                if isinstance(work, Change):
+                    self._merges[onto, work] = await self._repository.apply(onto, work, snapshot.rules)
+                else:
+                    self._merges[onto, work] = await self._repository.merge(onto, work, snapshot.rules)
             except RepositoryError:
                 self._merges.clear()  # git may have pruned them
                 raise
             if len(self._merges) > _MERGES_KEPT:
                 self._merges.popitem(last=False)
-        return self._merges[onto, commit]
+        return self._merges[onto, work]
 
     def _delay(self, name: str, why: str) -> Progress:
         self._notes.delay(submission_error(name, why))

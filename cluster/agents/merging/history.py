@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from cluster.agents.git.command import AGENTS_AT, MERGER, Git
-from cluster.agents.policy.target import Commit, Committer
+from cluster.agents.git.command import AGENTS_AT, MERGER, Git, GitError
+from cluster.agents.policy.target import Change, Commit, Committer, FileEdit
 
 _FORMAT = ("--no-commit-header", "--encoding=UTF-8", "--format=%H %T %P%n%ce%n%B%x00")
 _PATHS_MAX = 200
@@ -27,6 +27,33 @@ async def read_history(
         changing = await _changing(git, commits, paths)
         commits = [each for each in commits if each.id in changing]
     return commits[: most or None][::-1]
+
+
+async def read_commits(git: Git, names: Sequence[str]) -> list[Commit]:
+    """See ``MergeRepository.commits``."""
+    if not names:
+        return []
+    words = ("rev-list", *_FORMAT, "--no-walk=unsorted", "--ignore-missing", "--stdin")
+    records = await git.entries(*words, send="".join(f"{each}\n" for each in names))
+    return [_parse(each.removeprefix("\n")) for each in records]
+
+
+async def read_edits(git: Git, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+    """See ``MergeRepository.edits``."""
+    if not changes:
+        return {}
+    words = ("diff-tree", "--stdin", "-r", "-z", "--root", "--always", "--no-renames", "--ignore-submodules=none")
+    asked = "".join(f"{each.after} {each.before}\n" if each.before else f"{each.after}\n" for each in changes)
+    fields, found = iter(await git.entries(*words, send=asked)), list[list[FileEdit]]()
+    for field in fields:
+        if field.startswith(":"):
+            old_mode, new_mode, old, new, _ = field[1:].split()
+            found[-1].append(FileEdit(next(fields), f"{old_mode} {old}", f"{new_mode} {new}"))
+        else:
+            found.append([])
+    if len(found) != len(changes):
+        raise GitError("git diff-tree: a commit is missing or damaged; `git fsck` says which")
+    return dict(zip(changes, map(frozenset, found), strict=True))
 
 
 def _parse(record: str) -> Commit:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple, Protocol
 
-from cluster.agents.policy.target import Commit
+from cluster.agents.policy.target import Change, Commit, FileEdit
 from swoosh.state import TaskRules
 
 OnStart = Callable[[], Awaitable[None]] | None
@@ -118,6 +118,10 @@ class MergeRepository(Protocol):
         """The commits that a branch has had, and has lost by an amend, a rebase or a reset. None for a remote."""
         ...
 
+    async def refs_with(self, commits: Sequence[str]) -> list[str]:
+        """SWOOSH's refs, and its branches on the remote, that contain one of these commits."""
+        ...
+
     # --- commits ------------------------------------------------------------------------------------------------------
 
     async def has(self, commit: str, branch: str = "") -> bool:
@@ -132,8 +136,24 @@ class MergeRepository(Protocol):
         """Whether ``commit`` is ``tip`` or one of its ancestors."""
         ...
 
-    async def shares_beyond(self, one: str, other: str, tip: str) -> bool:
-        """Whether two commits have a common ancestor that ``tip`` does not contain."""
+    async def lacking(self, tip: str, commits: Collection[str]) -> set[str]:
+        """Those of these commits that are in this repository, and that ``tip`` does not contain."""
+        ...
+
+    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """The newest ancestors that ``commit`` has in common with any of ``others``, and that no tip contains."""
+        ...
+
+    async def commits(self, names: Sequence[str]) -> list[Commit]:
+        """Those of these commits that are in this repository."""
+        ...
+
+    async def edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+        """What each change does to files. A renamed file is deleted and added."""
+        ...
+
+    async def change_id(self, change: Change) -> str:
+        """The id of a change, which stays the same on another base."""
         ...
 
     async def tree(self, commit: str) -> str:
@@ -165,6 +185,14 @@ class MergeRepository(Protocol):
 
         Entries that both sides have added to a changelog are all kept.
         """
+        ...
+
+    async def apply(self, onto: str, change: Change, rules: TaskRules) -> Merged | Conflict:
+        """As ``merge``, for only a change. The result has none of the history on which that was made."""
+        ...
+
+    async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
+        """Write a commit in the name of the author of ``original``, on no branch."""
         ...
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:

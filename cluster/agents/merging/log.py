@@ -4,35 +4,56 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from functools import partial
 from itertools import chain
+
+from msgspec.structs import replace
 
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.merging.notes import Notes
 from cluster.agents.policy.merge_problems import full_text
 from cluster.agents.policy.queue import Results
+from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import head, short_line, tail
 from cluster.agents.steps import refused_by, with_text
 from swoosh import limits
 from swoosh.client import Accepted, Outcome, Refused
-from swoosh.client.tasks import FinishedCheck, Seen
+from swoosh.client.tasks import FinishedCheck, Seen, WorkLocation
 from swoosh.outcome import Code
 from swoosh.state import (
     BoardTask,
     CheckPurpose,
     ConflictSource,
+    Following,
     MergeQueue,
     MergeWarning,
     TaskRules,
     TaskState,
 )
 
-OVERTAKEN = ("task_accepted", "task_reopenable", "check_passed", "check_current", "target_unchanged")
+OVERTAKEN = (
+    "task_accepted",
+    "task_reopenable",
+    "check_passed",
+    "check_current",
+    "target_unchanged",
+    "following_unchanged",
+)
 """Guards that refuse a step because another merger or a person was faster."""
 
 
 class NotRecorded(Exception):
     """The cluster has not accepted a step. The merger tries again later."""
+
+
+class Recorded(Enum):
+    """Whether the log has taken a step that only statechart 6 knows."""
+
+    YES = auto()
+    OVERTAKEN = auto()
+    UNSUPPORTED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +81,11 @@ class Snapshot:
     def rules(self) -> TaskRules:
         """The project's rules."""
         return self.board.rules
+
+    @property
+    def following(self) -> Following:
+        """What the log knows of the user's branch."""
+        return self.queue.following or Following()
 
     def results(self, target_tree: str) -> Results:
         """What is known of checks, for a target with this tree."""
@@ -104,7 +130,7 @@ class QueueLog:
             name in now.waiting and now.waiting[name].commit == snapshot.waiting[name].commit for name in tasks
         )
         same_target = (now.queue.commit, now.queue.resets) == (snapshot.queue.commit, snapshot.queue.resets)
-        return same_tasks and same_target and now.rules == snapshot.rules
+        return same_tasks and same_target and (now.rules, now.following) == (snapshot.rules, snapshot.following)
 
     # --- checks and the target ----------------------------------------------------------------------------------------
 
@@ -139,6 +165,43 @@ class QueueLog:
         outcome = await self._board.target_moved(branch, commit, previous=previous, resets=resets, foreign=latest)
         _require(outcome)
         return isinstance(outcome, Accepted)
+
+    # --- the user's branch --------------------------------------------------------------------------------------------
+
+    async def follow_base(self, snapshot: Snapshot, branch: str, commit: str) -> bool:
+        """Record the user's newest commit. Returns False if the log has it, or its statechart cannot keep it."""
+        if (snapshot.following.branch, snapshot.following.commit) == (branch, commit):
+            return False
+        return _recorded(await self._board.follow_base(snapshot.queue, branch, commit)) is not Recorded.UNSUPPORTED
+
+    async def locate_work(
+        self, snapshot: Snapshot, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
+    ) -> bool:
+        """Record where work is. Returns False if there is none, or the statechart cannot keep it."""
+        queue, following, size = snapshot.queue, snapshot.following, limits.LOCATIONS_MAX
+        for start in range(0, max(len(taken), len(carried)), size):
+            part = slice(start, start + size)
+            recorded = _recorded(await self._board.locate_work(queue, taken=taken[part], carried=carried[part]))
+            if recorded is not Recorded.YES:
+                return recorded is Recorded.OVERTAKEN
+            following = replace(following, version=following.version + 1)
+            queue = replace(queue, following=following)
+        return bool(taken or carried)
+
+    async def target_rebuilt(
+        self, snapshot: Snapshot, old: Target, commit: str, removed: Sequence[str], foreign: Sequence[str]
+    ) -> Recorded:
+        """Record that ``commit`` replaces the ``old`` target."""
+        kept, replaced = limits.TARGET_COMMITS_KEPT, list(dict.fromkeys([snapshot.queue.commit, old.tip]))
+        outcome = await self._board.target_rebuilt(
+            snapshot.queue,
+            commit,
+            base=old.base_tip,
+            replaced=replaced,
+            removed=removed[:kept],
+            foreign=foreign[-kept:],
+        )
+        return _recorded(outcome)
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
@@ -189,6 +252,13 @@ class QueueLog:
 
 def _delay_text(why: MergeWarning | None) -> str:
     return tail(full_text(why), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if why else ""
+
+
+def _recorded(outcome: Outcome) -> Recorded:
+    if is_chart_too_old(outcome):
+        return Recorded.UNSUPPORTED
+    _require(outcome)
+    return Recorded.YES if isinstance(outcome, Accepted) else Recorded.OVERTAKEN
 
 
 def _require(outcome: Outcome) -> None:

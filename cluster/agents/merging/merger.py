@@ -4,7 +4,7 @@ Each pass reads the board and the branches, does the first of these that is due,
 
 1. bring the branch and its recorded commit together (target.py);
 2. report the tasks that have landed;
-3. merge the user's newest commits (target.py);
+3. follow the user's branch (follower.py);
 4. run one check, send a task back, or land a batch (batches.py).
 
 The branch moves only from the commit on which the merges were made, and all else that matters is in the log. So several
@@ -20,12 +20,15 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum, auto
+from functools import partial
 
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.interface import Forge
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.base_branch import BaseBranch
 from cluster.agents.merging.batches import Batches, Passed
+from cluster.agents.merging.carrying import carried_commit
+from cluster.agents.merging.follower import NOT_FOLLOWED, Follower
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
@@ -55,6 +58,7 @@ _NO_WORK = (
     *("TASK_STOPPED", "TASK_MESSAGED", "TASK_REQUEST_MADE", "TASK_REQUEST_ANSWERED"),
     *("BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED", "TASKS_REVISED"),
     *("TASK_DELAYED", "TASK_MERGED", "TARGET_MOVED", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
+    *("BASE_FOLLOWED", "WORK_LOCATED"),
 )
 """Steps that give a merger nothing to do."""
 _LATEST_COMMITS = 4 * BATCH_MAX
@@ -72,12 +76,12 @@ class _Role(Enum):
 
 
 _KEEP_COMMITS_OUT = (
-    *(Problem.COMMITS_LEFT_OUT, Problem.BASE_MISSING),
+    *(*NOT_FOLLOWED, Problem.BASE_MISSING),
     *(Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING),
 )
 _OF_OTHER_ROLE = {
     _Role.MERGES: (Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR),
-    _Role.DELIVERS: (Problem.COMMITS_LEFT_OUT, Problem.BASE_MISSING, Problem.BASE_REWRITTEN),
+    _Role.DELIVERS: (*NOT_FOLLOWED, Problem.BASE_MISSING),
 }
 """The warnings that no longer apply once the project's rules give mergers this role."""
 
@@ -111,6 +115,7 @@ class Merger:
         self._log = QueueLog(board, self._notes, repository.machine)
         checks = RecordedChecks(repository, self._log, self._notes, clock, check_seconds)
         self._target = TargetKeeper(repository, self._log, checks, self._notes, clock)
+        self._follower = Follower(repository, self._log, self._target, self._messages, self._notes)
         self._batches = Batches(repository, self._log, checks, self._notes, clock)
         self._forge, self._pulls = forge, PullLog(board, clock, delivery, may_record=repository.is_remote)
         self._base = BaseBranch(board, repository, self._warnings)
@@ -242,7 +247,8 @@ class Merger:
         if role is _Role.DELIVERS:
             return await self._deliver(snapshot)
         target = await self._target.read(snapshot.rules)
-        for part in (self._target.reconcile, self._report, self._target.merge_base_branch, self._serve_queue):
+        reconcile = partial(self._target.reconcile, rebuild=self._follower.follow_rewrite)
+        for part in (reconcile, self._report, self._follower.follow, self._serve_queue):
             if (progress := await part(snapshot, target)) is not Progress.NOTHING:
                 return progress
         if not snapshot.waiting:
@@ -327,6 +333,9 @@ class Merger:
         if not found:
             return Progress.NOTHING
         await self._repository.forget(list(found), target.tip)
+        for each in latest:
+            if each.task in found and each.submission == checked[each.task].commit not in each.parents:  # carried over
+                await self._repository.forget([each.task], each.submission)
         for name, (commit, check) in found.items():
             await self._log.merged(name, checked[name], commit, check)
         return Progress.CHANGED
@@ -347,6 +356,10 @@ class Merger:
         """Write the merge commits, whose receipts name the check, and move the target. The next pass records that."""
         tip = target.tip
         for index, each in enumerate(passed.batch):
+            if each.name in passed.carried:
+                (original,) = await self._repository.commits([each.task.commit])
+                copy = await carried_commit(self._repository, original, each.tree, tip)
+                passed.batch[index] = each._replace(carried=copy)
             message = await self._messages.message(passed.batch, index, tip, passed.check, snapshot.rules)
-            tip = await self._repository.commit(each.tree, [tip, each.task.commit], message)
+            tip = await self._repository.commit(each.tree, [tip, passed.batch[index].parent], message)
         await self._target.move(snapshot, target, tip, *(each.name for each in passed.batch))

@@ -55,10 +55,13 @@ class Messages:
         names = {who: self._registry.name(who) for who in landing.task.verdicts}
         return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
 
-    async def message(self, batch: Sequence[Landing], index: int, parent: str, check: Check, rules: TaskRules) -> str:
+    async def message(
+        self, batch: Sequence[Landing], index: int, parent: str, check: Check, rules: TaskRules, unsigned: int = 0
+    ) -> str:
         """The whole message for ``batch[index]``, whose merge commit has ``parent`` as its first parent.
 
-        The tree of the last one in the batch has passed ``check``. It is called for index 0, 1, … in turn.
+        The tree of the last one in the batch has passed ``check``. It is called for index 0, 1, … in turn. On a rebuilt
+        target, that check may also have covered a number of ``unsigned`` commits, which get no receipt.
 
         Raises:
             Unavailable: no node answered in time.
@@ -66,7 +69,7 @@ class Messages:
         if index == 0:
             await self._registry.refresh()
         (name, task, tree, carried), client = batch[index], self._board.client
-        checked = batch_check(check, rules, len(batch))
+        checked = batch_check(check, rules, len(batch) + unsigned)
         receipt = receipt_for(
             self._board.project,
             name,

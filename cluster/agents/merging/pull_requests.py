@@ -133,7 +133,7 @@ class Deliveries:
             await self._log.merged(name, task, task.commit)  # somebody has pushed it there
             return Progress.CHANGED
         base = began_on(task)
-        if base and await repository.has(base) and await repository.shares_beyond(task.commit, base, target.tip):
+        if base and await repository.has(base) and await repository.shared_beyond(task.commit, [base], [target.tip]):
             reason = (
                 f"it builds on commits that {target.branch} in {repository.place} lacks, up to {base[:SHORT]}; "
                 "the next attempt leaves them out"

@@ -52,11 +52,15 @@ class Reasons:
     def __init__(self, repository: MergeRepository, checks: RecordedChecks) -> None:
         self._repository, self._checks = repository, checks
 
-    async def failure(self, snapshot: Snapshot, target: Target, name: str, check: Check) -> Failure:
+    async def failure(
+        self, snapshot: Snapshot, target: Target, name: str, check: Check, *, is_carried: bool
+    ) -> Failure:
         """Why a task has failed ``check``. If other tasks were merged since its attempt began, one may be involved."""
         task = snapshot.waiting[name]
         fails = "breaks the setup" if check.outcome == CheckOutcome.SETUP_FAILED else "fails the check"
         output, usual = task.check_failure or "", f"merged into {target.branch}, it {fails}"
+        if is_carried:
+            return Failure(f"{target.rules.base} was rewritten since the work began, and now it {fails}: {output}")
         since = await self._repository.history(target.tip, without=[task.commit])
         others = merged_tasks(since)
         if not others:

@@ -8,18 +8,20 @@ from __future__ import annotations
 import fcntl
 import os
 import platform
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
 from cluster.agents.git.branches import Branches
+from cluster.agents.git.change_id import change_id
 from cluster.agents.git.command import MERGER, signing_as
+from cluster.agents.git.old_history import refs_with, remote_branches_with
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.checks import check
-from cluster.agents.merging.history import read_history
+from cluster.agents.merging.history import read_commits, read_edits, read_history
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged, OnStart
 from cluster.agents.merging.trial_merges import TrialMerges
-from cluster.agents.policy.target import Commit
+from cluster.agents.policy.target import Change, Commit, FileEdit
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest_hex, is_commit
@@ -34,7 +36,7 @@ class GitMergeRepository:
 
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode = SandboxMode.OFF) -> None:
         self._home, self._workspaces = home, Workspaces(home, clock, sandbox)
-        self._branches, self._merges = Branches(home.git_folder, home.remote), TrialMerges(self._workspaces)
+        self._branches, self.trial_merges = Branches(home.git_folder, home.remote), TrialMerges(self._workspaces)
         self._git = self._branches.git
         self._last_tree = ("", "")
         """The commit whose tree was last asked for, and that tree. Each pass asks for that of the target."""
@@ -69,7 +71,7 @@ class GitMergeRepository:
             for left in self._home.worktrees.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
                 await self._git.succeeds("worktree", "remove", "--force", "--force", str(left))
             await self._workspaces.remove_abandoned()
-            async with self._merges:
+            async with self.trial_merges:
                 yield True
 
     async def tips(self, *branches: str) -> Mapping[str, str]:
@@ -110,6 +112,10 @@ class GitMergeRepository:
             self._former = version, frozenset(lost.split())
         return set(self._former[1])
 
+    async def refs_with(self, commits: Sequence[str]) -> list[str]:
+        """See ``MergeRepository.refs_with``."""
+        return [*await refs_with(self._branches, commits), *await remote_branches_with(self._branches, commits)]
+
     async def has(self, commit: str, branch: str = "") -> bool:
         """See ``MergeRepository.has``."""
         if branch and self.is_remote and not await self._branches.has(commit):
@@ -120,9 +126,31 @@ class GitMergeRepository:
         """See ``MergeRepository.contains``."""
         return await self._branches.contains(tip, commit)
 
-    async def shares_beyond(self, one: str, other: str, tip: str) -> bool:
-        """See ``MergeRepository.shares_beyond``."""
-        return bool(await self._branches.shared_beyond(one, [other], [tip]))
+    async def lacking(self, tip: str, commits: Collection[str]) -> set[str]:
+        """See ``MergeRepository.lacking``."""
+        if not commits:
+            return set()
+        asked = "".join(f"{each}\n" for each in (*commits, f"^{tip}"))
+        return set((await self._git("rev-list", "--ignore-missing", "--stdin", send=asked)).split()) & set(commits)
+
+    async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
+        """See ``MergeRepository.shared_beyond``."""
+        return await self._branches.shared_beyond(commit, others, tips)
+
+    async def commits(self, names: Sequence[str]) -> list[Commit]:
+        """See ``MergeRepository.commits``."""
+        return await read_commits(self._git, names)
+
+    async def edits(self, changes: Sequence[Change]) -> dict[Change, frozenset[FileEdit]]:
+        """See ``MergeRepository.edits``."""
+        return await read_edits(self._git, changes)
+
+    async def change_id(self, change: Change) -> str:
+        """See ``MergeRepository.change_id``."""
+        return await change_id(self._git, await self._before(change), change.after)
+
+    async def _before(self, change: Change) -> str:
+        return change.before or await self.commit(await self._git("mktree"), [], "No files\n")
 
     async def tree(self, commit: str) -> str:
         """See ``MergeRepository.tree``."""
@@ -148,7 +176,20 @@ class GitMergeRepository:
 
     async def merge(self, onto: str, commit: str, rules: TaskRules) -> Merged | Conflict:
         """See ``MergeRepository.merge``."""
-        return await self._merges.merge(onto, commit, rules)
+        return await self.trial_merges.merge(onto, commit, rules)
+
+    async def apply(self, onto: str, change: Change, rules: TaskRules) -> Merged | Conflict:
+        """See ``MergeRepository.apply``."""
+        return await self.trial_merges.apply(onto, await self._before(change), change.after, rules)
+
+    async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
+        """See ``MergeRepository.copy``."""
+        words = ("rev-list", "--no-walk", "--no-commit-header", "--encoding=UTF-8", "--format=%an%x00%ae%x00%aI%x00")
+        name, email, date = await self._git.entries(*words, original)
+        variables = signing_as(MERGER, **{"i18n.commitEncoding": "UTF-8"}) | {"GIT_AUTHOR_DATE": date}
+        for role in ("AUTHOR", "COMMITTER"):
+            variables |= {f"GIT_{role}_NAME": name or "unknown", f"GIT_{role}_EMAIL": email}
+        return await self._git("commit-tree", "--no-gpg-sign", "-p", parent, tree, send=message, **variables)
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         """See ``MergeRepository.commit``."""

@@ -12,11 +12,11 @@ from itertools import permutations
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git
 from cluster.agents.home import Home
+from cluster.agents.merging.comparing import lags_behind_reset
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.target import lags_behind_reset
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.reset import Reset, to_drop, unfinished_reverts
-from cluster.agents.policy.target import TARGET, Commit, is_merge_of
+from cluster.agents.policy.target import TARGET, Commit, is_merge_of, position_of
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.steps import refused_by
 from swoosh import limits
@@ -148,7 +148,9 @@ class TargetResetter:
         local = await Branches(self._home.git_folder).tip(self._base)
         own = {each.id for each in await self._history(list({*in_base, local} - {""}), without=[commit])}
         tasks = self._board.tasks
-        if taken := [name for name in names if {tasks[name].merged, tasks[name].commit} & own]:
+        if taken := [
+            name for name in names if {position_of(tasks[name]), tasks[name].merged, tasks[name].commit} & own
+        ]:
             raise ValueError(
                 f"{self._base} already has the work on {listed(taken, _TASKS_NAMED)}, so the merger would bring it "
                 f"back. Take it back with `swoosh task revert {taken[-1]}`, or name a later commit"

@@ -1,12 +1,14 @@
-"""Keeps the target branch where the log says that it belongs, and merges the user's newest commits into it."""
+"""Keeps the target branch where the log says that it belongs."""
 
 from __future__ import annotations
 
-import shlex
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.comparing import lags_behind_reset
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import Notes
@@ -14,7 +16,6 @@ from cluster.agents.merging.recorded_checks import AGAIN_SECONDS, RecordedChecks
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import (
     TARGET,
-    Committer,
     Drift,
     Remedy,
     Target,
@@ -25,7 +26,8 @@ from cluster.agents.policy.target import (
 )
 from cluster.agents.policy.text import SHORT, listed, named_files
 from cluster.runtime.clock import Clock
-from swoosh.state import CheckPurpose, MergeQueue, MergeWarning, TaskRules
+from swoosh.client.tasks import WorkLocation
+from swoosh.state import CheckPurpose, MergeWarning, TaskRules, TaskState
 
 _TASKS_NAMED = 10
 _GO_ON = "To go on from where it is: swoosh target reset"
@@ -42,7 +44,7 @@ class Progress(Enum):
     """Nothing can be merged now. A note says why."""
 
 
-class _DoesNotFit(Exception):
+class DoesNotFit(Exception):
     """Commits cannot go onto the target, for the reason given."""
 
 
@@ -55,12 +57,9 @@ class _Run(NamedTuple):
     until: float
 
 
-async def lags_behind_reset(repository: MergeRepository, queue: MergeQueue, tip: str) -> bool:
-    """Whether a reset is recorded, and the branch still has discarded work. The recorded commit must be here."""
-    for discarded in reversed(queue.discarded) if queue.resetting else ():
-        if await repository.has(discarded) and await repository.shares_beyond(tip, discarded, queue.commit):
-            return True
-    return False
+def rebuilt_branch(commit: str) -> str:
+    """The branch that holds a rebuilt target on a shared remote, until the target has moved there."""
+    return f"swoosh/rebuilt/{commit}"
 
 
 class TargetKeeper:
@@ -71,10 +70,6 @@ class TargetKeeper:
     ) -> None:
         self._repository, self._log, self._checks, self._notes, self._clock = repository, log, checks, notes, clock
         self._warnings = notes.warnings
-        self._left_out: Target | None = None
-        """The target when the newest commits of the base branch could not be merged into it."""
-        self._up_to_date: Target | None = None
-        """The target when it last had all commits of the base branch."""
         self._last_run: _Run | None = None
 
     async def read(self, rules: TaskRules) -> Target:
@@ -107,17 +102,26 @@ class TargetKeeper:
 
     # --- the branch and the log ---------------------------------------------------------------------------------------
 
-    async def reconcile(self, snapshot: Snapshot, target: Target) -> Progress:
-        """Take one step towards a branch that is at its recorded commit."""
+    async def reconcile(
+        self, snapshot: Snapshot, target: Target, rebuild: Callable[[Snapshot, Target], Awaitable[Progress]]
+    ) -> Progress:
+        """Take one step towards a branch that is at its recorded commit.
+
+        If it has lost merged work, ``rebuild`` is tried first, since the user may have rewritten its history.
+        """
         queue, repository = snapshot.queue, self._repository
         recorded = queue.commit if queue.branch == target.branch else ""
         if not target.tip:
             return await self._begin(snapshot, target, recorded)
         if target.tip == recorded and not queue.resetting:
             return Progress.NOTHING
+        if queue.resetting and await self._finish_rebuild(snapshot, target):
+            return Progress.CHANGED
         if not recorded or target.tip == recorded:
             return await self._record(snapshot, target.branch, target.tip)
         if not await repository.has(recorded):
+            if (progress := await rebuild(snapshot, target)) is not Progress.NOTHING:
+                return progress
             return self._diverged(target, f"its recorded commit {recorded[:SHORT]} is not in {repository.place}")
         if await lags_behind_reset(repository, queue, target.tip):
             if not await self.can_move(target):
@@ -130,7 +134,27 @@ class TargetKeeper:
             lost = await self._lost_tasks(recorded, target.tip)
         if (how := remedy(drift, lost)) is Remedy.RECORD:
             return await self._follow(snapshot, target, recorded)
+        if (progress := await rebuild(snapshot, target)) is not Progress.NOTHING:
+            return progress
         return await self._restore(snapshot, target, recorded, how, listed(lost, _TASKS_NAMED))
+
+    async def _finish_rebuild(self, snapshot: Snapshot, target: Target) -> bool:
+        """Record the new merges of the tasks that were carried over. Returns whether there were any left."""
+        repository, recorded, tasks = self._repository, snapshot.queue.commit, snapshot.board.tasks
+        if not snapshot.following.replaced or not await repository.has(recorded, rebuilt_branch(recorded)):
+            return False
+        if repository.is_remote and target.tip == recorded:
+            with suppress(RepositoryError):  # the remote may allow nobody to delete branches
+                await repository.move(rebuilt_branch(recorded), "", recorded)
+        base = [each.id for each in await repository.commits([snapshot.following.commit])]
+        merges = {each.task: each for each in await repository.history(recorded, without=base) if each.task}
+        carried = [
+            WorkLocation(name, task.merged, merge.id)
+            for name, merge in merges.items()
+            if (task := tasks.get(name)) and task.state == TaskState.MERGED and task.merged != merge.id
+            if merge.submission == task.commit
+        ]
+        return await self._log.locate_work(snapshot, carried=carried)
 
     async def _begin(self, snapshot: Snapshot, target: Target, recorded: str) -> Progress:
         """Create the branch at the newest commit of the base branch. That is recorded first, since a branch that lacks
@@ -145,6 +169,8 @@ class TargetKeeper:
             self._notes.delay(missing := MergeWarning(Problem.BASE_MISSING, why))
             self._warnings.warn(missing, quietly=True)
             return Progress.BLOCKED
+        if target.rules.base and await self._log.follow_base(snapshot, base, tip):
+            return Progress.CHANGED
         if tip == recorded:
             await self.move(snapshot, target, tip)
             return Progress.CHANGED
@@ -190,7 +216,7 @@ class TargetKeeper:
                 commit = await self._checked_merge(
                     snapshot, target, recorded, f"Restore merged work on {target.branch}"
                 )
-            except _DoesNotFit as misfit:
+            except DoesNotFit as misfit:
                 why = f"it has lost the work on {lost}, and its new commits do not fit that work"
                 advice = f"To restore the work, merge {recorded[:SHORT]} into the branch. {_GO_ON}"
                 return self._diverged(target, why, advice, str(misfit))
@@ -209,111 +235,40 @@ class TargetKeeper:
     async def _lost_tasks(self, recorded: str, tip: str) -> list[str]:
         return merged_tasks(await self._repository.history(recorded, without=[tip], first_parent=False))
 
-    # --- the user's commits -------------------------------------------------------------------------------------------
-
-    async def merge_base_branch(self, snapshot: Snapshot, target: Target) -> Progress:
-        """Merge the user's newest commits into the target, so that agents begin with them."""
-        base = target.rules.base
-        if base and not target.base_tip:
-            now = shlex.quote(await self._repository.main() or "BRANCH")
-            why = (
-                f"there is no branch {base} any more, so agents get no new commits of yours; "
-                f"name the new one: `swoosh up --base {now}`"
-            )
-            self._warnings.warn(MergeWarning(Problem.BASE_MISSING, why), about=(base, now))
-        else:
-            self._warnings.clear(Problem.BASE_MISSING)
-        if not target.base_tip or target == self._up_to_date:
-            self._left_out = None
-            self._warnings.clear(Problem.COMMITS_LEFT_OUT)
-            return Progress.NOTHING
-        if self._stays_out(snapshot, target):
-            return Progress.NOTHING
-        is_outdated = await self._is_outdated_base(snapshot, target)
-        if not is_outdated and await self._repository.contains(target.tip, target.base_tip):
-            self._up_to_date, self._left_out = target, None
-            self._warnings.clear(Problem.COMMITS_LEFT_OUT)
-            return Progress.NOTHING
-        if not await self.can_move(target):
-            return Progress.BLOCKED
-        try:
-            if is_outdated or await self._repository.contains(target.base_tip, target.tip):
-                newest = Merged(target.base_tip, await self._repository.tree(target.base_tip))
-                commit = newest.commit if await self._ensure_checked(snapshot, target, newest) else None
-            else:
-                commit = await self._checked_merge(
-                    snapshot, target, target.base_tip, f"Merge {base} into {target.branch}"
-                )
-        except _DoesNotFit as misfit:
-            self._left_out = target
-            text = f"agents go on without the newest commits of {base}"
-            advice = f"To bring them in, merge {target.branch} into {base}, and fix the conflicts or failures there"
-            warning = MergeWarning(Problem.COMMITS_LEFT_OUT, text, advice, str(misfit), commit=target.base_tip)
-            self._warnings.warn(warning, about=target.rules.check_hash)
-            return Progress.NOTHING
-        if commit:
-            await self.move(snapshot, target, commit)
-        return Progress.CHANGED
-
-    def _stays_out(self, snapshot: Snapshot, target: Target) -> bool:
-        """Commits that were left out are tried again on a new target, but not while submissions wait for a check."""
-        if self._left_out is None or self._left_out._replace(tip=target.tip) != target:
-            return False
-        return bool(snapshot.waiting) or self._left_out == target
-
-    async def _is_outdated_base(self, snapshot: Snapshot, target: Target) -> bool:
-        """Whether the target is only an older version of the base branch, from before the user amended, rebased or
-        reset it. If tasks were merged on top of the old commits, the target keeps them, and the user is told.
-        """
-        repository, is_shared = self._repository, target.branch != TARGET  # people commit to a target of their own
-        former = () if is_shared else await repository.former_commits(target.rules.base)
-        own = await repository.history(target.tip, without=[target.base_tip], first_parent=False) if former else []
-        taken_back = [each for each in own if each.id in former and each.committer is Committer.PERSON]
-        if taken_back:
-            handed_in = {task.commit for task in snapshot.board.tasks.values()}
-            taken_back = [each for each in taken_back if each.id not in handed_in]
-        if taken_back and taken_back != own:
-            text = (
-                f"{target.rules.base} was rewritten, but {target.branch} has work of agents on top of its old "
-                f"commits {named_commits(taken_back)}; merging it into your branch brings them back"
-            )
-            warning = MergeWarning(Problem.BASE_REWRITTEN, text, commit=taken_back[-1].id)
-            self._warnings.warn(warning, about=len(taken_back))
-        else:
-            self._warnings.clear(Problem.BASE_REWRITTEN)
-        return bool(taken_back) and taken_back == own
-
     # --- shared -------------------------------------------------------------------------------------------------------
 
     async def _checked_merge(self, snapshot: Snapshot, target: Target, commit: str, message: str) -> str | None:
         """The merge of a commit into the target, once its check is recorded as passed; until then, None.
 
         Raises:
-            _DoesNotFit: it conflicts, or fails the check.
+            DoesNotFit: it conflicts, or fails the check.
         """
         merged = await self._repository.merge(target.tip, commit, target.rules)
         if isinstance(merged, Conflict):
-            raise _DoesNotFit(
+            raise DoesNotFit(
                 f"they conflict in {named_files(merged.files)}" if merged.files else "they have no common history"
             )
-        if not await self._ensure_checked(snapshot, target, merged):
+        if not await self.ensure_checked(snapshot, target, merged):
             return None
         return await self._repository.commit(merged.tree, [target.tip, commit], f"{message}\n")
 
-    async def _ensure_checked(self, snapshot: Snapshot, target: Target, merged: Merged) -> bool:
+    async def ensure_checked(
+        self, snapshot: Snapshot, target: Target, merged: Merged, *, for_receipts: bool = False
+    ) -> bool:
         """Run the check on these files, unless the log says that they have passed it.
 
-        Returns True only in that case. After a run, the board must be read again.
+        Returns True only in that case. After a run, the board must be read again. The files that the target has now
+        need no check, except ``for_receipts``, which name one.
 
         Raises:
-            _DoesNotFit: they have failed twice.
+            DoesNotFit: they have failed twice.
         """
         results = snapshot.results(await self._repository.tree(target.tip))
-        if merged.tree == results.target or results.has_passed(merged.tree):
+        if (merged.tree == results.target and not for_receipts) or results.has_passed(merged.tree):
             return True
         last = self._last_run if self._last_run and self._last_run[:2] == (merged.tree, target.rules) else None
         if last and results.has_failed(merged.tree) and self._clock.monotonic() < last.until:
-            raise _DoesNotFit(last.output)
+            raise DoesNotFit(last.output)
         result = await self._checks.run(snapshot, CheckPurpose.COMMITS, merged, retest=results.has_failed(merged.tree))
         self._last_run = _Run(merged.tree, target.rules, result.text, self._clock.monotonic() + AGAIN_SECONDS)
         return False

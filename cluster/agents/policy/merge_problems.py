@@ -18,7 +18,11 @@ class Problem(StrEnum):
     """The user's newest commits conflict with the target, or fail the check."""
     BASE_MISSING = "base_missing"
     BASE_REWRITTEN = "base_rewritten"
-    """The target has commits that the user has amended or dropped."""
+    """The target has commits that the user has amended or dropped, and cannot be rebuilt yet."""
+    WORK_IN_DOUBT = "work_in_doubt"
+    """It is unclear whether the user wants some merged work."""
+    OLD_HISTORY = "old_history"
+    """Refs of SWOOSH still hold commits that the user has removed."""
     TARGET_CHECKED_OUT = "target_checked_out"
     TARGET_DIVERGED = "target_diverged"
     """The target lacks its recorded commit, and cannot be restored."""
@@ -54,6 +58,8 @@ class Problem(StrEnum):
 HEADINGS: dict[str, Heading] = {
     Problem.COMMITS_LEFT_OUT: Heading("Your commits", "Your newest commits are left out", "commit"),
     Problem.BASE_MISSING: Heading("Your branch", "Your branch is missing", "commit"),
+    Problem.BASE_REWRITTEN: Heading("Your branch", "The target still has your old history", "commit"),
+    Problem.WORK_IN_DOUBT: Heading("Your branch", "Decide about merged work", "commit"),
     Problem.TARGET_CHECKED_OUT: Heading("Target", "The target is checked out", "merge"),
     Problem.TARGET_DIVERGED: Heading("Target", "The target has lost merged work", "merge"),
     Problem.TARGET_AHEAD: Heading("Target", "The forge lacks work that is on the target", "merge"),
@@ -63,7 +69,14 @@ HEADINGS: dict[str, Heading] = {
 }
 """The warnings that are needs until a merger clears them. The report lists all others as warnings."""
 EVENTS = frozenset(
-    {Problem.WORK_LOST, Problem.WORK_RESTORED, Problem.REWORK_UNMERGED, Problem.FORGE_RIGHTS, Problem.KEYS_UNCERTIFIED}
+    {
+        Problem.OLD_HISTORY,
+        Problem.WORK_LOST,
+        Problem.WORK_RESTORED,
+        Problem.REWORK_UNMERGED,
+        Problem.FORGE_RIGHTS,
+        Problem.KEYS_UNCERTIFIED,
+    }
 )
 """These happened at ``since_ms``, and are not cleared."""
 

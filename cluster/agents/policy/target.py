@@ -19,6 +19,8 @@ TARGET = "swoosh/merged"
 """The target of a project whose rules name none."""
 _COMMITS_NAMED = 3
 _TASK = re.compile(r"^Task: (\S+)$", re.MULTILINE)
+_SUBMISSION = re.compile(r"^Submission: ([0-9a-f]{40,64})$", re.MULTILINE)
+_RECEIPT = re.compile(r"^[ \t]*Swoosh-Receipt: .* (\S+)$", re.MULTILINE)
 
 
 def start_branches(rules: TaskRules) -> list[str]:
@@ -30,6 +32,11 @@ def began_on(task: BoardTask) -> str | None:
     """The commit on which the task's latest attempt began, if the log has that."""
     bases = [each.base for each in task.attempts or () if each.role == AttemptRole.WORK]
     return "".join(bases[-1:]) or None
+
+
+def position_of(task: BoardTask) -> str:
+    """The commit that has a merged task's work for good: the user's copy of it, or else its merge."""
+    return next((each.commit for each in task.taken or () if each.merge == task.merged), task.merged)
 
 
 def lacks_merge(rules: TaskRules, task: str, merge: str) -> str:
@@ -46,6 +53,21 @@ class Committer(Enum):
     PERSON = auto()
     AGENT = auto()
     MERGER = auto()
+
+
+class Change(NamedTuple):
+    """The difference between two commits. ``before`` is None for the first commit of a history."""
+
+    before: str | None
+    after: str
+
+
+class FileEdit(NamedTuple):
+    """What a change does to one file. ``old`` and ``new`` each identify a mode and a content."""
+
+    path: str
+    old: str
+    new: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +90,27 @@ class Commit:
         """The task that it merges, if it is a merger's commit for one."""
         found = _TASK.search(self.message.partition("\n\n")[2]) if self.committer is Committer.MERGER else None
         return found[1] if found else None
+
+    @property
+    def submission(self) -> str:
+        """Of a task's merge: the commit that was handed in. If that was carried over, the last parent is a copy."""
+        found = _SUBMISSION.search(self.message)
+        return found[1] if found else "".join(self.parents[-1:])
+
+    @property
+    def receipts(self) -> list[str]:
+        """The signatures of the receipts in its message, unverified. `git merge --squash` quotes several."""
+        return _RECEIPT.findall(self.message)
+
+    @property
+    def receipt(self) -> str | None:
+        """Of a task's merge: the signature of its receipt. A copy of the commit has the same one."""
+        return next(reversed(self.receipts), None)
+
+    @property
+    def change(self) -> Change:
+        """What it changes against its first parent."""
+        return Change(self.parents[0] if self.parents else None, self.id)
 
 
 class Target(NamedTuple):
@@ -151,4 +194,4 @@ def landed(name: str, task: BoardTask, latest: Sequence[Commit]) -> Landed | Non
 
 def is_merge_of(commit: Commit, name: str, task: BoardTask) -> bool:
     """Whether this is a merger's commit for the task's present submission."""
-    return commit.parents[-1:] == (task.commit,) and commit.task == name
+    return commit.task == name and commit.submission == task.commit

@@ -1,0 +1,229 @@
+"""The target follows the user's branch, whatever they do to it with git."""
+
+import pytest
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.home import home_of
+from cluster.agents.merging.pruning import delete_old_history, find_old_history
+from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.trailers import ChangeName
+from tests.helpers.rewriting import Rewriting
+from tests.helpers.worker_world import Killed
+
+extended = pytest.mark.extended
+
+
+@pytest.fixture
+async def story(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    story = Rewriting(tmp_path)
+    await story.rules()
+    return story
+
+
+def has_receipt(story, commit=TARGET):
+    return "Swoosh-Receipt" in story.atlas.git("log", "-1", "--format=%B", commit)
+
+
+# --- taking work ------------------------------------------------------------------------------------------------------
+
+
+async def test_a_squash_of_tasks_that_change_one_line_is_recognized_below_a_correction(story):
+    await story.merged(one={"shop": "vat = 16\n"}, two={"shop": "vat = 19\n"})
+    story.squash()
+    story.atlas.commit({"shop": "vat = 20\n"})
+    before = story.atlas.git("rev-parse", TARGET)
+    assert await story.untaken() == [], "no merger has seen it yet"
+    await story.merged(three={"three": "text"})
+    assert (story.text("shop"), story.said, await story.untaken()) == ("vat = 20", [], ["three"])
+    story.atlas.git("merge-base", "--is-ancestor", before, TARGET)
+
+
+@extended
+async def test_picked_work_that_the_user_reverts_stays_out(story):
+    await story.merged(one={"one": "1"}, two={"two": "2"})
+    story.atlas.git("cherry-pick", f"{TARGET}^2")
+    story.atlas.git("revert", "--no-edit", "HEAD")
+    await story.merge()
+    assert (story.files(), await story.untaken(), story.said) == ({"one"}, ["one"], [])
+
+
+@extended
+async def test_a_change_that_undoes_another_does_not_pass_for_taken(story):
+    text = "one\ntwo\nthree\n"
+    await story.merged(one={"readme": text.replace("one", "1")}, back={"readme": text})
+    story.atlas.commit({"readme": text + "four\n"})
+    await story.merge()
+    assert (story.text("readme"), await story.untaken()) == (text + "four", ["one", "back"])
+
+
+@extended
+async def test_the_trailer_counts_even_if_the_work_was_edited(story):
+    await story.merged(one={"shop": "19"})
+    story.squash({"shop": "20"})
+    trailer = ChangeName.of("one", (await story.tasks())["one"].commit).trailer
+    story.atlas.git("commit", "--amend", "-qm", f"Add the shop\n\n{trailer}")
+    await story.merge()
+    assert (story.text("shop"), story.said) == ("20", [])
+
+
+@extended
+async def test_work_that_was_edited_before_its_commit_is_a_need_with_an_answer(story):
+    await story.merged(one={"shop": "19"})
+    story.squash({"shop": "20"})
+    await story.merge()
+    assert "`swoosh target rebuild --taken`" in (await story.needs())["commits"]
+    with pytest.raises(ValueError, match="one cannot be kept"):
+        await story.answer("keep")
+    assert await story.answer("taken") == ["one"]
+    await story.merge()
+    assert (story.text("shop"), await story.needs(), await story.states()) == ("20", {}, {"one": "MERGED"})
+
+
+@extended
+async def test_a_file_that_was_left_out_of_a_squash_is_asked_about(story):
+    await story.merged(one={"wanted": "1", "unwanted": "2"})
+    story.atlas.commit({"wanted": "1"})
+    await story.merge()
+    assert "one (your branch has only a part of this work)" in (await story.needs())["work_in_doubt"]
+
+
+# --- rewriting --------------------------------------------------------------------------------------------------------
+
+
+async def test_a_dropped_commit_comes_back_with_neither_merged_nor_waiting_work(story):
+    secret = story.atlas.commit({"secret": "key"})
+    await story.merged(one={"one": "1"})
+    first = (await story.tasks())["one"]
+    await story.work("two", {"two": "2"}, after=TARGET)
+    story.drop(secret)
+    story.atlas.git("reflog", "expire", "--expire=now", "refs/heads/main")
+    await story.merge()
+    assert (story.files(), story.merges(), story.ever_had("secret")) == ({"one", "two"}, ["one", "two"], False)
+    one, two = (await story.tasks()).values()
+    assert [one.merged, two.merged] == story.atlas.git("rev-parse", f"{TARGET}^", TARGET).split()
+    assert (one.verdicts, one.first_merge, two.claims) == (first.verdicts, first.merged, 1)
+    assert has_receipt(story, one.merged) and not story.ever_had("secret", "--branches")
+    assert story.atlas.git("log", "-1", "--format=%ae %s", f"{TARGET}^2") == "ada@swoosh.invalid two"
+
+
+@pytest.mark.parametrize(
+    ("way", "choice", "state"),
+    [
+        ("squash", "redo", "OPEN"),
+        pytest.param("squash", "keep", "MERGED", marks=extended),
+        pytest.param("merge", "keep", "MERGED", marks=extended),
+        pytest.param("merge", "taken", "MERGED", marks=extended),
+        pytest.param("merge", "drop", "DROPPED", marks=extended),
+    ],
+)
+async def test_taken_work_that_vanishes_is_a_need_with_a_command_for_each_answer(story, way, choice, state):
+    await story.merged(one={"one": "1"})
+    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", TARGET)
+    await story.merge()
+    story.atlas.git("reset", "--quiet", "--hard", story.base)
+    await story.merge()
+    assert f"`swoosh target rebuild --{choice}`" in (await story.needs())["work_in_doubt"]
+    with pytest.raises(ValueError, match="until you decide about one"):
+        await story.answer(None)
+    await story.answer(choice)
+    await story.merge()
+    kept = ["one"] * (choice == "keep")
+    assert (await story.needs(), await story.states()) == ({}, {"one": state})
+    assert (list(story.files()), await story.untaken()) == (kept, kept)
+
+
+@extended
+@pytest.mark.parametrize("way", ["squash", "merge"])
+async def test_taken_work_stays_taken_through_rebases(story, way):
+    story.atlas.commit({"first": "1"})
+    second = story.atlas.commit({"second": "2"})
+    await story.merged(one={"shop": "16\n"}, two={"shop": "19\n"})
+    story.squash() if way == "squash" else story.atlas.git("merge", "--quiet", TARGET)
+    for commit in (second, f"{second}^"):
+        await story.merge()
+        story.drop(commit)
+    await story.merge()
+    assert (await story.needs(), await story.untaken(), story.files()) == ({}, [], {"shop"})
+
+
+@extended
+async def test_carried_work_is_checked_on_its_new_base(story):
+    await story.rules("sh ./check")
+    library = story.atlas.commit({"library": "text"})
+    await story.merged(user={"check": "test -e library"}, other={"other": "text"})
+    story.drop(library)
+    await story.merge()
+    assert "fails the check together with the work on user, other" in (await story.needs())["base_rewritten"]
+    await story.answer("redo", "user")
+    await story.merge()
+    assert (story.files(), await story.states()) == ({"other"}, {"user": "OPEN", "other": "MERGED"})
+
+
+@extended
+async def test_a_foreign_commit_is_carried_over_and_stays_foreign(story):
+    secret = story.atlas.commit({"secret": "key"})
+    await story.merged(one={"one": "1"})
+    story.atlas.git("switch", "--quiet", TARGET)
+    story.atlas.commit({"by-hand": "text"})
+    story.atlas.git("switch", "--quiet", "main")
+    story.drop(secret)
+    await story.merge()
+    assert story.files() == {"one", "by-hand"}
+    assert (await story.queue()).foreign == (story.atlas.git("rev-parse", TARGET),)
+
+
+@extended
+async def test_a_shared_target_is_rebuilt_on_request_and_another_machine_finishes_that(story, monkeypatch):
+    secret = story.atlas.commit({"secret": "key"})
+    await story.merged(one={"one": "1"})
+    first, second = [await story.merger(story.clone(name)) for name in ("first", "second")]
+    story.drop(secret)
+    await first.catch_up()
+    assert "`swoosh target rebuild`" in (await story.needs())["base_rewritten"] and "secret" in story.files()
+    await story.answer(None)
+    move = Branches.move
+
+    async def dying(self, branch, commit, old):
+        if branch == TARGET:
+            raise Killed
+        return await move(self, branch, commit, old)
+
+    with monkeypatch.context() as patch, pytest.raises(Killed):
+        patch.setattr(Branches, "move", dying)
+        await first.catch_up()
+    await second.catch_up()
+    assert (story.files(), await story.needs()) == ({"one"}, {})
+    assert story.atlas.git("branch", "--list", "swoosh/rebuilt/*") == ""
+
+
+# --- purging ----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("refs", ["--branches", *(pytest.param(each, marks=extended) for each in ("main", "--all"))])
+async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
+    story.atlas.commit({"secret": "key", "more": "text"})
+    await story.merged(one={"one": "1"})
+    story.atlas.git("update-ref", "refs/swoosh/saved/one/1", f"{TARGET}^2")
+    story.purge("secret", refs)
+    await story.merge()
+    assert (story.files(), story.ever_had("secret", "--branches"), await story.needs()) == ({"more", "one"}, False, {})
+    assert (await story.tasks())["one"].merged == story.atlas.git("rev-parse", TARGET)
+    if refs != "--all":
+        assert "refs/swoosh/saved/one/1" in story.said[-1] and has_receipt(story)
+    home, board = await home_of(story.atlas.path), await story.board().read_with_queue()
+    await delete_old_history(home, await find_old_history(home, GitMergeRepository(home, story.clock), *board))
+    assert "secret" not in story.atlas.git("rev-list", "--objects", "--all", "--reflog")
+
+
+@extended
+async def test_work_that_a_purge_has_altered_loses_its_approval(story):
+    await story.merged(one={"one": "1", "secret": "key"}, two={"two": "2"})
+    story.purge("secret")
+    await story.merge()
+    assert (story.files(), story.ever_had("secret")) == ({"one", "two"}, False)
+    story.atlas.git("commit", "--amend", "-qm", "Another first commit")
+    await story.merge()
+    assert story.follows() and (has_receipt(story, f"{TARGET}^"), has_receipt(story)) == (False, True)
