@@ -8,6 +8,7 @@ An attempt goes through these calls, for `swoosh agent` and MCP alike:
     workspace = await repository.open(...)       a private repository, with the earlier work on the task
     saved = await workspace.save()               all that is in it, on a ref of the user's repository
     result = await repository.gate(...)          the submission, or why there is none
+    await checker.run(...)                       the check and the acceptance command, before any review
     await repository.publish(...)                the branches that people and other machines see
     await workspace.remove()
 """
@@ -20,7 +21,11 @@ from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Protocol
 
+from cluster.agents.policy.evidence.conclusions import Evidence
+from cluster.agents.policy.evidence.diff import Combination
+from cluster.agents.policy.evidence.results import RunResult
 from cluster.agents.policy.runs import Run
+from cluster.agents.policy.submission import FileChange
 from swoosh.state import AgentRequest, AttemptRole, TaskRules, Usage
 
 
@@ -134,13 +139,19 @@ class Submission:
     """A commit that has passed the gate. It is on a ref of the user's repository, and has no snapshot as an ancestor.
 
     ``size`` says in words how much it changes. ``holds`` says why only a person may approve it, and ``remarks`` what
-    its reviewer should look at: at most 16 cleaned sentences each.
+    its reviewer should look at: at most 16 cleaned sentences each. ``files`` are those that it changes. It gets its
+    ``evidence`` after the gate.
     """
 
     commit: str
     size: str
     holds: tuple[str, ...] = ()
     remarks: tuple[str, ...] = ()
+    files: tuple[FileChange, ...] = field(default=(), compare=False, repr=False)
+    evidence: Evidence = field(default_factory=Evidence, kw_only=True)
+
+
+NO_CHANGE = Submission(commit="", size="no change was needed")
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,6 +242,10 @@ class Workspace(Protocol):
         """
         ...
 
+    async def ignored_sources(self) -> frozenset[str]:
+        """The source files that git ignores, and that are therefore never saved. Generated ones are left out."""
+        ...
+
     async def remove(self) -> None:
         """Delete the workspace.
 
@@ -319,6 +334,30 @@ class Repository(Protocol):
 
     def shortage(self) -> str | None:
         """Why no attempt should start now, if disk space is low, and what to do about it."""
+        ...
+
+
+class Checker(Protocol):
+    """Tests commits for a worker. Every method may raise ``RepositoryError`` or ``OSError``."""
+
+    async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
+        """The files in which the change from ``base`` to ``commit`` conflicts with the target as it is now."""
+        ...
+
+    async def tree(self, commit: str) -> str:
+        """The id of a commit's files."""
+        ...
+
+    async def combine(self, base: str, commit: str, files: Combination) -> str:
+        """A commit with some files of ``base``, and otherwise those of ``commit``."""
+        ...
+
+    async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
+        """Run the setup and then a command, in a new workspace and in the check's sandbox.
+
+        With ``alone``, no other check of the repository runs meanwhile. With ``with_report``, test runners are asked
+        for their single tests. If the setup fails, the result has no ``starts``.
+        """
         ...
 
 

@@ -40,6 +40,12 @@ check_timeout_option = click.option(
     show_default=True,
     help="Seconds that the check of a project may take.",
 )
+evidence_option = click.option(
+    "--evidence",
+    type=click.Choice(["off", "on", "full"]),
+    help="Test work before its review, also with the old tests; see docs/evidence.md. full does all of that even if "
+    "the check takes more than five minutes. Default: on with --agent, else off.",
+)
 label_option = click.option(
     "--label",
     "labels",
@@ -71,6 +77,7 @@ label_option = click.option(
 )
 @label_option
 @check_timeout_option
+@evidence_option
 @click.option(
     "--review",
     is_flag=True,
@@ -114,6 +121,7 @@ def agent(
     sandbox: str | None,
     timeout: float,
     check_timeout: float,
+    evidence: str | None,
     lease: float,
     once: bool,
     until_done: bool,
@@ -131,6 +139,7 @@ def agent(
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.forge_use import use_in_command
     from cluster.agents.local.readiness import check_agents
+    from cluster.agents.policy.evidence.conclusions import EvidenceMode
     from cluster.agents.policy.usage import cost_warning
     from cluster.agents.runner.launcher import SILENCE_SECONDS, ProcessLauncher
     from cluster.agents.runner.pool import Options
@@ -168,8 +177,16 @@ def agent(
             allows_commands=allow_commands,
         )
         team = Team(launcher, AttemptRole.REVIEW if review else AttemptRole.WORK, count, name or None)
+        testing = EvidenceMode(evidence or (EvidenceMode.OFF if known is None else EvidenceMode.ON))
         options = Options(
-            lease, once, until_done, labels=labels, check_seconds=check_timeout, memory=memory, run_budget=run_budget
+            lease,
+            once,
+            until_done,
+            labels=labels,
+            evidence=testing,
+            check_seconds=check_timeout,
+            memory=memory,
+            run_budget=run_budget,
         )
         working = asyncio.ensure_future(run_agents(home, [team], options, mode, say))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, working.cancel)

@@ -14,7 +14,7 @@ from msgspec import UNSET, UnsetType
 
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, NOTIFY_VARIABLE, WORKERS, RuleOptions, is_inside_repository
-from cluster.cli.agent import check_timeout_option, label_option
+from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import allow_commands_option, memory_option, run_budget_option
 from cluster.cli.forge_options import forge_options
 from cluster.cli.questions import confirm, is_user_present
@@ -30,7 +30,17 @@ if TYPE_CHECKING:
     from cluster.agents.local.up import Request
     from swoosh.state import Budget
 
-_NEED_AGENT = ("reviewer", "count", "labels", "timeout", "until_done", "allow_commands", "memory", "run_budget")
+_NEED_AGENT = (
+    "reviewer",
+    "count",
+    "labels",
+    "timeout",
+    "until_done",
+    "allow_commands",
+    "memory",
+    "run_budget",
+    "evidence",
+)
 
 
 def _follow_ups(_context: click.Context, _option: click.Parameter, value: str | None) -> int | UnsetType | None:
@@ -118,6 +128,7 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     "Default with --agent: the repository's usual test command.",
 )
 @check_timeout_option
+@evidence_option
 @click.option("--setup", help="The command that prepares each workspace, such as 'npm ci'; '' for none.")
 @click.option(
     "--protect",
@@ -230,6 +241,7 @@ def up(
     detach: bool,
     check: str | None,
     check_timeout: float,
+    evidence: str | None,
     setup: str | None,
     protect: tuple[str, ...],
     cache: tuple[str, ...],
@@ -265,6 +277,7 @@ def up(
     from cluster.agents.local.membership import Join, OwnCluster
     from cluster.agents.local.teams import Agents
     from cluster.agents.local.up import Request
+    from cluster.agents.policy.evidence.conclusions import EvidenceMode
     from cluster.cli import acting
     from cluster.config.values import is_host_name
 
@@ -296,11 +309,21 @@ def up(
             cluster = Join(
                 tuple(map(address, join.replace(",", " ").split())), key, token_file, project, context.meta[KEY_FILE]
             )
+        testing = EvidenceMode(evidence or EvidenceMode.ON)
         agents = (
             None
             if agent is None
             else Agents(
-                agent, reviewer or agent, count, timeout, until_done, labels, allow_commands, memory, run_budget
+                agent,
+                reviewer or agent,
+                count,
+                timeout,
+                until_done,
+                labels,
+                allow_commands,
+                memory,
+                run_budget,
+                testing,
             )
         )
         new_goal = None if goal is None else acting.new_goal(goal, auto_accept=yes)

@@ -72,7 +72,7 @@ def new_world(tasks):
 
 def takers(size, said, shortage=None, once=True, world=None, shared=None):
     repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
-    pool = Pool(None, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared)
+    pool = Pool(None, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None)
     client = sdk(world or new_world(20), "alice")
     return [Taker(Identity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
 

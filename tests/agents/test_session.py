@@ -11,11 +11,14 @@ from pathlib import Path
 import pytest
 
 from chaos.workload import steer
+from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import Identity, RepositoryError, SandboxMode
 from cluster.agents.mcp.session import LEASE_SECONDS, Session
 from cluster.agents.mcp.tools import NotDone, Tools
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.runner import connection
 from cluster.agents.runner.attempt import ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection
@@ -44,7 +47,9 @@ class Team:
     async def tools(self, signer: str) -> Tools:
         client, clock = await self._stack.enter_async_context(sdk(self.world, signer, SystemEntropy())), SystemClock()
         repository = GitRepository(Workspaces(await home_of(self.repository.path), clock, SandboxMode.OFF))
-        session = Session(Identity(signer, signer), Connection(client, PROJECT, clock, LEASE_SECONDS), repository)
+        examiner = Examiner(GitChecker(repository._workspaces, 60), EvidenceMode.OFF)
+        connection = Connection(client, PROJECT, clock, LEASE_SECONDS)
+        session = Session(Identity(signer, signer), connection, repository, examiner)
         self.sessions[signer] = session
 
         async def get() -> Session:

@@ -7,7 +7,7 @@ from cluster.agents.policy.submission import (
     LARGE_BYTES,
     NOTHING_CHANGED,
     FileChange,
-    Findings,
+    Inspection,
     Kind,
     Project,
     inspect,
@@ -30,7 +30,7 @@ def deletion(path):
 
 
 def test_ordinary_work_passes_and_no_work_does_not():
-    assert inspect([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], Project()) == Findings()
+    assert inspect([edit("parser.py", "x = 1\n"), FileChange("new"), deletion("old")], Project()) == Inspection()
     assert inspect([], Project()).refusals == (NOTHING_CHANGED,)
 
 
@@ -73,7 +73,7 @@ def test_nothing_replaces_what_the_user_has_ignored(path, ignored, refused):
 def test_a_gitlink_must_be_a_submodule():
     new, moved_on = FileChange("lib", new=Kind.GITLINK), FileChange("lib", Kind.GITLINK, Kind.GITLINK)
     assert "git submodule add" in inspect([new], Project()).refusals[0]
-    assert inspect([new], Project(submodules=["lib"])) == inspect([moved_on], Project()) == Findings()
+    assert inspect([new], Project(submodules=["lib"])) == inspect([moved_on], Project()) == Inspection()
 
 
 @pytest.mark.parametrize(
@@ -113,8 +113,8 @@ def test_a_secret_holds_the_submission_and_is_not_quoted(text):
     assert [each.endswith(") to settings.py") for each in findings.holds] == [True]
     (secret,) = change.lines.secrets
     assert secret.value not in f"{findings} {change}"
-    assert inspect([change], Project(known_secrets=[secret.value])) == Findings()
-    assert inspect([edit("settings.py", "", text)], Project()) == Findings()
+    assert inspect([change], Project(known_secrets=[secret.value])) == Inspection()
+    assert inspect([edit("settings.py", "", text)], Project()) == Inspection()
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_a_secret_holds_the_submission_and_is_not_quoted(text):
     ],
 )
 def test_placeholders_and_code_are_no_secrets(text):
-    assert inspect([edit("settings.py", text)], Project()) == Findings()
+    assert inspect([edit("settings.py", text)], Project()) == Inspection()
 
 
 def test_only_a_file_that_becomes_very_large_is_held():
@@ -183,7 +183,7 @@ def test_patterns_are_those_of_gitignore(patterns, fitting, others):
 )
 def test_the_reviewer_is_told_what_weakens_the_check(change, remark):
     findings = inspect([change], Project(check="make && ./ci/all.sh --fast"))
-    assert findings == Findings(remarks=(remark,) if remark else ())
+    assert findings == Inspection(remarks=(remark,) if remark else ())
 
 
 def test_findings_are_few_and_clean():

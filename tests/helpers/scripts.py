@@ -7,6 +7,8 @@ from contextlib import asynccontextmanager
 
 from cluster.agents import names
 from cluster.agents.adapters.plain import Plain
+from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import Identity, SandboxMode
@@ -55,10 +57,10 @@ class Story(merging.Story):
         if isinstance(script, str):
             adapter = Plain(("sh", "-c", script, "sh", *more))
             launcher = ProcessLauncher(adapter, home.folder / "logs", SystemClock(), seconds=seconds)
-        repository = GitRepository(Workspaces(home, SystemClock(), SandboxMode.OFF))
-        pool = Pool(
-            launcher, repository, Options(**options), clock, SystemEntropy(), self.said.append, self.statuses.append
-        )
+        workspaces, chosen = Workspaces(home, SystemClock(), SandboxMode.OFF), Options(**options)
+        examiner = Examiner(GitChecker(workspaces, chosen.check_seconds), chosen.evidence)
+        reports = (self.said.append, self.statuses.append)
+        pool = Pool(launcher, GitRepository(workspaces), chosen, clock, SystemEntropy(), *reports, examiner=examiner)
         name = names.exactly(home.folder / "agents", signer)
         client = sdk(self.world, signer, SystemEntropy())
         client.watch = self._watch

@@ -51,7 +51,7 @@ async def test_a_follow_up_resumes_the_session_and_counts_only_its_own_usage(nam
 async def test_a_follow_up_begins_a_new_session_if_the_old_one_is_gone(name, model, workspace):
     one = launcher(name, workspace)
     await one.prepare(job(prompt="The first prompt"), workspace).run()
-    adapter = one.resuming[workspace]
+    (adapter,) = one.resuming.values()
     adapter.resumed = adapter.resumed._replace(id=adapter.resumed.id[:-4] + "0000")
     second = one.prepare(job(is_follow_up=True), workspace)
     assert (await second.run()).reply == "All is done.", second.transcript.read_text()

@@ -9,10 +9,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from chaos.simulation.agents.checker import FakeChecker
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.programs import Account, ScriptedLauncher
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
+from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.interfaces import Identity, Job
 from cluster.agents.runner.pool import Agent, Options, Pool
 from cluster.agents.runner.presence import announced
@@ -88,7 +90,8 @@ class PoolProcess(Process):
             SeededEntropy(f"{self._context.plan.seed}/{self._name}"),
         )
         options = Options(terminal.lease, labels=terminal.labels)
-        pool = Pool(launcher, repository, options, self.clock, entropy, say, reserve=self._reserve)
+        examiner = Examiner(FakeChecker(self._world, repository, self.clock, self._name), options.evidence)
+        pool = Pool(launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner)
         identities = [Identity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
         kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker
         agents = [kind(each, self._client(each.name), PROJECT, pool) for each in identities]

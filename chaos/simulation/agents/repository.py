@@ -26,6 +26,7 @@ from cluster.agents.interfaces import (
     Submission,
 )
 from cluster.agents.policy import submission as gate_rules
+from cluster.agents.policy.evidence.sources import is_source
 from cluster.agents.policy.submission import FileChange, Kind, Project
 from cluster.agents.policy.text import SHORT
 from swoosh.state import TaskRules
@@ -125,6 +126,9 @@ class FakeWorkspace:
 
     def unlink(self, name: str) -> None:
         self.files.pop(name, None)
+
+    async def ignored_sources(self) -> frozenset[str]:
+        return frozenset(path for path in self.files if path.startswith(IGNORED) and is_source(path))
 
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""
@@ -236,7 +240,9 @@ class FakeRepository:
             return Refusal(found.refusals)
         message = gate_rules.title_message(title, task)
         commit = self._objects.commit(new, [saved.base], agent.public_name, message, dated=True)
-        return Submission(self.clone.keep(commit), f"{len(changes)} files changed", found.holds, found.remarks)
+        return Submission(
+            self.clone.keep(commit), f"{len(changes)} files changed", found.holds, found.remarks, found.changes
+        )
 
     async def publish(
         self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False

@@ -8,6 +8,7 @@ from cluster.agents.adapters.registry import adapter_for
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.readiness import check_agents
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.policy.memory import MB
 from cluster.agents.policy.permissions import ALLOW_COMMANDS
 from cluster.agents.policy.routing import label_options
@@ -37,6 +38,7 @@ class Agents:
     allows_commands: bool = False
     memory: int | None = None
     run_budget: Budget | None = None
+    evidence: EvidenceMode = EvidenceMode.ON
 
     def __post_init__(self) -> None:
         adapter_for(self.worker)
@@ -50,7 +52,13 @@ class Agents:
     @property
     def pool_options(self) -> Options:
         """How they work."""
-        return Options(until_done=self.until_done, labels=self.labels, memory=self.memory, run_budget=self.run_budget)
+        return Options(
+            until_done=self.until_done,
+            labels=self.labels,
+            evidence=self.evidence,
+            memory=self.memory,
+            run_budget=self.run_budget,
+        )
 
     def teams(self, home: Home, approvals: int, clock: Clock) -> list[Team]:
         """The workers, and the reviewers if tasks need approvals.
@@ -79,6 +87,7 @@ class Agents:
         words += ["--reviewer", self.reviewer] if self.reviewer != self.worker else []
         words += ["--count", str(self.count)] if self.count != WORKERS else []
         words += label_options(self.labels)
+        words += ["--evidence", self.evidence.value] if self.evidence is not EvidenceMode.ON else []
         words += ["--timeout", f"{self.seconds:g}"] if self.seconds != ATTEMPT_SECONDS else []
         words += [ALLOW_COMMANDS] if self.allows_commands else []
         words += ["--memory", f"{self.memory // MB}MB"] if self.memory else []

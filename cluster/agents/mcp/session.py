@@ -19,9 +19,13 @@ from typing import Self
 from cluster.agents import names
 from cluster.agents.adapters.registry import edits_outside_its_folder
 from cluster.agents.connecting import client_of
+from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
 from cluster.agents.policy import outcomes, supervision
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection
@@ -55,11 +59,12 @@ class Session:
         agent: Identity,
         connection: Connection,
         repository: GitRepository,
+        examiner: Examiner,
         inside: Path | None = None,
         home: Home | None = None,
     ) -> None:
         self.agent, self.connection, self.repository, self.inside = agent, connection, repository, inside
-        self.home = home
+        self.examiner, self.home = examiner, home
         self.held: dict[str, Attempt] = {}
         """The tasks that it has, oldest first."""
         self.lost: dict[str, Attempt] = {}
@@ -197,16 +202,21 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
     home = await home_of(where)
     member, folder = home.membership(), home.folder / "agents"
     repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF, root=_root(home, word)))
+    examiner = Examiner(GitChecker(Workspaces(home, clock, SandboxMode.OFF), CHECK_SECONDS), EvidenceMode.OFF)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(client_of(home, home.key(), POLICY))
         if home.identity is not None:  # `swoosh agent` has started this agent: it has its key, and its one task
             agent = Identity(home.identity, home.identity)
-            yield Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, home.top)
+            yield Session(
+                agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, examiner, home.top
+            )
             return
         name = names.exactly(folder, word) if exactly else names.numbered(folder, word, 1)[0]
         stack.callback(os.close, name.lock)
         agent, client = await stack.enter_async_context(present(home, name, word, client, POLICY))
-        session = Session(agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, home=home)
+        session = Session(
+            agent, Connection(client, member.project, clock, LEASE_SECONDS), repository, examiner, home=home
+        )
         await session.resume()
         stack.push_async_callback(session.leave)
         stack.push_async_callback(end_all, [asyncio.ensure_future(session.keep_claims())])

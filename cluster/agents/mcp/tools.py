@@ -14,13 +14,14 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Concatenate, ParamSpec
 
+from cluster.agents.evidence.examiner import Failed
 from cluster.agents.home import Home
-from cluster.agents.interfaces import Refusal, RepositoryError, Saved, Submission
+from cluster.agents.interfaces import NO_CHANGE, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.mcp.session import Session
 from cluster.agents.merging.check_lookup import where_output_is
-from cluster.agents.policy import outcomes, scheduling, status, supervision, text
+from cluster.agents.policy import findings, outcomes, scheduling, status, supervision, text
 from cluster.agents.policy.queue_status import check_lines, running_check
-from cluster.agents.policy.replies import GivingUp
+from cluster.agents.policy.replies import UNCHANGED, GivingUp
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.routing import Workers, labels_text, missing_labels, worker_pool
 from cluster.agents.policy.text import SHORT
@@ -110,16 +111,22 @@ class Tools:
         return f"{attempt.name}: {note}"
 
     @_with_news
-    async def done(self, summary: str, task: str = "", commit: str = "", evidence: str = "") -> str:
+    async def done(
+        self, summary: str, task: str = "", commit: str = "", evidence: str = "", unchanged: bool = False
+    ) -> str:
         """Hand in your finished task. This commits all changes in its folder. If you worked elsewhere, give your
-        `commit`; if the result is not in the repository, give its address as `evidence`."""
+        `commit`; if the result is not in the repository, give its address as `evidence`. `unchanged`: the task needs
+        no change."""
         session = await self._session()
         attempt = await _mine(session, task)
         _check_messages_read(session, attempt, "done")
         saved = await _work(session, attempt, commit)
         submission, branch = None, None
-        if saved is not None and (not evidence or commit or saved.snapshot != saved.base or saved.strays):
-            submission = await _submission(attempt, saved, summary)
+        attempt.summary = summary
+        if saved is not None and unchanged and saved.snapshot == saved.base and not saved.strays:
+            submission, evidence = await _tested(session, attempt, saved, NO_CHANGE), UNCHANGED + saved.base
+        elif saved is not None and (not evidence or commit or saved.snapshot != saved.base or saved.strays):
+            submission = await _tested(session, attempt, saved, await _submission(attempt, saved, summary))
             branch = await attempt.publish(saved, submission)
         elif not evidence:
             raise NotDone(f"{attempt.name} has no folder yet; `claim` makes it")
@@ -258,6 +265,14 @@ async def _submission(attempt: Attempt, saved: Saved, summary: str) -> Submissio
     return inspected
 
 
+async def _tested(session: Session, attempt: Attempt, saved: Saved, submission: Submission) -> Submission:
+    tested = await attempt.test(session.examiner, saved, submission)
+    if isinstance(tested, Failed):
+        reason = await attempt.explained(tested.reason)
+        raise NotDone(f"{attempt.name} is still yours, and not handed in: {reason}\nFix that and call `done` again.")
+    return tested
+
+
 def _check_free_to_choose(session: Session, verb: str) -> None:
     """Refuse an agent that was started for one task. Not every agent passes its variables on to its MCP servers."""
     given = os.environ.get("SWOOSH_TASK_ID")
@@ -346,5 +361,8 @@ def _about(name: str, board: Seen, since: str, running: RunningCheck | None, hom
         yield f"Its work is the commit {task.commit}. To read it: git diff {since[:SHORT]} {task.commit[:SHORT]}"
     elif task.evidence:
         yield f"Its result: {task.evidence}"
-    yield from (f"Look at this with care: {remark}" for remark in task.remarks or ())
+    if task.runs:
+        yield from (f"Result of {line}" for line in findings.run_sentences(task.runs))
+    points = (*map(findings.sentence, findings.by_weight(task.findings or ())), *findings.other_remarks(task))
+    yield from (f"Look at this with care: {point}" for point in points)
     yield f"\n{prompts.about(task)}"

@@ -7,17 +7,24 @@ that failed or was stopped may have left them half written, and the next task wo
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
+from cluster.agents.home import Home
+from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.merging.caches import Caches
 from cluster.agents.merging.check_output import keep_output, running_file
 from cluster.agents.merging.interfaces import CheckResult, CheckStatus, OnStart
+from cluster.agents.merging.turns import Turns
 from cluster.agents.process import Output, run
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.workspace import SETUP_SECONDS, GitWorkspace
 from swoosh.state import TaskRules
+from swoosh.text import legible
 
 _LINES, _CHARS = 30, 3_000
+_SANDBOX_FILE = "check-sandbox"
 _NOT_FOUND = 127
 """The shell's exit code for a program that does not exist."""
 
@@ -27,9 +34,23 @@ async def check(
 ) -> CheckResult:
     """Make a workspace, call ``on_start``, run the setup command, and then the check for at most ``seconds``.
 
+    If it fails while a worker's check was running, that may be the cause. It is then repeated alone.
+
     Raises:
         RepositoryError, OSError: the workspace cannot be made, or the output cannot be written.
     """
+    turns = Turns(workspaces.home, workspaces.clock, seconds)
+    async with turns.shared() as was_alone:
+        result = await _check_once(workspaces, commit, rules, seconds, on_start)
+        if result.passed or was_alone():
+            return result
+    async with turns.alone():
+        return await _check_once(workspaces, commit, rules, seconds, on_start)
+
+
+async def _check_once(
+    workspaces: Workspaces, commit: str, rules: TaskRules, seconds: float, on_start: OnStart
+) -> CheckResult:
     await workspaces.remove_strays()
     workspace = await workspaces.open_clean("check", commit, rules, setup=False)
     try:
@@ -39,6 +60,7 @@ async def check(
         await caches.move_in()
         result = await run_commands(workspaces, workspace, rules.setup or "", rules.check, seconds)
         if result.passed:
+            result = replace(result, rewritten=await rewritten_files(workspace))
             caches.move_out()
         return result
     finally:
@@ -72,3 +94,28 @@ async def run_commands(
             text = f"{name} {ended}:\n{output.tail(_LINES, _CHARS) or '(it printed nothing)'}"
             break
     return CheckResult(status, text, keep_output(workspaces.home, outputs, failed=bool(text)) if outputs else "")
+
+
+async def rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
+    """The tracked files that commands have changed in a new workspace."""
+    options = ("-z", "--name-only", "--no-renames", "--ignore-submodules=dirty")
+    try:
+        listed = await workspace.git("diff", *options, workspace.base, "--")
+    except RepositoryError:  # a check may do anything to its own repository
+        return ()
+    return tuple(map(legible, listed.split("\0")[:-1]))
+
+
+def remember_sandbox(home: Home, mode: SandboxMode) -> None:
+    """Note the sandbox of the merge queue's checks, for the workers in other processes."""
+    if sandbox_for_checks(home, SandboxMode.OFF) is not mode:
+        draft = home.folder / f"{_SANDBOX_FILE}.new"
+        draft.write_text(mode.value)
+        draft.replace(home.folder / _SANDBOX_FILE)
+
+
+def sandbox_for_checks(home: Home, own: SandboxMode) -> SandboxMode:
+    """The sandbox of the merge queue's checks, or the caller's ``own`` if that is stricter."""
+    with suppress(FileNotFoundError, ValueError):
+        return max(own, SandboxMode((home.folder / _SANDBOX_FILE).read_text()), key=list(SandboxMode).index)
+    return own

@@ -45,12 +45,14 @@ class CheckResult:
     """The result of setup and check on one commit.
 
     ``text`` says how a failed command ended, with its last lines. ``output`` is the hash of all that was printed,
-    ``sha256-…``, under which that is kept; it is empty if nothing ran.
+    ``sha256-…``, under which that is kept; it is empty if nothing ran. ``rewritten`` are the tracked files that
+    commands which passed have changed.
     """
 
     status: CheckStatus = CheckStatus.PASSED
     text: str = ""
     output: str = ""
+    rewritten: tuple[str, ...] = ()
 
     @property
     def passed(self) -> bool:

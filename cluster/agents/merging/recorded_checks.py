@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from cluster.agents.merging.interfaces import CheckResult, CheckStatus, Merged, MergeRepository
 from cluster.agents.merging.log import QueueLog, Snapshot
 from cluster.agents.merging.notes import Notes
+from cluster.agents.policy.merge_problems import Problem, files_rewritten
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck
@@ -62,6 +63,11 @@ class RecordedChecks:
             machine=snapshot.machine,
         )
         await self._log.finish_check(check)
+        if result.rewritten:
+            self._notes.warnings.warn(files_rewritten(result.rewritten), about=result.rewritten)
+            await self._notes.warnings.record(snapshot.queue)  # nobody must see the merge without it
+        elif result.passed:
+            self._notes.warnings.clear(Problem.FILES_REWRITTEN)
         if result.passed and snapshot.results(merged.tree).failures(merged.tree):
             blameless = f", so {listed(tasks, _TASKS_NAMED)} is not to blame" if len(tasks) == 1 else ""
             self._notes.say(f"the check is flaky: it failed and then passed on the same files{blameless}")

@@ -17,7 +17,7 @@ from cluster.agents.git.command import MERGER, signing_as
 from cluster.agents.git.old_history import refs_with, remote_branches_with
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.merging.checks import check
+from cluster.agents.merging.checks import check, remember_sandbox
 from cluster.agents.merging.history import read_commits, read_edits, read_history
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged, OnStart
 from cluster.agents.merging.trial_merges import TrialMerges
@@ -71,6 +71,7 @@ class GitMergeRepository:
             for left in self._home.worktrees.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
                 await self._git.succeeds("worktree", "remove", "--force", "--force", str(left))
             await self._workspaces.remove_abandoned()
+            remember_sandbox(self._home, self._workspaces.sandbox)
             async with self.trial_merges:
                 yield True
 

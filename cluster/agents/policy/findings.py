@@ -8,7 +8,7 @@ A board may have kinds and outcomes from a later release. They are shown by thei
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from cluster.agents.policy.text import clean, one_line, short_line
@@ -40,7 +40,11 @@ _MEANINGS: Mapping[str, _Meaning] = {
     FindingKind.FILES_REWRITTEN: _Meaning(60, "the setup or the check rewrites tracked files, and that is not merged"),
     FindingKind.ACCEPTANCE_UNKNOWN: _Meaning(58, "it is unknown whether it passes its acceptance command"),
     FindingKind.OLD_TESTS_BROKEN: _Meaning(55, "old tests no longer build or import, so they prove nothing"),
+    FindingKind.REPORT_UNREADABLE: _Meaning(52, "it is unknown which tests ran: their report is broken or too large"),
     FindingKind.CHECK_CHANGED: _Meaning(50, CHANGES_CHECK),
+    FindingKind.CHECK_UNKNOWN: _Meaning(48, "its effect on the tests is unknown"),
+    FindingKind.TESTS_CHANGED: _Meaning(45, "it changes existing tests"),
+    FindingKind.CI_CHANGED: _Meaning(42, "it changes the settings of CI"),
     FindingKind.UNVERIFIED: _Meaning(40, "the agent says that it could not verify this"),
     FindingKind.ACCEPTANCE_PROVES_NOTHING: _Meaning(35, "its acceptance command already passed, and proves nothing"),
     FindingKind.NEW_DEPENDENCIES: _Meaning(30, "it adds dependencies"),
@@ -77,6 +81,12 @@ def finding(kind: FindingKind, subjects: Iterable[str] = ()) -> Finding:
     first = distinct[: limits.FINDING_SUBJECTS_MAX]
     kept = tuple(filter(None, (short_line(clean(each), limits.FINDING_SUBJECT_CHARS_MAX) for each in first)))
     return Finding(kind.value, kept, len(distinct) - len(kept))
+
+
+def about(kind: FindingKind, subjects: Iterable[str]) -> Iterator[Finding]:
+    """The finding, if there are any subjects."""
+    if found := list(subjects):
+        yield finding(kind, found)
 
 
 def weight(found: Finding) -> int:

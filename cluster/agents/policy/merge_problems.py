@@ -5,9 +5,11 @@ A board may also have the codes of a later release, and delays without a code fr
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import StrEnum
 
 from cluster.agents.policy.notices import GRACE_MS, Heading, Notice
+from cluster.agents.policy.text import named_files
 from swoosh.state import MergeWarning
 
 
@@ -32,6 +34,8 @@ class Problem(StrEnum):
     """The remote does not let the target follow the forge's base branch."""
     TARGET_BROKEN = "target_broken"
     """The target fails the check by itself."""
+    FILES_REWRITTEN = "files_rewritten"
+    """The setup or the check changes tracked files, so it passes on other files than those that are merged."""
     WORK_LOST = "work_lost"
     """The target was deleted while it had work that the base branch lacks."""
     WORK_RESTORED = "work_restored"
@@ -92,6 +96,14 @@ def full_text(warning: MergeWarning) -> str:
     text = f"{warning.text}: {warning.detail}" if warning.detail else warning.text
     separator = "\n" if warning.detail else ". "
     return f"{text}{separator}{warning.advice}" if warning.advice else text
+
+
+def files_rewritten(paths: Sequence[str]) -> MergeWarning:
+    """The warning that the last check has passed on files which it had changed."""
+    text = f"The setup or the check rewrites {named_files(paths)}, so it has passed on files that are not merged"
+    return MergeWarning(
+        Problem.FILES_REWRITTEN, text, advice="Run it in your checkout, and commit or ignore the files."
+    )
 
 
 def submission_error(task: str, why: str) -> MergeWarning:

@@ -4,6 +4,7 @@
     QUESTION: text        it needs an answer from a person
     COMPLETE              the earlier work, or that of the tasks before this one, needs no further change
     SUBJECT: text         the subject of the commit that SWOOSH makes of its work
+    UNVERIFIED: text      something that it could not verify
     APPROVE               a reviewer accepts the submission
     REJECT: reason        a reviewer does not
 
@@ -46,6 +47,7 @@ _GIVING_UP = re.compile(rf"^(?!{_QUOTED})[^\w\n]*+{_LABEL}GIVING UP{_NO_TABLE}{_
 _QUESTION = re.compile(rf"^{_EMPHASIS}`?QUESTION{_NOT_NONE}[*_`]*+(?::|$)[*_`\s]*", re.MULTILINE)
 _COMPLETE = re.compile(rf"^{_EMPHASIS}`?COMPLETE[*_`.! \t]*$", re.MULTILINE)
 _SUBJECT = re.compile(rf"^{_EMPHASIS}`?SUBJECT{_NOT_NONE}[*_`]*+:(.*)$", re.MULTILINE)
+_UNVERIFIED = re.compile(rf"^(?:[*-] )?{_EMPHASIS}`?UNVERIFIED{_NOT_NONE}[*_`]*+:(.*+(?:\n[*-] .*+)*+)", re.MULTILINE)
 _NEEDS = re.compile(r"^[^\w\n]*NEEDS[*_`]*:(.*)$", re.MULTILINE)
 
 _REJECT = re.compile(rf"^{_EMPHASIS}(?:`(?=REJECT:))?{_LABEL}REJECT(?:ED)?{_NO_TABLE}{_UP_TO_REASON}", re.MULTILINE)
@@ -121,6 +123,13 @@ def subject_in(reply: str) -> str | None:
     """The commit subject that an agent proposes. Most agents may not run git, and a hook may refuse a task's title."""
     subjects = [line.strip("*` \t") for line in _SUBJECT.findall(_without_code_blocks(as_shown(reply)))]
     return subjects[-1][:SUBJECT_CHARS_MAX] if subjects and subjects[-1] else None
+
+
+def unverified_in(reply: str) -> list[str]:
+    """What an agent says that it could not verify: on the line itself, or in a list below it."""
+    lines = "\n".join(_UNVERIFIED.findall(_without_code_blocks(as_shown(reply)))).split("\n")
+    said = (line.strip("*- \t").removeprefix("UNVERIFIED: ") for line in lines)
+    return [each for each in said if each.lower().rstrip(".") not in ("", "nothing")]
 
 
 def summary_in(reply: str) -> str:

@@ -1,6 +1,6 @@
 """The rules of the submission gate: what is refused, what only a person may approve, and what a reviewer is told.
 
-    findings = inspect([FileChange("parser.py", lines=scan(added_text))], Project(check="make test"))
+    inspection = inspect([FileChange("parser.py", lines=scan(added_text))], Project(check="make test"))
 
 A refusal costs the task a try, so it names the files and the remedy. A hold costs no try, but nothing moves until a
 person comes, so it needs a good reason. ``workspace/gate.py`` gathers the facts from git.
@@ -13,13 +13,15 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import Any
 
+from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS, CHECK_SETTINGS, MANIFESTS, TEST_FILES
+from cluster.agents.policy.evidence.settings import has_several_purposes, settings_in
+from cluster.agents.policy.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
 from cluster.agents.policy.paths import literal, matches
 from cluster.agents.policy.text import clean, listed, one_line, scanner, short_line
 from swoosh import limits
 from swoosh.regions.attempts import NOTES_MAX
-from swoosh.text import legible, parse_json, parse_toml
+from swoosh.text import legible
 
 LARGE_BYTES = 10_000_000
 MARKER_SIZE = 7
@@ -33,36 +35,21 @@ HOOK_FILES = (
     *("/.simple-git-hooks.*", "/simple-git-hooks.*"),
 )
 """Where the common hook managers keep their hooks and settings."""
-_CHECK_FILES = (
-    *("[Mm]akefile", "GNUmakefile", "[Jj]ustfile", "Taskfile.y*ml", "Rakefile", "noxfile.py", "tox.ini"),
-    *("conftest.py", "pytest.ini", "pytest.toml", "jest.config.*", "vitest.config.*", "playwright.config.*"),
-    *("karma.conf.*", ".mocharc*", ".rspec", "phpunit.xml*", "/.config/nextest.toml"),
+_HOOK_SECTIONS = ("husky", "lint-staged", "simple-git-hooks", "commitlint")
+"""The same within package.json."""
+CI_FILES = (
     *("/.github/workflows", "/.gitea/workflows", "/.forgejo/workflows", "/.gitlab-ci.yml", "/.circleci", "/.ci"),
     *("/.travis.yml", "/Jenkinsfile", "/azure-pipelines.yml", "/.buildkite", "/.woodpecker*"),
-)
-_CHECK_SECTIONS = {
-    "package.json": ("scripts", "jest", "mocha", "ava", "husky", "lint-staged", "simple-git-hooks", "commitlint"),
-    "composer.json": ("scripts",),
-    "pyproject.toml": ("tool.pytest", "tool.tox", "tool.coverage"),
-}
-"""Files that change for many reasons, and their sections that say how the check or the hooks run."""
-_TEST_FILES = (
-    "test",
-    "tests",
-    "spec",
-    "__tests__",
-    "test_*",
-    "*_test.*",
-    "*_spec.*",
-    "*.test.*",
-    "*.spec.*",
-    "*Test.*",
 )
 
 _MARKER = re.compile(r"^(<{3,}|>{3,}) \S.*", re.MULTILINE)
 """The first or last line of a conflict. Git always adds a label, which the underline of a heading does not have."""
 _TEST = re.compile(
     r"^[ \t]*+(?:(?:async )?def test|func Test|(?:it|test)[( ] ?[\"'`]|#\[(?:\w+::)?test\b|@Test\b)", re.MULTILINE
+)
+_SKIP = re.compile(
+    r"\b(?:mark\.(?:skip|xfail)|(?:pytest|unittest)\.(?:skip|xfail)|(?:it|test|describe)\.(?:skip|only)\b|t\.Skip)"
+    r"|#\[ignore|@Disabled"
 )
 _PLACEHOLDER = re.compile(
     r"example|sample|dummy|fake|mock|test|placeholder|your|change.?me|redacted|xxxxx|000000|123456|abcdef"
@@ -97,16 +84,21 @@ class Lines:
         markers: for each line that looks like a conflict marker, how many more of it there are now.
         secrets: those in the added lines.
         tests: how many more tests the file defines now.
+        skips: how many more marks it has that keep tests from running.
+        has_removals: lines were removed or changed.
     """
 
     markers: Counter[str] = field(default_factory=Counter)
     secrets: frozenset[Secret] = frozenset()
     tests: int = 0
+    skips: int = 0
+    has_removals: bool = False
 
     def __add__(self, other: Lines) -> Lines:
         markers = self.markers.copy()
         markers.update(other.markers)  # unlike +, this keeps negative counts
-        return Lines(markers, self.secrets | other.secrets, self.tests + other.tests)
+        tests, skips = self.tests + other.tests, self.skips + other.skips
+        return Lines(markers, self.secrets | other.secrets, tests, skips, self.has_removals or other.has_removals)
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,12 +152,13 @@ class Project:
 
 
 @dataclass(frozen=True, slots=True)
-class Findings:
+class Inspection:
     """The gate's answer, as cleaned sentences. ``Submission`` and ``Refusal`` say what becomes of them."""
 
     refusals: tuple[str, ...] = ()
     holds: tuple[str, ...] = ()
     remarks: tuple[str, ...] = ()
+    changes: tuple[FileChange, ...] = field(default=(), compare=False)
 
 
 NOTHING_CHANGED = "nothing was changed: the files are the same as before the task"
@@ -175,13 +168,12 @@ NO_COMMON_HISTORY = (
 )
 
 
-def inspect(changes: Sequence[FileChange], project: Project) -> Findings:
+def inspect(changes: Sequence[FileChange], project: Project) -> Inspection:
     """Apply all rules to the difference between two commits."""
     if not changes:
-        return Findings(refusals=(NOTHING_CHANGED,))
-    return Findings(
-        notes(_refusals(changes, project)), notes(_holds(changes, project)), notes(_remarks(changes, project))
-    )
+        return Inspection(refusals=(NOTHING_CHANGED,))
+    refusals, holds, remarks = (notes(rule(changes, project)) for rule in (_refusals, _holds, _remarks))
+    return Inspection(refusals, holds, remarks, tuple(changes))
 
 
 def notes(sentences: Iterable[str]) -> tuple[str, ...]:
@@ -205,7 +197,8 @@ def scan(added: str, removed: str = "") -> Lines:
     """What the rules need from the lines that were added to a file, and from those that were removed."""
     markers = Counter(found[0].rstrip() for found in _MARKER.finditer(added))
     markers.subtract(found[0].rstrip() for found in _MARKER.finditer(removed))
-    return Lines(markers, _secrets(added), len(_TEST.findall(added)) - len(_TEST.findall(removed)))
+    tests, skips = (len(each.findall(added)) - len(each.findall(removed)) for each in (_TEST, _SKIP))
+    return Lines(markers, _secrets(added), tests, skips, bool(removed.strip()))
 
 
 def _secrets(text: str) -> frozenset[Secret]:
@@ -311,49 +304,33 @@ def is_very_large(change: FileChange) -> bool:
 
 
 def _remarks(changes: Sequence[FileChange], project: Project) -> Iterator[str]:
-    yield from _naming((each.paths[-1] for each in changes if _deletes_test_file(each)), "it deletes test files: {}")
+    yield from _naming((each.paths[-1] for each in changes if deletes_test_file(each)), DELETES_TEST_FILES + ": {}")
     if sum(each.lines.tests for each in changes) < 0:  # else they were moved to other files
-        yield from _naming((each.path for each in changes if each.lines.tests < 0), "it removes tests from {}")
+        yield from _naming((each.path for each in changes if each.lines.tests < 0), REMOVES_TESTS + " {}")
     scripts = set(re.findall(r"(?:\./)?([^\s;&|()<>'\"=]+)", f"{project.check} {project.setup}"))
-    yield from _naming(
-        (each.path for each in changes if _changes_check(each, scripts)), "it changes how the check runs: {}"
-    )
+    yield from _naming((each.path for each in changes if _changes_check(each, scripts)), CHANGES_CHECK + ": {}")
     yield from _naming(
         (path for each in changes for path in each.paths if matches(project.hook_files, path)),
         "it changes the commit hooks: {}",
     )
 
 
-def _deletes_test_file(change: FileChange) -> bool:
-    is_gone = change.new is None or (change.moved_from is not None and not matches(_TEST_FILES, change.path))
-    return is_gone and matches(_TEST_FILES, change.paths[-1])
+def deletes_test_file(change: FileChange) -> bool:
+    """Whether a test file is deleted, or gets a name that no test has."""
+    is_gone = change.new is None or (change.moved_from is not None and not matches(TEST_FILES, change.path))
+    return is_gone and matches(TEST_FILES, change.paths[-1])
 
 
 def _changes_check(change: FileChange, scripts: Collection[str]) -> bool:
-    if change.texts is not None:
-        before, after = (_sections(change.path, text) for text in change.texts)
+    if change.texts is not None and change.path.rpartition("/")[2] in CHECK_SECTIONS:
+        before, after = (settings_in(change.path, text, _HOOK_SECTIONS) for text in change.texts)
         return before != after
-    return any(path in scripts or matches(_CHECK_FILES, path) for path in change.paths)
+    return any(path in scripts or matches((*CHECK_SETTINGS, *CI_FILES), path) for path in change.paths)
 
 
 def needs_texts(path: str) -> bool:
-    """Whether the rules compare the content of this file."""
-    return path.rpartition("/")[2] in _CHECK_SECTIONS
-
-
-def _sections(path: str, text: str) -> list[Any]:
-    """The parts of a file that say how the check or the hooks run; all of it if it cannot be parsed."""
-    try:
-        document = parse_toml(text) if path.endswith(".toml") else parse_json(text or "{}")
-    except ValueError:
-        return [text]
-    sections = []
-    for name in _CHECK_SECTIONS[path.rpartition("/")[2]]:
-        section = document
-        for key in name.split("."):
-            section = section.get(key) if isinstance(section, dict) else None
-        sections.append(section)
-    return sections
+    """Whether the rules, or the findings, compare the content of this file."""
+    return has_several_purposes(path) or matches((*MANIFESTS, "tox.ini", "tox.toml"), path)
 
 
 # --- commit messages --------------------------------------------------------------------------------------------------

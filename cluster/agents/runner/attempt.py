@@ -14,9 +14,10 @@ A person who stops a task ends its claim before any of this. The next attempt th
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial, reduce
 
+from cluster.agents.evidence.examiner import Examiner, Failed, Work
 from cluster.agents.interfaces import (
     Execution,
     ForgeHistory,
@@ -28,18 +29,22 @@ from cluster.agents.interfaces import (
     Workspace,
 )
 from cluster.agents.policy import outcomes, scheduling, supervision
-from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.evidence import conclusions
+from cluster.agents.policy.evidence.diff import Diff
+from cluster.agents.policy.findings import sentence
+from cluster.agents.policy.refusals import is_chart_too_old, why_not
+from cluster.agents.policy.submission import notes
 from cluster.agents.policy.text import SHORT
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
 from cluster.agents.steps import FORBIDDEN, refused_by
-from swoosh import budgets
+from swoosh import budgets, limits
 from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.outcome import Code
 from swoosh.regions.tasks import REJECT
-from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, PullState, TaskState, Usage
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Finding, PullState, TaskState, Usage
 
 _CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
 
@@ -95,6 +100,14 @@ class Attempt:
         self._published: Published | None = None
         self.wrote = True
         """Whether the attempt may have changed something. Only a save can show that it has not."""
+        self.summary, self.subject = "", self.task.title
+        """What the agent says about its work on the whole task, and the subject for the commit."""
+        self.denied: list[str] = []
+        """The commands that the agent was not allowed to run."""
+        self.earlier_bases: list[str] = []
+        """Those of the workspaces that it has left because the work no longer merged."""
+        self._wrote_earlier = False
+        self._ignored_at_start = self._ignored_earlier = frozenset[str]()
 
     @classmethod
     async def claim(cls, agent: Identity, connection: Connection, repository: Repository, name: str) -> Attempt:
@@ -118,7 +131,7 @@ class Attempt:
 
     async def open(self) -> Workspace:
         """Make the workspace. It gets no earlier work that was discarded by a reset of the target."""
-        self.wrote = False
+        self.wrote = self._wrote_earlier
         await self._wait_for_stopped_work()
         discarded = (await self._connection.snapshot()).queue.discarded
         history = self._forge_history()
@@ -126,7 +139,19 @@ class Attempt:
             lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, discarded, history)
         )
         self.wrote = True
+        self._ignored_at_start = await self.workspace.ignored_sources()
+        self.summary = self.summary or (self.workspace.resumed and self.task.earlier_summary) or ""
         return self.workspace
+
+    async def reopen(self, saved: Saved) -> Workspace:
+        """Move saved work to a new workspace on the newest commit of the target. Its conflicts are marked there."""
+        self._ignored_earlier = await self._ignored_sources()
+        await self.publish(saved)
+        self.earlier_bases.append(saved.base)
+        self._wrote_earlier = self.wrote
+        await self.close()
+        self._saved = self._published = None
+        return await self.open()
 
     def _forge_history(self) -> ForgeHistory | None:
         """None unless a forge merges. A missing merge is asked about once, since a squash may have brought its work."""
@@ -141,7 +166,7 @@ class Attempt:
             if other.state == TaskState.MERGED and other.merged[:SHORT] not in asked
         }
         bases = {each.base for each in task.attempts or () if each.role == AttemptRole.WORK and each.base}
-        return ForgeHistory(delivered, tuple(sorted(bases)), merges)
+        return ForgeHistory(delivered, tuple(sorted({*bases, *self.earlier_bases})), merges)
 
     async def _wait_for_stopped_work(self) -> None:
         """After a quick retry, give the stopped agent time to save its work. It may be on another machine."""
@@ -181,7 +206,7 @@ class Attempt:
         if self.workspace is not None:
             self._saved, self.wrote = None, True
             self._saved = await self.workspace.save()
-            self.wrote = self._saved.changed or bool(self._saved.strays)
+            self.wrote = self._wrote_earlier or self._saved.changed or bool(self._saved.strays)
         return self._saved
 
     async def inspect(self, saved: Saved, title: str) -> Submission | Refusal:
@@ -195,6 +220,42 @@ class Attempt:
         return await self._connection.call(
             lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed)
         )
+
+    def work(self, saved: Saved, submission: Submission) -> Work:
+        """What is to be tested, by the newest rules and acceptance command."""
+        board = self._connection.latest.board
+        diff, acceptance = Diff(submission.files, board.rules), board.tasks[self.name].acceptance or None
+        return Work(saved.base, submission.commit or saved.base, diff, board.rules, acceptance)
+
+    async def test(self, examiner: Examiner, saved: Saved, submission: Submission) -> Submission | Failed:
+        """The submission with its evidence, unless it fails the check or its acceptance command."""
+        work = self.work(saved, submission)
+        results = await examiner.examine(work)
+        if isinstance(results, Failed):
+            return results
+        own = conclusions.of_attempt(self.summary, self.denied, sorted(await self._ignored_sources()))
+        evidence = conclusions.conclude(self._connection.latest.board.tasks[self.name], work.diff, results, own)
+        return replace(submission, holds=notes((*evidence.holds, *submission.holds)), evidence=evidence)
+
+    async def explained(self, reason: str) -> str:
+        """The reason for a failure, and what may have caused it: ignored sources and denied commands."""
+        found = conclusions.of_attempt("", self.denied, sorted(await self._ignored_sources()))
+        return "\n".join([reason, *(f"Note that {sentence(each, 3)}" for each in found)])[: limits.TEXT_CHARS_MAX]
+
+    async def _ignored_sources(self) -> frozenset[str]:
+        """The new source files that no commit has, because git ignores them."""
+        now = await self.workspace.ignored_sources() if self.workspace else frozenset()
+        return (now - self._ignored_at_start) | self._ignored_earlier
+
+    async def count_failed_try(self, reason: str) -> bool:
+        """Count a try, and keep the claim. False if it was the last one, or the statechart is too old for that."""
+        send_back = partial(self._connection.board.send_back, self.name)
+        outcome = await self._connection.step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
+        if refused_by(outcome, "task_held") or not (
+            is_chart_too_old(outcome) or refused_by(outcome, "another_try_left")
+        ):
+            check_accepted(outcome)
+        return isinstance(outcome, Accepted)
 
     async def publish(self, saved: Saved, submission: Submission | None = None) -> str | None:
         """Put saved work on the task's branch, and return the branch."""
@@ -238,9 +299,12 @@ class Attempt:
         work = submission or Submission(commit="", size="")
         board, step, report = self._connection.board, self._connection.step, self._report()
         done = partial(board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence, report=report)
-        outcome = await step(lambda key: done(note=note, holds=work.holds, remarks=work.remarks, idem_key=key))
+        done, found = partial(done, runs=work.evidence.runs), work.evidence.findings
+        in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found)
+        outcome = await step(lambda key: in_full(idem_key=key))
         if isinstance(outcome, Refused) and outcome.findings:  # any of the texts may be forbidden; a hold must stay
-            outcome = await step(lambda key: done(note=FORBIDDEN, holds=[FORBIDDEN] * bool(work.holds), idem_key=key))
+            holds, kinds = [FORBIDDEN] * bool(work.holds), [Finding(each.kind) for each in found]
+            outcome = await step(lambda key: done(note=FORBIDDEN, holds=holds, findings=kinds, idem_key=key))
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID and work.holds:
             reason = f"{work.holds[0]}; it cannot be held for a person's approval: {why_not(outcome)}"
             await self.end(outcomes.failure(reason))

@@ -8,7 +8,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from weakref import WeakKeyDictionary
 
 from cluster.agents import process
 from cluster.agents.adapters.base import Account, Adapter, Invocation
@@ -56,10 +55,8 @@ class ProcessLauncher:
     checkout: Path | None = field(default=None, kw_only=True)
     allows_commands: bool = field(default=False, kw_only=True)
     budget: RunBudget | None = field(default=None, kw_only=True)
-    resuming: WeakKeyDictionary[Workspace, Adapter] = field(
-        default_factory=WeakKeyDictionary, init=False, compare=False
-    )
-    """For each workspace, the adapter that continues the agent's session there."""
+    resuming: dict[str, Adapter] = field(default_factory=dict, init=False, compare=False)
+    """For each agent, the adapter that continues the session of its last run."""
 
     @property
     def name(self) -> str:
@@ -176,8 +173,8 @@ class ProcessExecution:
             writer.close()
 
     async def _resume(self, prompt: str, *, is_follow_up: bool) -> Run:
-        """Start the program in the session that it last had in this workspace, if it can, and else in a new one."""
-        resuming = self._launcher.resuming.pop(self._workspace, None)
+        """Start the program. A follow-up continues the agent's last session, if it can."""
+        resuming = self._launcher.resuming.pop(self._job.agent.name, None)
         if resuming and is_follow_up:
             run = await self._start(resuming, prompt, append=True)
             if run.succeeded or run.unavailable or run.exit.stop is not Stop.EXITED or self._reader.usage.tokens:
@@ -221,7 +218,7 @@ class ProcessExecution:
         self._seconds += ended.seconds
         self._unread = reader.unread if isinstance(reader, Conversation) and ended.stop is Stop.EXITED else []
         if isinstance(reader, EventReader) and (resuming := reader.resuming()):
-            launcher.resuming[workspace] = resuming
+            launcher.resuming[job.agent.name] = resuming
         if unanswered and ended.stop is Stop.TIMEOUT:
             self._emit(Note("Nobody answered within the time limit, so the attempt ends with this question."))
             return Run(replace(ended, seconds=self._seconds), "", True, structured=True, unanswered=unanswered)

@@ -21,10 +21,12 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from math import inf
 
+from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.interfaces import Identity, Launcher, Repository
 from cluster.agents.policy import pool as policy
 from cluster.agents.policy import scheduling
 from cluster.agents.policy.availability import Availability, RunFacts
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.policy.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
 from cluster.agents.policy.reviews import Retry
 from cluster.agents.policy.routing import Workers, present, worker_pool
@@ -75,6 +77,7 @@ class Options:
         labels: workers take tasks that need no other labels than these.
         memory: how many bytes all attempts may take together.
         run_budget: what all agents may use together.
+        evidence: how work is tested before its review.
         check_seconds: how long a check of their work may take.
     """
 
@@ -85,6 +88,7 @@ class Options:
     labels: tuple[str, ...] = ()
     memory: int | None = None
     run_budget: Budget | None = None
+    evidence: EvidenceMode = EvidenceMode.OFF
     check_seconds: float = CHECK_SECONDS
 
 
@@ -225,7 +229,10 @@ class Pool:
         observe: Callable[[AgentStatus], None] | None = None,
         reserve: Reserve = lambda _task, _places: nullcontext(True),
         shared: Shared | None = None,
+        *,
+        examiner: Examiner,
     ) -> None:
+        self.examiner = examiner
         self.launcher, self.repository, self.options = launcher, repository, options
         self.clock, self.entropy, self.say, self.observe, self.reserve = clock, entropy, say, observe, reserve
         self.availability = {role: Availability() for role in AttemptRole}

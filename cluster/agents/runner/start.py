@@ -12,6 +12,8 @@ from pathlib import Path
 
 from cluster.agents import names
 from cluster.agents.connecting import client_of
+from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.interfaces import Identity, SandboxMode
@@ -67,14 +69,18 @@ async def run_agents(
         raise PermissionError(f"{home.top} is a workspace; start agents in the repository that it was made from")
     member, clock = home.membership(), SystemClock()
     await Branches(home.git_folder, home.remote).main()  # at work, agents would wait for a remote that does not exist
-    repository = GitRepository(Workspaces(home, clock, sandbox))
+    workspaces = Workspaces(home, clock, sandbox)
+    repository = GitRepository(workspaces)
+    examiner = Examiner(GitChecker(workspaces, options.check_seconds), options.evidence)
     reserve = partial(_reserve, home.folder / "reviews")
     coding_agents = {team.launcher.name for team in teams if team.launcher.adapter.account(home.top)}
     memory = Memory(options.memory, coding_agents, home.folder / "memory.json")
     shared = Shared(memory, RunBudget(options.run_budget) if options.run_budget else None)
     teams = [replace(team, launcher=replace(team.launcher, checkout=home.top, budget=shared.budget)) for team in teams]
     pools = {
-        team.launcher: Pool(team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, shared)
+        team.launcher: Pool(
+            team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, shared, examiner=examiner
+        )
         for team in teams
     }
     async with AsyncExitStack() as stack:

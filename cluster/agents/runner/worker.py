@@ -2,6 +2,8 @@
 
 It sends heartbeats while it works, and follows the board: it passes on messages and answers, and stops the command for
 a pause or a spent budget. A message that the running command does not take gets a follow-up run in the same workspace.
+So does finished work that no longer merges, or that fails the check or its acceptance command.
+
 If the agent has lost the task, because a person stopped it or because it was frozen or cut off, it stops the command
 and puts the work on a branch of its own. For a goal, it plans instead: see planning.py.
 """
@@ -14,13 +16,15 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
-from cluster.agents.interfaces import Job, MergeMissing, Refusal, RepositoryError, Saved, Submission
-from cluster.agents.policy import outcomes, supervision, text
+from cluster.agents.evidence.examiner import Failed
+from cluster.agents.interfaces import NO_CHANGE, Job, MergeMissing, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.policy import findings, outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
 from cluster.agents.policy.permissions import is_untrusted
-from cluster.agents.policy.replies import UNCHANGED, subject_in, summary_in
+from cluster.agents.policy.replies import UNCHANGED, subject_in
 from cluster.agents.policy.routing import worker_pool
 from cluster.agents.policy.runs import Run, Unavailability
+from cluster.agents.policy.summaries import summary_after
 from cluster.agents.policy.supervision import Answer, Lost, Stop, Tell
 from cluster.agents.runner import prompts
 from cluster.agents.runner.attempt import Attempt, ClaimLost, MessageUnread, NotAccepted
@@ -33,10 +37,12 @@ from cluster.agents.transcripts.files import name_of
 from cluster.runtime.clock import done_by
 from swoosh.client import ClientError
 from swoosh.client.tasks import Ending, Seen
-from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, TaskState
+from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, FindingKind, TaskState
 
 HEARTBEAT_SECONDS_MIN = 1.0
 """Early heartbeats are at least so far apart."""
+CONFLICTS_MAX = 3
+"""How often one attempt resolves conflicts. After that it submits, and the merge queue's own bounds apply."""
 
 T = TypeVar("T")
 
@@ -56,6 +62,19 @@ class _Submitted(NamedTuple):
     branch: str | None
     note: str
     evidence: str = ""
+
+
+class _SentBack(NamedTuple):
+    """Why finished work goes back to its session."""
+
+    problem: str
+    is_conflict: bool = False
+
+
+def _follow_up(attempt: Attempt, before: Ending | _SentBack | None) -> prompts.FollowUp:
+    if isinstance(before, _SentBack):
+        return prompts.FollowUp(attempt.messages, None, before.problem, before.is_conflict, attempt.summary)
+    return prompts.FollowUp(attempt.messages, before, summary=attempt.summary)
 
 
 class Worker(Agent):
@@ -123,6 +142,9 @@ class Worker(Agent):
                 continue
             held = "".join(f"; it needs your approval: {hold}" for hold in result.submission.holds[:1])
             self.say(f"has done {task}: {result.submission.size}{held}")
+            for each in result.submission.evidence.findings:
+                if findings.weight(each) >= findings.READ_FIRST or each.kind == FindingKind.DENIED_COMMANDS:
+                    self.say(f"has a finding about {task}: {findings.sentence(each, 3)}")
             return Result.SUBMITTED
         ending = self.settle(task, attempt.started_ms, result)
         await attempt.end(ending)
@@ -147,33 +169,67 @@ class Worker(Agent):
             return Unavailability(AttemptCause.MACHINE, str(error))
 
     async def _run_and_inspect(self, attempt: Attempt, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
-        name, subject = attempt.name, attempt.task.title
         if attempt.workspace is None:
             await supervise(self.pool.clock, attempt.open(), partial(self._why_stop, attempt))
-        result: Finished | Ending | Unavailability | None = None
+        before: Ending | _SentBack | None = None
         while True:
-            run = await self._run_command(attempt, result if isinstance(result, Ending) else None)
-            self.show(Activity.WORKING, name, "hands in its work")
+            run = await self._run_command(attempt, before)
+            self.show(Activity.WORKING, attempt.name, "hands in its work")
             saved = await attempt.save()
             assert saved is not None, "the workspace is open"
-            changed, subject = attempt.wrote or saved.rewritten, subject_in(run.reply) or subject
-            board, is_follow_up = await self.connection.read(), len(attempt.executions) > 1
-            about = Circumstances(name, board, attempt.merges, changed, detector.slept, is_follow_up)
+            changed, is_follow_up = attempt.wrote or saved.rewritten, len(attempt.executions) > 1
+            board = await self.connection.read()
+            about = Circumstances(attempt.name, board, attempt.merges, changed, detector.slept, is_follow_up)
             result = outcomes.of_work(run, about)
-            if not self._needs_follow_up(attempt, result):
-                break
-        if not isinstance(result, Finished):
-            await attempt.publish(saved)
-            return result
-        if attempt.task.after and not changed and saved.snapshot == saved.base:  # the tasks before it have done it all
-            nothing = Submission(commit="", size="no change was needed")
-            return _Submitted(nothing, await attempt.publish(saved), text.tail(run.reply), UNCHANGED + saved.base)
-        inspected = await attempt.inspect(saved, subject)
+            if self._needs_follow_up(attempt, result):
+                before = result if isinstance(result, Ending) else None
+            elif not isinstance(result, Finished):
+                await attempt.publish(saved)
+                if isinstance(result, Ending) and result.outcome in (AttemptOutcome.FAILED, AttemptOutcome.BLOCKED):
+                    return result._replace(reason=await attempt.explained(result.reason))
+                return result
+            elif isinstance(handed_in := await self._hand_in(attempt, saved), _SentBack):
+                self.say(f"goes on with {attempt.name}: {handed_in.problem.splitlines()[0].removesuffix(':')}")
+                before = handed_in
+            else:
+                return handed_in
+
+    async def _hand_in(self, attempt: Attempt, saved: Saved) -> _Submitted | _SentBack | Ending:
+        """Take finished work through the steps that need no model: the gate, a trial merge, and the tests."""
+        is_unchanged = not (attempt.wrote or saved.rewritten) and saved.snapshot == saved.base
+        inspected = NO_CHANGE if is_unchanged else await attempt.inspect(saved, attempt.subject)
         if isinstance(inspected, Refusal):
             await attempt.publish(saved)
             return outcomes.failure("\n".join(inspected.reasons))
-        note = summary_in(run.reply) if attempt.board.rules.delivery else text.tail(run.reply)
-        return _Submitted(inspected, await attempt.publish(saved, inspected), note)
+        examiner = self.pool.examiner
+        may_resolve = len(attempt.earlier_bases) < CONFLICTS_MAX and self._may_run_again(attempt)
+        if may_resolve and await examiner.conflicts(attempt.work(saved, inspected)):
+            return await self._move_to_target(attempt, saved)
+        self.show(Activity.WORKING, attempt.name, "tests its work")
+        testing = attempt.test(examiner, saved, inspected)
+        tested = await supervise(self.pool.clock, testing, partial(self._check_claim, attempt))
+        if isinstance(tested, Failed):
+            return await self._send_back(attempt, saved, await attempt.explained(tested.reason))
+        if is_unchanged:
+            return _Submitted(tested, await attempt.publish(saved), attempt.summary, UNCHANGED + saved.base)
+        return _Submitted(tested, await attempt.publish(saved, tested), attempt.summary)
+
+    async def _move_to_target(self, attempt: Attempt, saved: Saved) -> _Submitted | _SentBack | Ending:
+        """Put work that no longer merges on top of the target. The agent resolves whatever conflicts are left."""
+        workspace = await attempt.reopen(saved)
+        if workspace.resumed and workspace.resumed.conflicts:
+            files = text.named_files(workspace.resumed.conflicts)
+            return _SentBack(f"the work conflicts with what was merged meanwhile, in {files}", is_conflict=True)
+        moved = await attempt.save()
+        assert moved is not None, "the workspace is open"
+        return await self._hand_in(attempt, moved)
+
+    async def _send_back(self, attempt: Attempt, saved: Saved, reason: str) -> _SentBack | Ending:
+        """Count a try. The same session gets the next one if it can, and otherwise the attempt has failed."""
+        if self._may_run_again(attempt) and await attempt.count_failed_try(reason):
+            return _SentBack(reason)
+        await attempt.publish(saved)
+        return outcomes.failure(reason)
 
     async def _plan(self, attempt: Planning, detector: SleepDetector) -> _Submitted | Ending | Unavailability:
         """Run the command for a goal, until its proposal is valid or the attempt has another outcome."""
@@ -186,7 +242,7 @@ class Worker(Agent):
             run = await self._run_command(attempt, before)
             result = await attempt.examine(run, slept=detector.slept)
             if isinstance(result, Submission):
-                return _Submitted(result, None, text.tail(run.reply))
+                return _Submitted(result, None, attempt.summary)
             if isinstance(result, Faulty):
                 self.say(f"has a plan for {attempt.name} that is not valid: {result.summary}")
             elif not self._needs_follow_up(attempt, result):
@@ -194,14 +250,14 @@ class Worker(Agent):
             before = result if isinstance(result, Ending) else None
         return failure
 
-    async def _run_command(self, attempt: Attempt, before: Ending | None) -> Run:
+    async def _run_command(self, attempt: Attempt, before: Ending | _SentBack | None) -> Run:
         """Run the command once. ``before`` is what came of the run before this one, unless that finished the task."""
         if stop := self._why_stop(attempt) or supervision.why_no_follow_up(len(attempt.executions)):
             raise Stopped(stop)
         name, workspace, launcher = attempt.name, attempt.workspace, self.pool.launcher
         assert workspace is not None, "the workspace is open"
         board, check = self.connection.latest.board, attempt.board.rules.check
-        follow_up = prompts.FollowUp(attempt.messages, before) if attempt.executions else None
+        follow_up = _follow_up(attempt, before) if attempt.executions else None
         untrusted = is_untrusted(attempt.task, board.tasks)
         shell = launcher.shell(check, is_untrusted=untrusted)
         if isinstance(attempt, Planning):
@@ -216,7 +272,13 @@ class Worker(Agent):
         execution = launcher.prepare(job, workspace)
         attempt.executions.append(execution)
         attempt.messages = board.tasks[name].messages_sent
-        return await supervise(self.pool.clock, execution.run(), partial(self._attend, attempt))
+        run = await supervise(self.pool.clock, execution.run(), partial(self._attend, attempt))
+        only_resolved = prompts.only_resolves(board.tasks[name], workspace.resumed, follow_up)
+        attempt.summary = summary_after(run, attempt.summary, board.rules, only_resolved=only_resolved)
+        if not (only_resolved and follow_up):
+            attempt.subject = subject_in(run.reply) or attempt.subject
+        attempt.denied += run.denied
+        return run
 
     # --- following the board ------------------------------------------------------------------------------------------
 
@@ -230,6 +292,13 @@ class Worker(Agent):
     def _why_stop(self, attempt: Attempt) -> Stop | None:
         orders = self._orders(attempt)
         return orders if isinstance(orders, Stop) else None
+
+    def _check_claim(self, attempt: Attempt) -> None:
+        """Raises ``ClaimLost``. A pause or a spent budget does not stop tests, which need no model."""
+        self._orders(attempt)
+
+    def _may_run_again(self, attempt: Attempt) -> bool:
+        return not (self._why_stop(attempt) or supervision.why_no_follow_up(len(attempt.executions)))
 
     def _attend(self, attempt: Attempt) -> Stop | None:
         """Pass on what the board has for the running program, and show what it does. Returns a reason to stop it."""

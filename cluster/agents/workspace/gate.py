@@ -92,7 +92,7 @@ class _Gate:
                 return Refusal(findings.refusals)
         await self._git("update-ref", saved_ref(self.task, commit), commit)
         size = await self._git("diff-tree", "-r", "-M", "--shortstat", self.saved.base, commit)
-        return Submission(commit, size.strip(), findings.holds, findings.remarks)
+        return Submission(commit, size.strip(), findings.holds, findings.remarks, findings.changes)
 
     async def _commit(self) -> str:
         """The commit to hand in. Raises HookRefused."""

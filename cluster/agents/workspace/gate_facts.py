@@ -20,7 +20,7 @@ from typing import BinaryIO, NamedTuple
 from cluster.agents.git.command import Git, GitError, zero_ended
 from cluster.agents.home import Home
 from cluster.agents.policy import submission
-from cluster.agents.policy.submission import FileChange, Findings, Kind, Lines, Project
+from cluster.agents.policy.submission import FileChange, Inspection, Kind, Lines, Project
 from cluster.agents.workspace.includes import ignored_among
 from cluster.runtime.clock import Clock
 
@@ -70,7 +70,7 @@ class Inspector:
         self._home, self._clock, self._base, self._project = home, clock, base, project
         self._git = Git(home.git_folder)
 
-    async def inspect(self, tree: str) -> Findings:
+    async def inspect(self, tree: str) -> Inspection:
         """The findings on all that ``tree`` changes since the base."""
         return await self._inspect(self._base, tree, await self._entries(self._base, tree), self._project)
 
@@ -98,7 +98,7 @@ class Inspector:
     async def _entries(self, old: str, new: str) -> list[Entry]:
         return parse_entries(await self._git("diff-tree", "-r", "-z", "-M", "--ignore-submodules=none", old, new))
 
-    async def _inspect(self, old: str, new: str, entries: Sequence[Entry], project: Project) -> Findings:
+    async def _inspect(self, old: str, new: str, entries: Sequence[Entry], project: Project) -> Inspection:
         sizes = await self._sizes(entries)
         changes = [await self._change(each, sizes) for each in entries]
         with TemporaryDirectory(prefix="swoosh-gate-") as scratch:

@@ -23,6 +23,7 @@ from cluster.agents.policy.rules import NOTIFY_VARIABLE
 from cluster.agents.process import Output, run
 from cluster.agents.workspace import agent_settings, includes, ports, private
 from cluster.agents.workspace.folders import delete
+from cluster.agents.workspace.ignored import ignored_sources
 from cluster.agents.workspace.location import choose_root
 from cluster.agents.workspace.python_path import python_path
 from cluster.agents.workspace.records import Record, Records, Start
@@ -172,6 +173,13 @@ class GitWorkspace:
         if not self._records.is_live(self.folder):  # some of its files may have been deleted before they were read
             raise RepositoryError(f"the workspace {self.folder} has been removed")
         return replace(saved, rewritten=self._times_written(self._resumed_files) != self._resumed_files)
+
+    async def ignored_sources(self) -> frozenset[str]:
+        """See ``Workspace.ignored_sources``."""
+        try:
+            return await ignored_sources(self._git())
+        except (RepositoryError, OSError):  # saving reports a damaged workspace
+            return frozenset()
 
     async def remove(self) -> None:
         """Delete the workspace; see ``Workspace.remove``."""

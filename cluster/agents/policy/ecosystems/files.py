@@ -17,6 +17,7 @@ TEST_FILES = (
 )
 TEST_DATA = ("testdata", "test-data", "fixtures", "__fixtures__", "__snapshots__", "*.snap", "*.golden")
 """Data of tests that may lie outside their folders."""
+INLINE_TESTS = tuple(pattern for each in LANGUAGES for pattern in each.inline_tests)
 CHECK_SETTINGS = (
     *(name for names in TASK_RUNNERS.values() for name in names),
     "Taskfile.y*ml",

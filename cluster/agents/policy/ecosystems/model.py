@@ -67,7 +67,7 @@ class Language:
         dependency_sections: {name of a manifest: its sections that decide which packages are installed}.
         generated: patterns of what its tools write into a project, which is never an agent's work.
         tools: how the commands of its test runners, linters, formatters and type checkers begin.
-        has_inline_tests: whether tests share files with the code.
+        inline_tests: patterns of the files that tests share with the code.
     """
 
     name: str
@@ -78,7 +78,7 @@ class Language:
     generated: tuple[str, ...] = ()
     tools: tuple[str, ...] = ()
     runners: tuple[Runner, ...] = ()
-    has_inline_tests: bool = False
+    inline_tests: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -30,7 +30,7 @@ PYTHON = Language(
         *("conftest.py", "pytest.ini", ".pytest.ini", "pytest.toml", ".pytest.toml"),
         *("tox.ini", "tox.toml", "noxfile.py", ".coveragerc"),
     ),
-    check_sections={_PYPROJECT: ("tool.pytest", "tool.tox", "tool.coverage")},
+    check_sections={_PYPROJECT: ("tool.pytest", "tool.tox", "tool.coverage"), "setup.cfg": ("tool:pytest", "coverage")},
     dependency_sections={_PYPROJECT: ("project", "dependency-groups", "build-system", "tool.uv", "tool.poetry")},
     generated=(".venv", ".tox", "__pycache__", "*.egg-info", ".pytest_cache", ".mypy_cache", ".ruff_cache"),
     tools=(

@@ -37,7 +37,7 @@ CARGO = Ecosystem(
         generated=("/target",),
         tools=("rustfmt",),
         runners=(Runner.CARGO,),
-        has_inline_tests=True,
+        inline_tests=("*.rs",),
     ),
     program="cargo",
     markers=("Cargo.toml",),
@@ -231,7 +231,7 @@ ECOSYSTEMS = (
     ),
     Ecosystem(
         "Zig",
-        Language("Zig", has_inline_tests=True),
+        Language("Zig", inline_tests=("*.zig",)),
         program="zig",
         markers=("build.zig",),
         check="zig build test",

@@ -1,0 +1,102 @@
+"""``Checker`` with real git and processes. Each run gets a new workspace, as a check of the merge queue does.
+
+It gets none of the caches that the user has named: work that nobody has reviewed must not write to them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from tempfile import mkdtemp
+
+from cluster.agents import process
+from cluster.agents.evidence.reporting import Reporting, runners_for
+from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder, zero_ended
+from cluster.agents.interfaces import SetupFailed
+from cluster.agents.merging.check_output import running_file
+from cluster.agents.merging.checks import rewritten_files, sandbox_for_checks
+from cluster.agents.merging.interfaces import Conflict
+from cluster.agents.merging.trial_merges import TrialMerges
+from cluster.agents.merging.turns import Turns
+from cluster.agents.policy import text
+from cluster.agents.policy.evidence.diff import Combination
+from cluster.agents.policy.evidence.results import RunResult, result_of
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
+from cluster.agents.workspace.snapshot import differences
+from cluster.agents.workspace.workspace import GitWorkspace
+from swoosh.state import RunOutcome, TaskRules
+
+_INDEX_SETTINGS = {"core.splitIndex": "false", "core.sparseCheckout": "false", "core.hooksPath": "/dev/null"}
+
+
+class GitChecker:
+    """Implements ``Checker``, where the methods are described. A command may take ``seconds``."""
+
+    def __init__(self, workspaces: Workspaces, seconds: float) -> None:
+        self._own, self._seconds = workspaces, seconds
+        self._home, self._clock = workspaces.home, workspaces.clock
+        self._git = Git(self._home.git_folder)
+
+    async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
+        """The files in which the change conflicts with the target."""
+        workspaces = self._workspaces()
+        if (tip := await GitRepository(workspaces).base(rules)) == base:
+            return ()
+        async with TrialMerges(workspaces) as merges:
+            merged = await merges.apply(tip, base, commit, rules)
+        return merged.files if isinstance(merged, Conflict) else ()
+
+    async def tree(self, commit: str) -> str:
+        """The id of a commit's files."""
+        return await self._git("rev-parse", "--verify", f"{commit}^{{tree}}")
+
+    async def combine(self, base: str, commit: str, files: Combination) -> str:
+        """A commit with some old and some new files. It is on no ref."""
+        with temporary_folder(self._home.git_folder) as folder:
+            git = self._git.having(GIT_INDEX_FILE=str(folder / "index"), **signing_as(MERGER, **_INDEX_SETTINGS))
+            changed = await differences(git, base, commit)
+            entries = {path: changed[path][0] for path in files.restored if path in changed}
+            for path, content in files.texts.items():
+                entries[path] = f"100644 {await git('hash-object', '-w', '--stdin', send=content)}"
+            await git("read-tree", commit)
+            lines = sorted(f"{entry}\t{path}" for path, entry in entries.items())  # deletions first
+            await git("update-index", "-z", "--index-info", send=zero_ended(lines))
+            return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
+
+    async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
+        """Run the setup and then a command, in a new workspace."""
+        workspaces, turns = self._workspaces(), Turns(self._home, self._clock, self._seconds)
+        async with turns.alone() if alone else turns.shared():
+            began = self._clock.monotonic()
+            await workspaces.remove_strays()
+            try:
+                workspace = await workspaces.open_clean("evidence", commit, rules)
+            except SetupFailed as error:
+                result = RunResult(RunOutcome.BUILD_FAILED, output=text.clean(str(error)))
+            else:
+                try:
+                    result = await self._run_in(workspace, command, with_report=with_report)
+                finally:
+                    await workspace.discard()
+            return replace(result, total_seconds=self._clock.monotonic() - began)
+
+    async def _run_in(self, workspace: GitWorkspace, script: str, *, with_report: bool) -> RunResult:
+        listing = ("ls-tree", "-r", "-z", "--name-only", workspace.base)
+        runners = runners_for(await self._git.entries(*listing), script) if with_report else set()
+        reporting = Reporting(runners, workspace.folder, Path(mkdtemp(prefix="reports-", dir=workspace.scratch)))
+        command = workspace.command(("sh", "-c", script))
+        command = replace(command, environment=reporting.request(command.environment))
+        output = process.Output(running_file(self._home, workspace.folder.name))
+        try:
+            ended = await process.run(command, output=output, seconds=self._seconds, clock=self._clock)
+            printed = reporting.relative(text.as_shown(output.raw_tail(process.END_BYTES)))
+            report = reporting.collect(printed, is_whole=output.path.stat().st_size <= process.END_BYTES)
+        finally:
+            output.path.unlink(missing_ok=True)
+        rewritten = await rewritten_files(workspace) if ended.succeeded else ()
+        return replace(result_of(script, ended, report, printed), rewritten=rewritten, starts=1)
+
+    def _workspaces(self) -> Workspaces:
+        mode = sandbox_for_checks(self._home, self._own.sandbox)
+        return self._own if mode is self._own.sandbox else Workspaces(self._home, self._clock, mode)

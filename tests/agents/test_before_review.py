@@ -1,0 +1,114 @@
+"""A worker tests its work before any review, with a real board, real git and checks that are shell commands."""
+
+import asyncio
+
+import pytest
+
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.merging import checks
+from cluster.agents.merging.turns import Turns
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
+from cluster.agents.workspace.factory import Workspaces
+from cluster.runtime.clock import SystemClock
+from swoosh.state import TaskRules
+from tests.helpers.merging import sure
+from tests.helpers.scripts import Story, until
+
+ON = EvidenceMode.ON
+NO_BUG = "! grep -rh bug --include=*.py ."
+
+
+@pytest.fixture
+def story(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    story = Story(tmp_path)
+    yield story
+    assert not list(story.cache.glob("**/.git")), "all workspaces are deleted"
+
+
+async def add_with_acceptance(story, command):
+    sure(await story.board().configure(TaskRules("main", "merged", tries=2)))
+    sure(await story.board().add([{"id": "parser", "title": "Write parser", "acceptance": command}]))
+
+
+def found(task):
+    return {each.kind: each.subjects for each in task.findings or ()}
+
+
+def outcomes(task):
+    return {each.kind: each.outcome for each in task.runs or ()}
+
+
+async def test_failing_work_goes_back_to_its_session_with_the_output_and_costs_a_try(story):
+    await story.add("parser", check=NO_BUG)
+    script = 'if grep -q "> a bug"; then echo fine > a.py; echo "UNVERIFIED: Windows"; else echo "a bug" > a.py; fi'
+    assert await story.run("alice", script, evidence=ON)
+    task = await story.task("parser")
+    assert (task.state, task.claims, task.failures) == ("DONE", 1, 1)
+    assert found(task) == {"unverified": ("Windows",), "untested": ("a.py",)}
+    assert outcomes(task)["submission"] == "passed"
+
+
+async def test_a_conflict_is_resolved_in_the_same_attempt_and_costs_no_try(story):
+    await story.add("parser")
+    theirs = story.atlas.commit({"notes": "theirs\n"})
+    story.atlas.git("branch", "-f", "merged", story.base)
+    first = f"echo ours > notes; git -C {story.atlas.path} branch -f merged {theirs}; echo Adds notes"
+    second = "sed -i '/^[<=>|]/d' notes; echo Resolved"
+    assert await story.run("alice", f"if grep -q '^# Resolve'; then {second}; else {first}; fi", evidence=ON)
+    task = await story.task("parser")
+    assert (task.claims, task.failures, task.note, task.attempts[0].base) == (1, 0, "Adds notes", theirs)
+    assert story.atlas.git("show", f"{task.commit}:notes") == "theirs\nours"
+
+
+async def test_work_that_voids_the_check_waits_for_a_person_even_without_reviews(story):
+    story.atlas.commit({"check.sh": NO_BUG})
+    await story.add("parser", check="sh check.sh", approvals=0)
+    assert await story.run("alice", "echo bug > a.py; echo true > check.sh", evidence=ON)
+    task = await story.task("parser")
+    assert (task.state, found(task)) == ("DONE", {"check_weakened": ("check.sh",)}) and "check.sh" in task.holds[0]
+
+
+async def test_a_task_cannot_escape_its_acceptance_command_by_changing_nothing(story):
+    await add_with_acceptance(story, "cat answer")
+    assert not await story.run("alice", "echo COMPLETE")
+    task = await story.task("parser")
+    assert (task.state, task.claims, task.failures) == ("STUCK", 1, 2) and "cat: answer" in task.reasons[-1]
+
+
+async def test_an_acceptance_command_that_hangs_has_an_unknown_result(story):
+    await add_with_acceptance(story, "sleep 600")
+    assert await story.run("alice", "echo 42 > answer", check_seconds=0.1)
+    task = await story.task("parser")
+    assert (task.failures, list(found(task))) == (0, ["acceptance_unknown"])
+    assert outcomes(task) == {"acceptance_before": "not_run", "acceptance_after": "timed_out"}
+
+
+async def test_ignored_sources_and_rewritten_files_are_named(story):
+    story.atlas.commit({".gitignore": "lib/\ndist\n", "schema": "1\n", "client": "1\n"})
+    await story.add("parser", check="cp schema client")
+    script = "echo 2 > schema; mkdir -p src/lib dist; touch src/lib/tax.js src/lib/x.log dist/all.js"
+    assert await story.run("alice", script, evidence=ON)
+    assert found(await story.task("parser")) == {"ignored_sources": ("src/lib/tax.js",), "files_rewritten": ("client",)}
+
+
+async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(story, tmp_path):
+    home, port, tried = await home_of(story.where), tmp_path / "port", tmp_path / "tried"
+    rules = TaskRules(check=f"if [ -e {port} ]; then touch {tried}; exit 1; fi")
+    workspaces = Workspaces(home, SystemClock(), SandboxMode.OFF)
+    async with Turns(home, SystemClock(), 60).shared() as was_alone:
+        assert was_alone()
+        port.touch()
+        checking = asyncio.ensure_future(checks.check(workspaces, story.base, rules, 60))
+        await until(tried.exists)
+        assert not was_alone()
+        port.unlink()
+    assert (await checking).passed
+
+
+async def test_workers_test_in_the_stricter_of_their_own_sandbox_and_that_of_the_queue(story):
+    home = await home_of(story.where)
+    home.folder.mkdir(exist_ok=True)
+    checks.remember_sandbox(home, SandboxMode.PROTECT)
+    assert [checks.sandbox_for_checks(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]
