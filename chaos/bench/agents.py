@@ -65,6 +65,21 @@ async def _mixed(folder: Path) -> list[Row]:
     return [Row("check runs for each task, 200 tasks, 5 % bad", runs / 200, 0.45, 0.33, f"{runs} runs")]
 
 
+async def _evidence(folder: Path) -> list[Row]:
+    tasks, bad = 50, (5, 18, 29, 41)
+    on, off = [await measure.night(folder / mode, tasks, bad, 20, PACE, mode) for mode in ("on", "off")]
+    reviews = f"{off.wasted_reviews} with --evidence off"
+    checks = (
+        f"{off.queue_checks / tasks:.2f} with --evidence off; all check runs: {on.all_checks / tasks:.1f} for each "
+        f"task; its worker tests for {on.testing_seconds / tasks:.0f} s; all merged after {on.seconds:.0f} s against "
+        f"{off.seconds:.0f} s"
+    )
+    return [
+        Row("50 tasks, 4 of which fail by themselves: reviews of failing work", on.wasted_reviews, 0, 0, reviews),
+        Row("the same: check runs of the queue for each task", on.queue_checks / tasks, 0.3, 0.3, checks),
+    ]
+
+
 async def _changelog(folder: Path) -> list[Row]:
     found = await measure.changelog_conflicts(folder, tasks=20, agents=5, work_seconds=2)
     return [
@@ -103,6 +118,7 @@ _ROWS: dict[str, Callable[[Path], Awaitable[list[Row]]]] = {
     "good": _good,
     "bad": _bad,
     "mixed": _mixed,
+    "evidence": _evidence,
     "changelog": _changelog,
     "board": _board,
     "plan": _plan,

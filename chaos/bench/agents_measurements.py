@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.bench.agents_project import BATCHED, CHANGELOG, Project, task
+from chaos.bench.agents_project import BATCHED, CHANGELOG, Project, RunCounter, task
 from chaos.live.tools import git
 from cluster.agents.policy.target import TARGET
 from swoosh.state import TaskState
@@ -198,3 +198,44 @@ async def throughput(folder: Path, agents: int, pace: Pace, swoosh: Sequence[str
         last = await project.until_merged(project.merged() + 1)
         seconds = time.monotonic() - start
         return Throughput(last - first, project.checks.count - checks, seconds, (project.cpu_seconds() - cpu) / seconds)
+
+
+# --- tests before the review ------------------------------------------------------------------------------------------
+
+
+class Night(msgspec.Struct, frozen=True):
+    """What it took to merge all tasks. ``testing_seconds`` is the time of the runs that their submissions record."""
+
+    wasted_reviews: int
+    queue_checks: int
+    all_checks: int
+    seconds: float
+    testing_seconds: float
+
+
+async def night(folder: Path, tasks: int, bad: Collection[int], agents: int, pace: Pace, evidence: str) -> Night:
+    """Each task adds code and a test. The first work on those at the places ``bad`` fails, and reviewers miss that.
+
+    An agent takes between a half and one and a half of the usual time, so that submissions do not come in waves.
+    """
+    names = [f"{'bad' if place in bad else 'good'}-{place}" for place in range(tasks)]
+    tests = 'for test in test_*; do [ ! -e "$test" ] || grep -q right "${test#test_}" || exit 1; done'
+    work = (
+        f'n=$SWOOSH_TASK_ID; sleep "$(((50 + ${{n#*-}} * 37 % 100) * {round(pace.work_seconds * 10)}))"e-3; '
+        'if [ "${n%-*}" = bad ] && [ ! -e "$n.sh" ]; then echo wrong; else echo right; fi > new; '
+        'mv new "$n.sh"; echo "$n" > "test_$n.sh"'
+    )
+    with Project(folder) as project:
+        in_queue, wasted = RunCounter(folder / "queue"), RunCounter(folder / "wasted")
+        count = f"{project.checks.command}; case ${{PWD##*/}} in check.*) {in_queue.command};; esac"
+        project.up(f"{count}; sleep {pace.check_seconds}; {tests}", 1)
+        await project.add([task(name) for name in names])
+        began, at_start = time.monotonic(), (in_queue.count, project.checks.count)
+        project.agents(max(1, agents // 4), f"({tests}) || {wasted.command}", "--review")
+        project.agents(agents, work, "--evidence", evidence)
+        await project.until_merged(tasks)
+        seconds = time.monotonic() - began
+        async with project.board() as board:
+            runs = [run for each in (await board.read()).tasks.values() for run in each.runs or ()]
+        checks = in_queue.count - at_start[0], project.checks.count - at_start[1]
+        return Night(wasted.count, *checks, seconds, sum(run.duration_ms for run in runs) / 1000)

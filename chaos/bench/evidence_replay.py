@@ -1,0 +1,79 @@
+"""Examines the commits of a repository as if agents had submitted them, and counts the findings.
+
+    .venv/bin/python -m chaos.bench.evidence_replay CLONE --check 'python -m pytest' --commits 40
+
+It shows how much noise the findings make on the work of people. Give it a clone that you can throw away.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from cluster.agents.evidence.checker import GitChecker
+from cluster.agents.evidence.examiner import Examiner, Failed, Work
+from cluster.agents.git.command import git
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.policy.evidence.conclusions import Evidence, EvidenceMode, conclude
+from cluster.agents.policy.evidence.diff import Diff
+from cluster.agents.policy.findings import sentence
+from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy.submission import Project
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.gate_facts import Inspector
+from cluster.runtime.clock import SystemClock
+from swoosh.state import BoardTask, TaskRules
+
+
+class Replay:
+    """Examines commits with the code that workers use, without a board."""
+
+    def __init__(self, workspaces: Workspaces, rules: TaskRules) -> None:
+        self._home, self._rules = workspaces.home, rules
+        self._examiner = Examiner(GitChecker(workspaces, CHECK_SECONDS), EvidenceMode.ON)
+
+    async def examine(self, base: str, commit: str) -> Evidence | Failed:
+        """What would be recorded with this change, or why it would go back."""
+        inspection = await Inspector(self._home, SystemClock(), base, Project()).inspect(commit)
+        diff = Diff(inspection.changes, self._rules)
+        results = await self._examiner.examine(Work(base, commit, diff, self._rules))
+        return results if isinstance(results, Failed) else conclude(BoardTask(commit), diff, results)
+
+
+async def _replay(clone: Path, rules: TaskRules, commits: int, root: Path) -> None:
+    replay = Replay(Workspaces(await home_of(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules)
+    history = await git(clone, "log", "--first-parent", "--reverse", f"-{commits}", "--format=%H %P%x09%s")
+    counts = Counter[str]()
+    for line in history.splitlines():
+        ids, _, subject = line.partition("\t")
+        commit, base = ids.split()[:2]
+        print(commit[:10], subject, flush=True)
+        result = await replay.examine(base, commit)
+        if isinstance(result, Failed):
+            print("    goes back:", result.reason.splitlines()[0])
+            counts["went back"] += 1
+            continue
+        for each in result.findings:
+            print("   ", sentence(each, 3))
+        counts.update([each.kind for each in result.findings] or ["no finding"])
+        counts["runs of the check"] += sum(each.starts for each in result.runs)
+    print("", *(f"{count:4} {what}" for what, count in counts.most_common()), sep="\n")
+
+
+@click.command()
+@click.argument("clone", type=click.Path(exists=True, path_type=Path))
+@click.option("--check", required=True, help="The project's test command.")
+@click.option("--commits", default=40, help="How many of the newest commits to examine.")
+def main(clone: Path, check: str, commits: int) -> None:
+    """Count the findings about the newest commits of CLONE."""
+    with TemporaryDirectory() as root:
+        asyncio.run(_replay(clone, TaskRules(check=check), commits, Path(root)))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,220 @@
+"""Which runs a submission gets, and which findings follow from its diff and their results."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from cluster.agents.evidence.examiner import Examiner, Failed, Work
+from cluster.agents.policy import findings
+from cluster.agents.policy.evidence.conclusions import EvidenceMode, conclude, of_attempt
+from cluster.agents.policy.evidence.dependencies import added_packages
+from cluster.agents.policy.evidence.diff import Diff
+from cluster.agents.policy.evidence.reports import NoReport, Report
+from cluster.agents.policy.evidence.results import RunResult
+from cluster.agents.policy.evidence.settings import Inseparable, settings_in, with_old_settings
+from cluster.agents.policy.evidence.sources import is_tool_output, without_compiled
+from cluster.agents.policy.submission import FileChange, Kind, scan
+from swoosh.state import BoardTask, Finding, FindingKind, RunOutcome, TaskRules
+
+RULES = TaskRules(check="mypy app.py && sh ci/all.sh")
+PASS = RunResult(RunOutcome.PASSED, Report(("a", "b")), starts=1)
+FAIL = RunResult(RunOutcome.FAILED, Report(("a",), ("b",)), "b is wrong", starts=1)
+BROKEN = RunResult(RunOutcome.BUILD_FAILED, starts=1)
+HANG = RunResult(RunOutcome.TIMED_OUT, starts=1)
+
+
+def edit(path, added="new", removed="old", **more):
+    return FileChange(path, Kind.FILE, lines=scan(added, removed), **more)
+
+
+CODE, TEST, NEW_TEST, SETTINGS = edit("app.py"), edit("test_app.py"), FileChange("test_new.py"), edit("pytest.ini")
+
+
+class Checker:
+    """Gives the named runs these results in turn, and then the last one again. All other runs pass."""
+
+    def __init__(self, **results):
+        self.results, self.calls = {name: list(each) for name, each in results.items()}, []
+
+    async def tree(self, commit):
+        return commit
+
+    async def combine(self, base, commit, files):
+        return {"app.py": "new_tests", "pytest.ini": "old_settings"}.get(files.restored[0], "old_tests")
+
+    async def run(self, commit, rules, command, *, alone, with_report):
+        name = commit if command == rules.check else f"accept_{commit}"
+        self.calls.append(name + " alone" * alone)
+        await asyncio.sleep(0)
+        left = self.results.get(name, [PASS])
+        if isinstance(result := left.pop(0) if len(left) > 1 else left[0], Exception):
+            raise result
+        return result
+
+
+async def examined(checker, *changes, mode=EvidenceMode.ON, acceptance=None):
+    diff = Diff(changes, RULES)
+    results = await Examiner(checker, mode).examine(Work("base", "work", diff, RULES, acceptance))
+    return results if isinstance(results, Failed) else conclude(BoardTask("A task"), diff, results)
+
+
+def kinds(evidence):
+    return " ".join(each.kind for each in evidence.findings)
+
+
+@pytest.mark.parametrize(
+    ("changes", "results", "expected"),
+    [
+        ([CODE, TEST], {"new_tests": [FAIL]}, ""),
+        ([CODE, TEST], {}, "untested"),
+        ([CODE], {}, "untested"),
+        ([edit("README.md")], {}, ""),
+        ([edit("src/lib.rs")], {}, ""),
+        ([CODE, TEST], {"old_tests": [FAIL]}, "old_tests_fail"),
+        ([CODE, TEST], {"old_tests": [replace(FAIL, report=NoReport.MISSING)]}, "old_tests_fail"),
+        ([CODE, TEST], {"old_tests": [BROKEN]}, "old_tests_broken"),
+        ([CODE, TEST], {"old_tests": [FAIL, PASS], "new_tests": [FAIL, PASS]}, ""),
+        ([CODE, TEST], {"old_tests": [HANG], "new_tests": [OSError("the disk is full")]}, "tests_changed"),
+        ([CODE, TEST], {"base": [FAIL], "old_tests": [FAIL]}, "tests_changed"),
+        ([CODE, NEW_TEST], {"old_tests": [FAIL]}, "old_tests_fail"),
+        ([CODE, NEW_TEST], {"old_tests": [replace(FAIL, report=PASS.report)]}, ""),  # too little coverage
+        ([CODE, NEW_TEST], {"old_tests": [BROKEN]}, ""),  # a build file names the new test
+        ([NEW_TEST], {"work": [replace(PASS, report=Report(("a",)))]}, "tests_lost"),
+        ([NEW_TEST], {"work": [replace(PASS, report=FAIL.report)]}, "failures_ignored"),
+        ([NEW_TEST], {"work": [replace(PASS, report=NoReport.MISSING)]}, "report_missing"),
+        ([NEW_TEST], {"work": [replace(PASS, report=NoReport.UNREADABLE)]}, "report_unreadable"),
+        ([NEW_TEST], {name: [replace(PASS, report=NoReport.MISSING)] for name in ("base", "work")}, ""),
+        ([NEW_TEST], {name: [replace(PASS, rewritten=("uv.lock",))] for name in ("base", "work")}, ""),
+        ([NEW_TEST], {"work": [FAIL, PASS]}, "flaky"),
+        ([CODE], {"work": [HANG]}, "check_unknown"),
+        ([CODE], {"work": [FAIL], "base": [PASS, FAIL]}, "check_unknown"),  # an outage
+        ([SETTINGS], {}, "check_changed"),
+        ([SETTINGS], {"old_settings": [FAIL]}, "check_weakened"),
+        ([SETTINGS], {"old_settings": [FAIL, PASS]}, "check_changed"),
+        ([SETTINGS], {"old_settings": [BROKEN]}, "check_changed"),
+        ([SETTINGS], {"old_settings": [FAIL], "base": [FAIL]}, "check_changed"),
+        ([edit("tox.ini", texts=("", "deps = mock"))], {"old_tests": [FAIL]}, "check_changed"),
+    ],
+)
+async def test_findings_claim_only_what_the_runs_have_shown(changes, results, expected):
+    evidence = await examined(Checker(**results), *changes)
+    assert (kinds(evidence), bool(evidence.holds)) == (expected, expected == "check_weakened")
+
+
+async def test_work_goes_back_if_it_fails_its_base_passes_and_it_fails_again_alone():
+    checker = Checker(work=[FAIL])
+    assert "(b). b is wrong" in (await examined(checker, CODE, TEST)).reason
+    assert checker.calls == ["base", "work", "base", "work alone"]
+
+
+async def test_workers_share_one_run_of_their_base():
+    checker = Checker()
+    examiner = Examiner(checker, EvidenceMode.ON)
+    await asyncio.gather(*(examiner.examine(Work("base", name, Diff([CODE], RULES), RULES)) for name in "xy"))
+    await examiner.examine(Work("x", "z", Diff([CODE], RULES), RULES))
+    assert sorted(checker.calls) == ["base", "x", "y", "z"]
+
+
+@pytest.mark.parametrize(
+    ("mode", "runs", "last"), [("off", 0, "work: not run"), ("on", 2, "takes too long"), ("full", 4, "(2 tests pass)")]
+)
+async def test_a_slow_check_gets_no_extra_runs_and_that_is_shown(mode, runs, last):
+    checker = Checker(base=[replace(PASS, seconds=301)])
+    evidence = await examined(checker, CODE, TEST, mode=EvidenceMode(mode))
+    assert len(checker.calls) == sum(each.starts for each in evidence.runs) == runs
+    assert findings.run_sentences(evidence.runs)[-1].endswith(last)
+
+
+@pytest.mark.parametrize(
+    ("results", "expected"),
+    [
+        ({"accept_base": [FAIL]}, ""),
+        ({}, "acceptance_proves_nothing untested"),
+        ({"accept_base": [FAIL, PASS]}, "acceptance_proves_nothing untested"),
+        ({"accept_work": [replace(BROKEN, starts=0)]}, "acceptance_unknown untested"),  # the setup fails
+    ],
+)
+async def test_an_acceptance_command_must_fail_before_and_pass_after(results, expected):
+    assert kinds(await examined(Checker(**results), CODE, acceptance="./accept")) == expected
+
+
+@pytest.mark.parametrize(
+    ("change", "task", "expected"),
+    [
+        (CODE, {}, ""),  # the check names it, but does not run it
+        (edit("ci/all.sh"), {}, "check_changed"),
+        (edit("docs/Makefile"), {}, ""),
+        (edit(".github/workflows/tests.yml"), {}, "ci_changed"),
+        (FileChange("conftest.py", texts=("", "@pytest.fixture\ndef db(): pass")), {}, ""),
+        (FileChange("conftest.py", texts=("", "collect_ignore = ['a.py']")), {}, "check_changed"),
+        (edit("test_a.py", "@pytest.mark.skip", ""), {}, "tests_removed"),
+        (edit("test_a.py", "@pytest.mark.skipif(old)\ndef test_new():", ""), {}, ""),
+        (edit("requirements.txt", texts=("", "rich")), {}, "new_dependencies"),
+        (NEW_TEST, {"acceptance": "pytest ./test_new.py::test_a"}, "acceptance_files_changed"),
+        (edit("accept/a.sh"), {"acceptance": "run-parts accept/"}, "acceptance_files_changed"),
+        (FileChange("accept/b.sh"), {"acceptance": "run-parts accept/ ."}, ""),
+        (CODE, {"files": ("src/",)}, "unexpected_files"),
+        (edit("src/a/b.py"), {"files": ("src/*.py",)}, ""),
+        (NEW_TEST, {"files": ("src/",)}, ""),
+    ],
+)
+def test_some_findings_need_no_run(change, task, expected):
+    assert kinds(conclude(BoardTask("A task", **task), Diff([change], RULES), {})) == expected
+
+
+@pytest.mark.parametrize(
+    ("path", "form", "old", "new"),
+    [
+        ("package.json", '{"devDependencies": {%s}}', '"a": "1"', '"a": "2", "b": "1"'),
+        ("pyproject.toml", "[dependency-groups]\ndev = [%s]", '"a>1"', '"A[x]>2", "b"'),
+        ("Cargo.toml", "[target.unix.dependencies]\n%s", 'a = "1"', 'a = "2"\nb = {features = ["x"]}'),
+        ("requirements.txt", "%s", "a==1", "# c\n-r d.txt\na==2\nb"),
+        ("setup.cfg", "[options]\ninstall_requires =\n  %s", "a", "a\n  b>1"),
+        ("setup.py", "setup(install_requires=[%s])", "'a'", "'a[x]', 'b'"),
+        ("go.mod", "require (\n%s\n)", "\ta v1.0.0", "\ta v1.1.0\n\tb v1.0.0\n\tc v1.0.0 // indirect"),
+        ("Gemfile", "%s", "gem 'a'", "gem 'a', '2'\ngem 'b'"),
+    ],
+)
+def test_an_upgrade_is_no_new_dependency(path, form, old, new):
+    assert added_packages(path, form % old, form % new) == ["b"]
+
+
+@pytest.mark.parametrize(
+    ("path", "form"),
+    [
+        ("package.json", '{"scripts": {"test": "%s"}, "dependencies": {"%s": "1"}}'),
+        ("pyproject.toml", '[tool.pytest.ini_options]\naddopts = "%s"\n[project]\ndependencies = ["%s"]'),
+        ("setup.cfg", "[tool:pytest]\naddopts = %s\n[options]\ninstall_requires = %s"),
+    ],
+)
+def test_old_settings_are_combined_with_new_dependencies(path, form):
+    before, after = form % ("strict", "a"), form % ("lax", "b")
+    combined = with_old_settings(path, before, after)
+    assert settings_in(path, combined) == settings_in(path, before) != settings_in(path, after)
+    assert added_packages(path, before, combined) == ["b"]
+
+
+def test_a_hook_is_not_separated_from_a_new_fixture():
+    with pytest.raises(Inseparable):
+        with_old_settings("conftest.py", "", "def pytest_configure(): pass\n@pytest.fixture\ndef db(): pass\n")
+
+
+def test_what_a_build_has_made_is_no_lost_source():
+    ignored = ["lib/a.js", "lib/esm/a.d.ts", "src/a.js", "build/b.py", ".venv/c.py", "src/build/b.py", "src/lib/d.js"]
+    assert without_compiled([each for each in ignored if not is_tool_output(each)], ["src/a.ts"]) == ignored[-2:]
+
+
+def test_the_agents_own_doubts_and_denied_commands_are_findings():
+    reply = "```\nUNVERIFIED: quoted\n```\nUNVERIFIED: none\n**UNVERIFIED:** macOS\nUNVERIFIED:\n- the migration\nDone."
+    found = of_attempt(reply, ["docker ps", "curl", "docker ps"], [])
+    assert [each.subjects for each in found] == [("macOS", "the migration"), ("docker ps (2 times)", "curl")]
+
+
+def test_a_finding_fits_the_board_and_one_of_a_later_release_is_shown():
+    found = findings.finding(FindingKind.TESTS_LOST, (f"\x1b[2J{number}\n" + "x" * 900 for number in range(100)))
+    assert (len(found.subjects), found.more) == (8, 92)
+    assert all(each.isprintable() and len(each) <= 300 for each in found.subjects)
+    assert findings.sentence(found, 1).endswith(" and 99 more")
+    assert findings.sentence(Finding("slow_tests", ("a",))) == "slow tests: a"
+    assert all(findings.headline(Finding(kind)) != kind.replace("_", " ") for kind in FindingKind)

@@ -1,0 +1,87 @@
+"""Reports of single tests that are missing, huge or broken, and names that vary. tests/system has the real runners."""
+
+import os
+
+import pytest
+
+from cluster.agents.evidence.reporting import BYTES_MAX, Reporting
+from cluster.agents.policy.ecosystems.model import Runner
+from cluster.agents.policy.evidence.reports import NoReport, Report, missing_from
+from cluster.agents.policy.evidence.results import result_of
+from cluster.agents.policy.runs import Exit, Stop
+
+JUNIT = '<testsuite><testcase name="%s"/></testsuite>'
+TAP = "# Subtest: a\nok 1 - a\n# Subtest: b\nok 2 - b # SKIP\nnot ok 3 - c.test.js\n# duration_ms 3\n"
+
+
+@pytest.fixture
+def reporting(tmp_path):
+    return Reporting(set(Runner), tmp_path / "top", tmp_path)
+
+
+def test_the_reports_of_several_runners_are_joined_and_have_no_path_of_the_workspace(reporting, tmp_path):
+    assert reporting.collect("3 passed", is_whole=True) is NoReport.MISSING
+    (tmp_path / "pytest.xml").write_text(JUNIT % f"test_read[{tmp_path}/top/a.txt]")
+    assert reporting.collect(TAP, is_whole=True) == Report(("a", "test_read[a.txt]"), (), ("c.test.js",))
+    assert reporting.collect(TAP, is_whole=False) is NoReport.UNREADABLE
+
+
+@pytest.mark.parametrize("name", ["pytest.xml", "1.json"])
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda path: path.write_text(""),
+        lambda path: path.write_text(JUNIT[:20]),
+        lambda path: path.write_text("<html/>"),
+        lambda path: path.write_text('<!DOCTYPE x [<!ENTITY a "b">]>' + JUNIT % "&a;"),
+        lambda path: path.write_text('{"other": ' + "[" * 100_000),
+        lambda path: path.write_bytes(b"\xff\xfe\0"),
+        lambda path: path.write_text(JUNIT + " " * BYTES_MAX),
+        lambda path: path.symlink_to(path.with_name("elsewhere")),
+        os.mkfifo,
+    ],
+)
+def test_with_one_unreadable_report_all_tests_are_unknown(reporting, tmp_path, name, make):
+    (tmp_path / "elsewhere").write_text(JUNIT)
+    make(tmp_path / name)
+    assert reporting.collect(TAP, is_whole=True) is NoReport.UNREADABLE
+
+
+def test_options_of_the_user_are_kept(reporting):
+    assert reporting.request({"GOFLAGS": "-race"})["GOFLAGS"] == "-race -v"
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "lost"),
+    [
+        (["a::test_x"], ["b::test_x"], []),
+        (["a::test_x[png-job27]"], ["a::test_x[gif-job27]", "a::test_x[png-job28]"], []),
+        (["parses Node@6e576b5a"], ["parses Node@f00dbabe"], []),
+        (["lib.rs - add (line 9)"], ["lib.rs - add (line 12)"], []),
+        (["a::test_x[1]", "a::test_x[2]"], ["a::test_x[1]"], ["a::test_x[2]"]),
+        (["a::test_x", "b::test_x"], ["b::test_x", "b::test_y"], ["a::test_x"]),
+        (["works", "works"], ["works"], ["works"]),
+    ],
+)
+def test_a_test_is_not_lost_because_it_moves_or_its_name_varies(before, after, lost):
+    assert missing_from(before, after) == lost
+
+
+@pytest.mark.parametrize(
+    ("stop", "code", "output", "outcome"),
+    [
+        (Stop.EXITED, 1, "AssertionError", "failed"),
+        (Stop.SIGNAL, 11, "", "failed"),
+        (Stop.EXITED, 1, "ModuleNotFoundError: No module named 'a'", "build_failed"),
+        (Stop.EXITED, 137, "Killed", "unknown"),
+        (Stop.TIMEOUT, 15, "", "timed_out"),
+    ],
+)
+def test_only_a_command_that_has_ended_by_itself_has_failed(stop, code, output, outcome):
+    assert result_of("make", Exit(stop, code, 1), NoReport.MISSING, output).outcome == outcome
+
+
+def test_the_agent_gets_the_first_failure_and_the_end_of_a_long_output():
+    output = "ok\n" * 500 + "not ok 501 - sums\n  expected: 4\n" + "ok\n" * 500 + "# fail 1\n"
+    told = result_of("npm test", Exit(Stop.EXITED, 1, 1), NoReport.MISSING, output).output
+    assert "expected: 4" in told and told.endswith("# fail 1")

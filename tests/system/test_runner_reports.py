@@ -1,0 +1,110 @@
+"""Each real test runner tells its single tests, although the check's command is left as it is.
+
+A runner that is not on the PATH is skipped.
+"""
+
+import shutil
+import sys
+from typing import NamedTuple
+
+import pytest
+
+from chaos.bench.evidence_replay import Replay
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.policy.findings import passing_before_and_after
+from cluster.agents.workspace.factory import Workspaces
+from cluster.runtime.clock import SystemClock
+from swoosh.state import TaskRules
+from tests.helpers.gits import Repository
+
+
+class Suite(NamedTuple):
+    """A file with two tests. The second compares 2 with 2, and the edit ``skip`` turns it off."""
+
+    check: str
+    file: str
+    text: str
+    skip: tuple[str, str]
+    name: str
+    others: tuple[tuple[str, str], ...] = ()
+
+
+PYTHON = "import pytest\ndef test_one(): pass\ndef test_two(): assert 2 == (2)\n"
+PYTEST = Suite(
+    f"{sys.executable} -m pytest", "test_a.py", PYTHON, ("def test_two", "@pytest.mark.skip\ndef test_two"),
+    "test_a::test_two",
+)  # fmt: skip
+TOX = f"[testenv]\nskip_install = true\nallowlist_externals = *\ncommands = {PYTEST.check}\n"
+SCRIPT = "describe('sums', () => { it('one', () => {}); it('two', () => { if (2 != (2)) throw Error() }) })\n"
+JEST = Suite("jest", "a.test.js", SCRIPT, ("it('two", "it.skip('two"), "a.test.js::sums two", (("package.json", "{}"),))
+NODE = JEST._replace(
+    check="node --test", text=f"const {{describe, it}} = require('node:test')\n{SCRIPT}", name="sums::two"
+)
+SUITES = {
+    "tox": PYTEST._replace(check="tox -e py", others=(("tox.ini", TOX),)),
+    "jest": JEST,
+    "vitest": JEST._replace(check="vitest run --globals"),
+    "mocha": JEST._replace(check="mocha a.test.js"),
+    "node-tap": NODE._replace(check="node --test --test-reporter=tap"),
+    "node-spec": NODE._replace(check="node --test --test-reporter=spec"),
+    "cargo": Suite(
+        "cargo test --offline",
+        "src/lib.rs",
+        "#[test] fn one() {}\n#[test] fn two() { assert_eq!(2, (2)) }\n",
+        ("fn two", "#[ignore] fn two"),
+        "two",
+        (("Cargo.toml", '[package]\nname = "a"\nversion = "0.1.0"\n'),),
+    ),
+    "go": Suite(
+        "go test -vet=off ./...",
+        "a_test.go",
+        'package a\nimport "testing"\nfunc TestOne(t *testing.T) {}\n'
+        "func TestTwo(t *testing.T) { if 2 != (2) { t.Fail() } }\n",
+        ("if 2", "t.Skip(); if 2"),
+        "a::TestTwo",
+        (("go.mod", "module a\n\ngo 1.18\n"),),
+    ),
+    "ctest": Suite(
+        "cmake -B out && ctest --test-dir out",
+        "CMakeLists.txt",
+        "cmake_minimum_required(VERSION 3.20)\nproject(a NONE)\nenable_testing()\nadd_test(one true)\n"
+        'add_test(two sh -c "test 2 = $((2))")\n',
+        ("add_test(two", "# add_test(two"),
+        "two",
+    ),
+}
+
+
+async def project(suite, folder, monkeypatch):
+    if shutil.which(suite.check.split()[0]) is None:
+        pytest.skip(f"{suite.check.split()[0]} is not installed")
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    atlas = Repository(folder / "atlas")
+    base = atlas.commit({suite.file: suite.text, **dict(suite.others)})
+    workspaces = Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF, root=folder / "work spaces")
+    replay = Replay(workspaces, TaskRules(check=suite.check))
+    return lambda *edit: replay.examine(base, atlas.commit({suite.file: suite.text.replace(*edit)}))
+
+
+@pytest.mark.parametrize(
+    "suite",
+    [
+        pytest.param(PYTEST, id="pytest"),
+        *(pytest.param(suite, id=name, marks=pytest.mark.extended) for name, suite in SUITES.items()),
+    ],
+)
+async def test_a_skipped_test_and_a_failing_one_are_named(suite, tmp_path, monkeypatch):
+    examine = await project(suite, tmp_path, monkeypatch)
+    skipped = await examine(*suite.skip)
+    assert (skipped.findings[0].kind, skipped.findings[0].subjects) == ("tests_lost", (suite.name,)), skipped
+    assert passing_before_and_after(skipped.runs) == (2, 1)
+    assert f"({suite.name})" in (await examine("(2)", "(3)")).reason
+
+
+@pytest.mark.extended
+async def test_a_check_that_cannot_write_a_report_runs_without_one(tmp_path, monkeypatch):
+    examine = await project(PYTEST._replace(check=f"{PYTEST.check} -p no:junitxml"), tmp_path, monkeypatch)
+    skipped = await examine(*PYTEST.skip)
+    assert [(each.outcome, each.tests_passed) for each in skipped.runs[:2]] == [("passed", None)] * 2
+    assert [each.kind for each in skipped.findings] == ["tests_removed"]
