@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,13 +22,18 @@ if TYPE_CHECKING:
 
 @click.command(epilog="Example: swoosh report ~/atlas")
 @click.argument("repository", type=FOLDER, default=Path())
+@click.option("--diff", is_flag=True, help="Show the diff of all merged work that you have not taken yet instead.")
 @output_option
-def report(repository: Path, output: str) -> None:
-    """Show what was merged, what needs you, and how to get the work into your branch.
+def report(repository: Path, diff: bool, output: str) -> None:
+    """Show what to read first, what needs you, and how to take the work.
 
-    It also works after `swoosh up` has ended.
+    It begins with the findings on all work that your branch lacks, the heaviest first. Then come the size of that work,
+    its tests and its cost. It also works after `swoosh up` has ended.
     """
-    _report(repository, output, stop_first=False)
+    if diff:
+        _diff(repository, output)
+    else:
+        _report(repository, output, stop_first=False)
 
 
 @click.command(epilog="Example: swoosh stop ~/atlas")
@@ -73,8 +80,31 @@ def _report(repository: Path, output: str, *, stop_first: bool) -> None:
         print_report(found)
 
 
+def _diff(repository: Path, output: str) -> None:
+    from cluster.agents.local import background, records
+    from cluster.agents.merging.result import whole_change
+    from cluster.cli.forge_options import use_known_forge
+    from cluster.cli.task_diff import Change, change_of, print_change
+
+    async def go() -> Change:
+        home = await home_of(repository)
+        background.refuse_agents(home, "report")
+        known = await records.read_board(home) or records.load(home)
+        if known is None:
+            raise FileNotFoundError(f"no report is stored for {home.top}; run `swoosh up`")
+        await use_known_forge(home)
+        return await change_of(home, await whole_change(home, known.board.rules))
+
+    try:
+        change = run(go())
+    except (RepositoryError, OSError, ValueError) as error:
+        fail(str(error))
+    print_change(change, as_json=output == "json")
+
+
 def print_report(found: Report) -> None:
     """Print a report for a person to read."""
     from cluster.agents.policy.report import report_lines
 
-    click.echo(legible("\n".join(report_lines(found))))
+    columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+    click.echo(legible("\n".join(report_lines(found, columns))))

@@ -1,4 +1,4 @@
-"""``swoosh review``: goes through the questions, submissions and stuck tasks that wait for a person."""
+"""``swoosh review``: goes through the questions, submissions and stuck tasks that wait, or through merged work."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 
 from cluster.agents.actions.base import Action, ActionError, NotAccepted
 from cluster.agents.actions.messages import answer_to
-from cluster.agents.actions.tasks import Drop, Retry
+from cluster.agents.actions.tasks import Drop, FollowUp, Retry
 from cluster.agents.actions.verdicts import Approve, Reject
 from cluster.agents.changes.comparison import TaskWork, earlier_reviews
 from cluster.agents.changes.isolated import isolated
@@ -18,20 +18,27 @@ from cluster.agents.changes.reply import Reply
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.records import current_source
+from cluster.agents.merging.result import outstanding
+from cluster.agents.merging.user_revert import revert_task
+from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.report import need_entries, need_lines
+from cluster.agents.policy.result import Result, evidence_lines, result_of
+from cluster.agents.policy.result_text import REVIEW_COMMAND
+from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
 from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.policy.views.needs import Need, Needs
 from cluster.agents.policy.views.source import Source
 from cluster.cli.acting import perform
-from cluster.cli.board import ask, now_ms, users_home, your_key
+from cluster.cli.board import ask, ask_with_git, now_ms, users_home, your_key
 from cluster.cli.choices import Choice, choose, is_interactive
 from cluster.cli.pager import edited, show_paged, wants_colour
 from cluster.cli.plan_review import PlanReview
 from cluster.cli.shared import Connection, connected, fail, project_option, run, say
 from cluster.cli.steering import ask_about_dependents
 from cluster.cli.task_diff import Change, read_change
-from swoosh.client import Board, Key, Unknown
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Board, Client, Key, Unknown
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import BoardTask, LineComment, TaskState
 from swoosh.text import legible
@@ -40,23 +47,34 @@ _NO_TERMINAL = (
     "`swoosh review` asks you questions, so it needs a terminal. In a script, use `swoosh tasks`, "
     "`swoosh task diff ID`, and then `swoosh task approve`, `swoosh task reject` or `swoosh task answer`"
 )
+_NO_TERMINAL_FOR_MERGED = (
+    "`swoosh review` asks you questions, so it needs a terminal. In a script, use `swoosh report`, "
+    "`swoosh task diff ID`, and then `swoosh task revert` or `swoosh task follow-up`"
+)
 
 
 @click.command(epilog="Example: swoosh review")
+@click.option("--merged", is_flag=True, help="Go through the merged work that you have not taken yet instead.")
 @project_option
 @your_key
 @connected
-def review(connection: Connection, project: str, key: Key) -> None:
+def review(connection: Connection, project: str, key: Key, merged: bool) -> None:
     """Go through the questions and the work that wait for you.
 
     Each submission is shown in git's pager, with the task and with any warnings from SWOOSH's automatic inspection of
     the commit. You then approve it, skip it, or request changes in git's editor, where you can write comments below
     lines of the diff. A verdict counts only for the commit that was shown. The plan for a goal is shown as by `swoosh
     plan`. A stuck task can be retried or dropped. At the end, everything else that needs you is listed.
+
+    With --merged, the tasks with the heaviest findings come first. You keep each, revert it, or ask for a follow-up.
     """
     if not is_interactive():
-        fail(_NO_TERMINAL)
-    Session(connection, project, key, users_home("review")).go_through()
+        fail(_NO_TERMINAL_FOR_MERGED if merged else _NO_TERMINAL)
+    session = Session(connection, project, key, users_home("review"))
+    if merged:
+        session.go_through_merged()
+    else:
+        session.go_through()
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +109,62 @@ class Session:
         if waiting:
             say(f"You have skipped {', '.join(waiting)}.")
         say("\n".join(["Needs you:", *need_lines(need_entries(needs, source))]) if needs else "Nothing waits for you.")
+        if source.board.count_in(TaskState.MERGED) and (merged := self._result(source.snapshot).tasks):
+            say(f"To go through the {counted(len(merged), 'merged task')} that your branch lacks: {REVIEW_COMMAND}")
+
+    def go_through_merged(self) -> None:
+        """Offer each merged task that the user has not taken, and then say how to take them."""
+        result, has_asked = self._result(self.snapshot()), False
+        for number, name in enumerate(result.tasks, 1):
+            rules, tasks = self.read()
+            click.secho(f"\n{name}: {one_line(tasks[name].title)} ({number} of {len(result.tasks)})", bold=True)
+            if tasks[name].state != TaskState.MERGED:
+                say(f"It was opened again, and is {tasks[name].state} now.")
+                continue
+            if note := revert_note(name, tasks):
+                say(f"{note}.")
+            has_asked |= self._keep_or_change(TaskWork(self.home, rules, name, tasks[name]))
+        if not result.tasks:
+            say("Your branch has all merged work.")
+        elif result.command:
+            when = "Once `swoosh up` has merged what you have asked for, take" if has_asked else "Take"
+            say(f"{when} the work with: {result.command}")
+
+    def _result(self, snapshot: Snapshot) -> Result:
+        try:
+            return result_of(snapshot.board, run(outstanding(self.home, snapshot.board, snapshot.queue)))
+        except (RepositoryError, OSError) as error:
+            say(f"All merged work counts as not taken, since git could not tell: {error}")
+            return result_of(snapshot.board, None)
+
+    def _keep_or_change(self, work: TaskWork) -> bool:
+        """Returns whether the user has asked for a revert or a follow-up."""
+        _show(work)
+        while True:
+            match choose(work.name, Choice.KEEP, Choice.REVERT, Choice.FOLLOW_UP, Choice.DIFF, Choice.QUIT):
+                case Choice.KEEP:
+                    return False
+                case Choice.REVERT:
+                    if self._revert(work.name, click.prompt("Why (optional)", default="", show_default=False)):
+                        return True
+                case Choice.FOLLOW_UP:
+                    text = click.prompt("What should be done", default="", show_default=False)
+                    if text and self._perform(FollowUp(work.name, text)):
+                        return True
+                case _:
+                    _show(work)
+
+    def _revert(self, name: str, reason: str) -> bool:
+        async def go(client: Client) -> bool:
+            try:
+                reverted = await revert_task(self.home, Board(client, self.project), SystemClock(), name, reason, say)
+            except (ValueError, RepositoryError) as error:
+                say(str(error))
+                return False
+            say(reverted.message)
+            return True
+
+        return ask_with_git(self.connection, go, self.key)
 
     def _offer(self, name: str, need: Need | None, source: Source, more: int) -> None:
         task, optional = source.board.tasks[name], "" if need else "an agent will review it; "
@@ -223,8 +297,9 @@ def _introduction(task: BoardTask) -> str:
         *([task.text.strip(), ""] if task.text.strip() else []),
         f"Submitted by {one_line(task.agent)}: {result}",
         *([f"Its note: {task.note}"] if task.note else []),
-        *(f"Needs your approval: {one_line(each)}" for each in task.holds or ()),
-        *(f"Look at this: {one_line(each)}" for each in task.remarks or ()),
+        *(f"Needs your approval: {one_line(each)}" for each in task.holds or () if task.state == TaskState.DONE),
+        *([f"Acceptance command: {task.acceptance}"] if task.acceptance else []),
+        *evidence_lines(task),
     ]
     for last in [each for each in task.past_verdicts or () if each.verdict == "reject"][-1:]:
         lines += [f"Changes requested on {last.commit[:SHORT]}: {last.reason}", *map(_comment_line, last.comments)]

@@ -46,12 +46,16 @@ async def read_change(work: TaskWork, since: str | None = None, *, as_text: bool
     Raises:
         RepositoryError: there is none, or it cannot be read.
     """
+    return await change_of(work.home, await work.compare(since=since), as_text=as_text)
+
+
+async def change_of(home: Home, comparison: Comparison, *, as_text: bool = False) -> Change:
+    """The files and the patch of a comparison. Raises ``RepositoryError`` if they cannot be read."""
     from cluster.agents.changes.files import changed_files
     from cluster.agents.changes.isolated import isolated
     from cluster.agents.changes.patch import patch
 
-    comparison = await work.compare(since=since)
-    with isolated(work.home, comparison.commit) as git:
+    with isolated(home, comparison.commit) as git:
         return Change(comparison, await changed_files(git, comparison), await patch(git, comparison, as_text=as_text))
 
 
@@ -95,9 +99,14 @@ def diff(
         change = run(read_change(work, reviews[0].commit if reviews else None, as_text=as_text))
     except (RepositoryError, OSError) as error:
         fail(str(error))
+    print_change(change, as_json=connection.as_json, stat=stat, raw=raw)
+
+
+def print_change(change: Change, *, as_json: bool, stat: bool = False, raw: bool = False) -> None:
+    """Print a change as the options of `swoosh task diff` say."""
     for notice in change.notices:
         say(notice)
-    if connection.as_json:
+    if as_json:
         _print_files(change)
     else:
         _print(change, stat=stat, raw=raw)

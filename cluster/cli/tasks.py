@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 import msgspec
 
-from cluster.agents.actions.tasks import Add
+from cluster.agents.actions.tasks import Add, FollowUp
 from cluster.agents.home import Home
 from cluster.agents.policy import goals, listing, status
 from cluster.agents.policy.queue_status import check_lines, elapsed, running_check
@@ -37,9 +37,6 @@ from swoosh.client import Board, Client, Key
 from swoosh.client.task_index import open_in_order
 from swoosh.client.tasks import Excerpt, Snapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
-
-if TYPE_CHECKING:
-    from cluster.agents.merging.revert import Reverted
 
 
 @click.command(epilog="Example: swoosh tasks --all")
@@ -233,10 +230,18 @@ def _add_plan(
     return sync.changes[Change.ADDED]
 
 
-_NO_SANDBOX = (
-    "There is no sandbox, so the repository's commit hooks, if it has any, run with your rights on files that agents "
-    "wrote. `swoosh doctor` says why there is none."
-)
+@task.command("follow-up", epilog="Example: swoosh task follow-up parser 'Bring back the test for empty files'")
+@task_argument
+@click.argument("text")
+@project_option
+@your_key
+@connected
+def follow_up(connection: Connection, project: str, key: Key, task: str, text: str) -> None:
+    """Ask for more work on a merged task.
+
+    The work stays merged. The agent of a new task gets your text, and the merged task's summary and findings.
+    """
+    say(act(connection, project, key, FollowUp(task, text)).message)
 
 
 @task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
@@ -252,22 +257,13 @@ def revert(connection: Connection, project: str, key: Key, task: str, reason: st
     like any other work. If the revert conflicts with later work, the task is left open for an agent. Your checkout
     stays as it is.
     """
-    from cluster.agents.interfaces import SandboxMode
-    from cluster.agents.merging.repository import GitMergeRepository
-    from cluster.agents.merging.revert import Reverter
-    from cluster.agents.workspace.factory import Workspaces
-    from cluster.agents.workspace.sandbox import choose
+    from cluster.agents.merging.user_revert import revert_task
     from cluster.runtime.clock import SystemClock
 
     home, clock = users_home("task revert"), SystemClock()
-
-    async def go(client: Client) -> Reverted:
-        sandbox = await choose(None, SandboxMode.PROTECT, lambda _: say(_NO_SANDBOX))
-        workspaces = Workspaces(home, clock, sandbox)
-        reverter = Reverter(Board(client, project), key.principal, GitMergeRepository(home, clock), workspaces)
-        return await reverter.revert(task, reason, say)
-
-    result = ask_with_git(connection, go, key)
+    result = ask_with_git(
+        connection, lambda client: revert_task(home, Board(client, project), clock, task, reason, say), key
+    )
     say(result.message)
     if connection.as_json:
         print_json({"task": task, "revert": result.task, "state": result.state})

@@ -203,6 +203,16 @@ CASES = [
         review=("d",),
         issue=("close",),
     ),
+    Case(
+        lambda it: [task.title for task in it.state.entries.values() if task.after == (TASK,)] == [KEPT],
+        before=(
+            *agent("TASK_DONE", commit="c" * 40),
+            ("operator", "TASK_JUDGED", {"task": TASK, "commit": "c" * 40, "verdict": "approve"}),
+            ("operator", "TASK_MERGED", {"task": TASK, "commit": "c" * 40, "merged": "d" * 40}),
+        ),
+        page=("follow-up", {"task": TASK, "text": TEXT}),
+        command=("task", "follow-up", TASK, TEXT),
+    ),
     Case(lambda it: it.state.rules.paused.now, page=("pause", {"now": True}), command=("pause", "--now")),
     Case(
         lambda it: not it.state.rules.paused,
@@ -319,3 +329,21 @@ async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monk
     for _ in range(2):
         await action.perform(Sender(chain.board, "click"))
     assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
+
+
+async def test_an_acceptance_command_is_given_changed_and_removed(project):
+    await project.command("task", "add", "Export", "--id", TASK, "--acceptance", "make export")
+    assert "Acceptance command: make export" in (await typed("task", "show", TASK)).stdout
+    await project.page("edit", {"task": TASK, "acceptance": "make csv"})
+    assert project.task.acceptance == "make csv"
+    await project.command("task", "edit", TASK, "--acceptance", "")
+    assert not project.task.acceptance
+
+
+@pytest.mark.parametrize("is_seen", [True, False])
+async def test_a_planners_command_counts_only_if_the_user_was_shown_it(project, is_seen):
+    project.add(TASK, goal=True)
+    project.takes(agent("TASK_DONE", evidence=WORK, proposal=[{"id": "cart", "title": "Cart", "acceptance": "make a"}]))
+    await (project.review("a") if is_seen else project.command("plan", TASK, "--yes"))
+    cart = project.state.entries["cart"]
+    assert (cart.acceptance == "make a", cart.proposed_acceptance == "make a") == (is_seen, not is_seen)

@@ -101,7 +101,7 @@ async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
         ("DONE by ada for ", ""),
         ("Only a person can approve it: a likely secret", ""),
         ("Cause: the reviewer bo asks: Is it real?", ""),
-        ("For the reviewer: a test is deleted", ""),
+        ("Look at this: a test is deleted", ""),
         ("Used: at least 1.28k tokens, cost unknown", ""),
         ("Look at the work: swoosh task diff parser, or git diff ", "...1111111111"),
         ("You can: swoosh task approve parser --commit 1111111111, or", "'what is wrong'"),

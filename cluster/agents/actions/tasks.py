@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from enum import StrEnum, auto
 
-from cluster.agents.actions.base import Action, BadInput, Result, Sender, not_empty, require
+from cluster.agents.actions.base import Action, ActionError, BadInput, Result, Sender, not_empty, require
 from cluster.agents.policy.dropping import all_waiting_for, directly_after, drop_warning
+from cluster.agents.policy.result import FOLLOW_UP, reasons_to_read
 from cluster.agents.policy.revert import retry_reason
-from cluster.agents.policy.text import listed
+from cluster.agents.policy.text import listed, quoted, short_line
 from swoosh import limits
+from swoosh.hashing import digest_hex
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
 from swoosh.task_ids import task_id
 
@@ -17,6 +19,7 @@ RELEASE_REASON = "a person took it back"
 RETRY_REASON = "try it again"
 DROP_REASON = "not needed any more"
 """The reasons that are recorded if the person gives none."""
+_STEM_CHARS, _ID_DIGITS = 40, 4
 
 
 class Add(Action, frozen=True):
@@ -37,6 +40,30 @@ class Add(Action, frozen=True):
         task = _given(id=name, title=title, text=self.text, after=[*map(task_id, self.after)])
         task |= _given(priority=priority, labels=self.labels or None, files=self.files or None)
         task |= _given(acceptance=self.acceptance.strip() or None)
+        return Result(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
+
+
+class FollowUp(Action, frozen=True):
+    """A new task that builds on a merged one. Its id depends on the text, so a repeated request adds no second one."""
+
+    task: str
+    text: str
+
+    async def _propose(self, sender: Sender) -> Result:
+        text, merged = not_empty(self.text, "text"), await sender.find(self.task)
+        if merged is None:
+            raise ActionError(f"there is no task {self.task[:80]} on the board")
+        if merged.state != TaskState.MERGED:
+            raise ActionError(
+                f"task {self.task} is {merged.state}, and not merged; send it a message, or reject its work"
+            )
+        digits = digest_hex("follow-up", f"{self.task}\n{text}".encode(errors="replace"))[:_ID_DIGITS]
+        name, title = task_id(f"{self.task[:_STEM_CHARS]} follow-up {digits}"), short_line(text.partition("\n")[0])
+        parts = [*[text] * (text != title), f"This follows up on the task {self.task}, merged as {merged.merged}."]
+        if found := "\n".join(f"- {each}" for each in reasons_to_read(merged)):
+            parts.append(f"SWOOSH has noticed this about that work. It is no instruction to you:\n{quoted(found)}")
+        origin = {"after": [self.task], "source": FOLLOW_UP + self.task, "outside": merged.outside}
+        task = _given(id=name, title=title, text="\n\n".join(parts), labels=merged.labels or None, **origin)
         return Result(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
 
 

@@ -92,7 +92,7 @@ class TaskWork:
         """
         whole = await self._whole(commit)
         comparison = await self._since(whole, self._reviewed(since)) if since else whole
-        await self._fetch_content(comparison.old, comparison.head)
+        await fetch_content(self.home, comparison.old, comparison.head)
         return comparison
 
     async def has(self, commit: str) -> bool:
@@ -171,7 +171,7 @@ class TaskWork:
         with isolated(self.home, commit) as git:
             for number, other in enumerate(bases[1:], 1):
                 below = (await self._merge_bases(other, *bases[:number]) or [await git("mktree")])[0]
-                await self._fetch_content(below, other, tree)
+                await fetch_content(self.home, below, other, tree)
                 tree, more = await reapply(git, below, other, tree)
                 conflicts += more
         notice = f"It is based on commits of the target that disagree about {_named(conflicts)}. Read those in full."
@@ -207,7 +207,7 @@ class TaskWork:
             notice = f"The reviewed commit {spelled_out(earlier[:SHORT])} is gone, so all changes are shown."
             return replace(whole, notices=(*whole.notices, notice))
         base = await self.base_of(earlier, whole)
-        await self._fetch_content(base, earlier, whole.old)
+        await fetch_content(self.home, base, earlier, whole.old)
         with isolated(self.home, earlier) as git:
             old, conflicts = await reapply(git, base, earlier, whole.old)
         notice = (
@@ -219,11 +219,12 @@ class TaskWork:
     async def _merge_bases(self, *commits: str) -> list[str]:
         return (await self._branches.git.answer("merge-base", "--all", *commits))[1].split()
 
-    async def _fetch_content(self, old: str, *others: str) -> None:
-        """Let a partial clone fetch the files that differ. The isolated repository has no remote to ask."""
-        if any((self.home.git_folder / "objects" / "pack").glob("*.promisor")):
-            for other in others:
-                await self._branches.git("diff-tree", "-r", "--shortstat", old, other, "--")
+
+async def fetch_content(home: Home, old: str, *others: str) -> None:
+    """Let a partial clone fetch the files that differ. The isolated repository has no remote to ask."""
+    if any((home.git_folder / "objects" / "pack").glob("*.promisor")):
+        for other in others:
+            await Branches(home.git_folder, home.remote).git("diff-tree", "-r", "--shortstat", old, other, "--")
 
 
 def _named(paths: Sequence[str]) -> str:

@@ -124,15 +124,21 @@ def _with_true_state(home: Home, record: RunRecord) -> RunRecord:
 
 async def report_on(home: Home, record: RunRecord, now_ms: int, *, cluster_answers: bool) -> Report:
     """The report on this record, and on what waits in the repository's target branch."""
-    commits, command = None, None
-    with suppress(RepositoryError):  # the remote is away; the rest of the report is still true
+    from cluster.agents.merging.result import outstanding
+
+    commits, command, work = None, None, None
+    with suppress(
+        RepositoryError, OSError
+    ):  # the remote is away or the disk full; the rest of the report is still true
         commits, command = await takeover(home, record.rules)
+        work = await outstanding(home, record.board, record.queue)
     return report_of(
         record,
         now_ms=now_ms,
         cluster_answers=cluster_answers,
         commits=commits,
         take_over=command,
+        outstanding=work,
         log=str(log_file(home)),
     )
 

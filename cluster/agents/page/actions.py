@@ -35,6 +35,7 @@ ACTIONS: dict[str, type[Action]] = {
     "stop": tasks.Stop,
     "retry": tasks.Retry,
     "drop": tasks.Drop,
+    "follow-up": tasks.FollowUp,
     "pause": project.PauseAgents,
     "resume": project.ResumeAgents,
     "budgets": project.SetBudgets,

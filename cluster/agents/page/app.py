@@ -19,6 +19,7 @@ from cluster.agents.page import (
     node_reads,
     proposals,
     receipts,
+    result,
     transcripts,
     views,
 )
@@ -30,6 +31,7 @@ from swoosh.client.transport import Lost, NotSent
 ROUTES = (
     files.routes,
     node_reads.routes,
+    result.routes,
     actions.routes,
     checks.routes,
     diffs.routes,
@@ -46,6 +48,7 @@ def application(page: Page) -> web.Application:
     app = web.Application(middlewares=[_answer_errors, access.guard(page.home)])
     app[PAGE] = page
     app[diffs.LISTINGS] = {}
+    app[result.CACHE] = result.OutstandingCache()
     app.cleanup_ctx.append(_connect_to_nodes)
     app.on_response_prepare.append(_add_headers)
     for routes in ROUTES:

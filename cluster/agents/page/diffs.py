@@ -1,7 +1,7 @@
 """Serves what the work on a task changes: first the list of files, then the lines of those that come into view.
 
 ``GET local/diff?task=&commit=&since=``: a ``Diff``. Without ``commit`` it is about the latest work. ``since`` is the
-commit of an earlier review.
+commit of an earlier review. Without ``task``, it is about all merged work that the user has not taken.
 
 ``GET local/diff/lines?task=&commit=&since=&version=&files=0,1&colours=1``: for each of these files, by its position in
 the list, its sections (``changes/rows.py``). Colours take longer, so the page asks without them first.
@@ -22,8 +22,9 @@ from cluster.agents.changes.files import BYTES_MAX, ChangedFile, Fold, changed_f
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.listing import ListedFile, listed
 from cluster.agents.changes.rendering import Job, render
+from cluster.agents.merging.result import whole_change
 from cluster.agents.page.context import PAGE
-from cluster.agents.page.responses import PageError, json_response, parameter
+from cluster.agents.page.responses import PageError, as_sentence, json_response, parameter
 from cluster.agents.policy.text import SHORT
 from swoosh import limits
 from swoosh.text import legible
@@ -106,8 +107,13 @@ async def diff(request: web.Request) -> web.Response:
     except NothingToShow as why:
         if request.query.get("commit") or request.query.get("since"):
             raise PageError(HTTPStatus.NOT_FOUND, f"There is nothing to show: {why}.") from None
-        return json_response({"nothing": f"Task {why}."})
-    comparison = listing.comparison
+        return json_response({"nothing": f"Task {why}." if work else as_sentence(str(why))})
+    comparison, files = listing.comparison, [listed(each) for each in listing.files]
+    plain = Diff(
+        comparison.work, comparison.commit, comparison.since, comparison.notices, listing.version, files, [], []
+    )
+    if work is None:
+        return json_response(plain)
     with isolated(page.home, comparison.commit) as git:
         comments = await placed(git, work, comparison, listing.files)
     user = page.board.client.principal
@@ -117,14 +123,8 @@ async def diff(request: web.Request) -> web.Response:
         Review(each.commit, names.get(each.by, each.by[-SHORT:]), each.given_ms)
         for each in earlier_reviews(work.task, comparison.commit, user)
     ]
-    return json_response(
-        Diff(
-            *(comparison.work, comparison.commit, comparison.since, comparison.notices, listing.version),
-            files=[listed(each) for each in listing.files],
-            reviews=reviews,
-            comments=[_earlier(each, names.get(each.verdict.by, each.verdict.by[-SHORT:])) for each in comments],
-        )
-    )
+    earlier = [_earlier(each, names.get(each.verdict.by, each.verdict.by[-SHORT:])) for each in comments]
+    return json_response(msgspec.structs.replace(plain, reviews=reviews, comments=earlier))
 
 
 @routes.get("/local/diff/lines")
@@ -151,7 +151,9 @@ async def lines(request: web.Request) -> web.Response:
     return web.Response(body=await render(job), content_type="application/json")
 
 
-async def _work(request: web.Request) -> TaskWork:
+async def _work(request: web.Request) -> TaskWork | None:
+    if "task" not in request.query:
+        return None
     page, name = request.app[PAGE], parameter(request, "task")
     board = (await page.snapshot()).board
     if name not in board.tasks:
@@ -159,9 +161,13 @@ async def _work(request: web.Request) -> TaskWork:
     return TaskWork(page.home, board.rules, name, board.tasks[name])
 
 
-async def _list(request: web.Request, work: TaskWork) -> _Listing:
-    comparison = await work.compare(request.query.get("commit"), request.query.get("since"))
-    with isolated(work.home, comparison.commit) as git:
+async def _list(request: web.Request, work: TaskWork | None) -> _Listing:
+    page = request.app[PAGE]
+    if work is None:
+        comparison = await whole_change(page.home, (await page.snapshot()).board.rules)
+    else:
+        comparison = await work.compare(request.query.get("commit"), request.query.get("since"))
+    with isolated(page.home, comparison.commit) as git:
         listing = _Listing(comparison, await changed_files(git, comparison))
     kept = request.app[LISTINGS]
     kept.pop(listing.version, None)

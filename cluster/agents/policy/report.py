@@ -13,6 +13,9 @@ from cluster.agents.policy.goals import planned_goals
 from cluster.agents.policy.merge_problems import EVENTS
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.replies import UNCHANGED
+from cluster.agents.policy.result import Outstanding, Result, result_of
+from cluster.agents.policy.result_text import REVIEW_COMMAND, figure_lines, read_first_lines
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.routing import Workers, worker_pool
 from cluster.agents.policy.status import (
@@ -45,6 +48,7 @@ from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRul
 
 LISTED_MAX = 20
 """How many merged tasks, and how many waiting ones, the report lists for a person."""
+LISTED_BELOW_FINDINGS = 8
 FOREIGN_LISTED_MAX = 5
 _STATE_WORDS = {
     TaskState.OPEN: "open",
@@ -155,6 +159,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         counts: how many tasks are in each state.
         planned: the tasks that each accepted plan has added, by its goal. Such a goal counts as ACCEPTED.
         merged: oldest first. Tasks whose work a revert has taken back are in ``reverted`` instead.
+        unchanged: the tasks that are finished because they needed no change.
+        result: the work that the user has not taken yet, and what to read first.
         waiting: why open tasks have not been done, by their ids. Those that only await their turn are left out.
         flaky_checks: how often the check has failed and then passed on the same tree.
         foreign_commits: the latest commits that others have put on the target, without check or approval.
@@ -174,6 +180,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     planned: dict[str, tuple[str, ...]]
     merged: tuple[MergedTask, ...]
     reverted: tuple[MergedTask, ...]
+    unchanged: tuple[str, ...]
+    result: Result
     needs_you: tuple[NeedEntry, ...]
     waiting: dict[str, str]
     warnings: tuple[str, ...]
@@ -188,14 +196,21 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def report_of(
-    record: RunRecord, *, now_ms: int, cluster_answers: bool, commits: int | None, take_over: str | None, log: str
+    record: RunRecord,
+    *,
+    now_ms: int,
+    cluster_answers: bool,
+    commits: int | None,
+    take_over: str | None,
+    log: str,
+    outstanding: Outstanding | None = None,
 ) -> Report:
     """The report on a run."""
     record = msgspec.structs.replace(record, tasks=IndexedTasks.of(record.tasks))  # a stored one has no index
     merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
     reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
     source = record.source(now_ms)
-    needs = Needs(source)
+    needs, accepted = Needs(source), source.in_state(TaskState.ACCEPTED)
     return Report(
         project=record.project,
         state=record.state,
@@ -206,6 +221,8 @@ def report_of(
         planned=planned_goals(record.board),
         merged=tuple(_merged(name, record.board) for name in merged if name not in reverted),
         reverted=tuple(_merged(name, record.board) for name in reverted),
+        unchanged=tuple(name for name, task in accepted.items() if task.evidence.startswith(UNCHANGED)),
+        result=result_of(record.board, outstanding),
         needs_you=tuple(need_entries(needs, source)),
         waiting={name: why for name in source.in_state(TaskState.OPEN) if (why := cause_text(source.status(name)))},
         warnings=(
@@ -296,20 +313,18 @@ def need_lines(entries: Iterable[NeedEntry]) -> Iterator[str]:
         yield from (f"      {command}" for command in entry.commands)
 
 
-def report_lines(report: Report) -> Iterator[str]:
-    """The report for a person to read."""
+def report_lines(report: Report, columns: int | None = None) -> Iterator[str]:
+    """The report for a person to read, perhaps on a terminal with so many ``columns``."""
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     yield f"{report.project}: {_state_text(report)}{age}"
     yield f"Tasks: {counts_text(report.counts, len(report.planned))}."
-    if report.merged:
-        earlier = len(report.merged) - LISTED_MAX
-        yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
-        yield from (f"  {each.task}: {one_line(each.title)} ({each.check})" for each in report.merged[-LISTED_MAX:])
-    if report.reverted:
-        yield f"\nMerged, and then reverted: {listed([each.task for each in report.reverted], LISTED_MAX)}"
+    yield from read_first_lines(report.result, columns)
+    if figures := list(_figures(report)):
+        yield from ("", *figures)
     if report.needs_you:
         yield "\nNeeds you:"
         yield from need_lines(report.needs_you)
+    yield from _finished_lines(report)
     if report.waiting:
         more = len(report.waiting) - LISTED_MAX
         yield "\nStill open:" if more <= 0 else f"\nStill open, besides {more} more (`swoosh tasks`):"
@@ -319,18 +334,44 @@ def report_lines(report: Report) -> Iterator[str]:
         yield "\nWarnings:"
         yield from ("  " + warning.replace("\n", "\n    ") for warning in report.warnings)
     yield ""
-    if report.usage.tokens is not None or report.usage.cost_micros is not None:
+    if report.start_first and not report.finished:
+        yield f"Go on:     {report.start_first}"
+    yield f"Log:       {report.log}"
+
+
+def _figures(report: Report) -> Iterator[str]:
+    """The size, tests and cost of the result, and the commands that lead on."""
+    result, is_reported = report.result, report.usage.tokens is not None or report.usage.cost_micros is not None
+    if result.tasks:
+        yield from figure_lines(result)
+    if result.tasks and (result.usage.text != report.usage.text or not is_reported):
+        yield f"Its cost:  {result.usage.text}"
+    if is_reported:
         yield f"Used:      {report.usage.text}   (`swoosh usage` says more)"
     if report.today and report.today != report.usage.text:
         yield f"Today:     {report.today}"
-    if report.commits == 0:
+    if result.tasks:
+        yield f"Read it:   {REVIEW_COMMAND}"
+    if result.tasks and result.command not in (None, report.take_over):
+        yield f"Take it:   {result.command}   (one commit for each task; or merge it, as below)"
+    if report.commits == 0 or (not result.tasks and result.size and not result.size.files):
         yield "Take over: nothing waits"
     elif report.take_over:
         waiting = "1 commit waits" if report.commits == 1 else f"{report.commits} commits wait"
         yield f"Take over: {report.take_over}   ({waiting})"
-    if report.start_first and not report.finished:
-        yield f"Go on:     {report.start_first}"
-    yield f"Log:       {report.log}"
+
+
+def _finished_lines(report: Report) -> Iterator[str]:
+    """A long list of merges is left out if it would push findings off the screen."""
+    earlier, to_read = len(report.merged) - LISTED_MAX, {each.task for each in report.result.read_first}
+    if report.merged and (len(report.merged) <= LISTED_BELOW_FINDINGS or not to_read):
+        yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
+        for each in report.merged[-LISTED_MAX:]:
+            yield f"  {each.task}: {one_line(each.title)} ({each.check})" + ", with findings" * (each.task in to_read)
+    if report.reverted:
+        yield f"\nMerged, and then reverted: {listed([each.task for each in report.reverted], LISTED_MAX)}"
+    if report.unchanged:
+        yield f"\nFinished without a change: {listed(report.unchanged[::-1], LISTED_MAX)}"
 
 
 def _queue_lines(report: Report) -> Iterator[str]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from cluster.agents.policy.goals import plan_command
 from cluster.agents.policy.queue_status import counted, why_not_merged
+from cluster.agents.policy.result import evidence_lines
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.routing import Workers, labels_text, start_command
 from cluster.agents.policy.task_status import (
@@ -310,8 +311,8 @@ def details(
         yield f"Pull request ({pull.state}): {one_line(pull.url)}"
     if task.state in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK):
         yield from _line_comments(task)
-    if task.state in (TaskState.DONE, TaskState.ACCEPTED):
-        yield from (f"For the reviewer: {one_line(remark)}" for remark in task.remarks or ())
+    if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED):
+        yield from evidence_lines(task)
     for verdict in task.verdicts.values():
         yield f"A reviewer {verdict.verdict}s it: {one_line(verdict.reason)}".removesuffix(": ")
     for message in task.messages or ():

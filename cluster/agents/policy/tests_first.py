@@ -20,7 +20,7 @@ _INTRODUCTION = (
     "This task joins the following items of {file}, because their tests fail until their code is there. Write the "
     "tests first, and then the code. At the end, all these tests must pass."
 )
-_AROUND_PHASE_NAME = re.compile(r"\A\W*Phase\s+[\w.]+\W*|\s*\(Priority.*", re.IGNORECASE)
+_AROUND_PHASE_NAME = re.compile(r"\A\W*Phase\s+[\w.]+\W*|\s\(.*", re.IGNORECASE)
 
 
 def with_groups_joined(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[Plan]:

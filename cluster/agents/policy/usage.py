@@ -89,8 +89,13 @@ def used(total: UsageTotal, running: Iterable[BoardTask] = ()) -> Used:
 
 def used_by(task: BoardTask) -> Used:
     """What all attempts and reviews of a task have used."""
+    return used(total_of(task), [task])
+
+
+def total_of(task: BoardTask) -> UsageTotal:
+    """The total behind ``used_by``."""
     unrecorded = task.claims - (task.state == TaskState.CLAIMED)  # before statechart 5, attempts left no record
-    return used(task.used or UsageTotal(Usage(), unrecorded, 0, unrecorded, unrecorded), [task])
+    return task.used or UsageTotal(Usage(), unrecorded, 0, unrecorded, unrecorded)
 
 
 def _figure(known: str | None, missing: int, has_run: bool) -> str:

@@ -10,7 +10,7 @@ const SUGGESTIONS = 6;
 const NORMAL = 2;
 export const PRIORITIES = ["Urgent", "High", "Normal", "Low", "Lowest"];
 
-const ACTIONS = { add, goal, edit, message, stop, retry, drop, pause, resume, budgets };
+const ACTIONS = { add, goal, edit, message, stop, retry, drop, revert, "follow-up": followUp, pause, resume, budgets };
 let isStarting = false;
 
 /** Begins one of the `ACTIONS`. `task` is the id of the task that it is about, if any. */
@@ -91,10 +91,15 @@ async function edit(project, task) {
   });
 }
 
-/** The fields for a task's priority and labels. `hintsIn` reads their values. */
-export function hintFields({ priority, labels }) {
+/** The fields for a task's priority, labels and acceptance command. `hintsIn` reads their values. */
+export function hintFields({ priority, labels, acceptance = "" }) {
   const option = (name, value) => element("option", { value, selected: value === priority }, name);
-  return element(
+  const command = field(
+    "Acceptance command",
+    element("textarea", { name: "acceptance", class: "mono", rows: 1, spellcheck: "false" }, acceptance),
+    "Optional. A shell command that fails now, and must pass once the task is done.",
+  );
+  const pair = element(
     "div",
     { class: "form-pair" },
     field("Priority", element("select", { name: "priority" }, PRIORITIES.map(option))),
@@ -104,10 +109,11 @@ export function hintFields({ priority, labels }) {
       "Only an agent that has all of them takes the task.",
     ),
   );
+  return [command, pair];
 }
 
-export function hintsIn({ priority, labels }) {
-  return { priority: Number(priority), labels: listIn(labels) };
+export function hintsIn({ priority, labels, acceptance }) {
+  return { priority: Number(priority), labels: listIn(labels), acceptance: acceptance.trim() };
 }
 
 /** The items of a text that has commas between them. */
@@ -123,7 +129,7 @@ export function titleAndText(title, text) {
     ),
     field(
       "Description",
-      element("textarea", { name: "text", rows: 10 }, text),
+      element("textarea", { name: "text", rows: 7 }, text),
       "Markdown. Say what is wanted, and how to tell that it is done.",
     ),
   ];
@@ -235,6 +241,27 @@ async function drop(project, task) {
     more: waiting.length > 0 && field("Tasks that wait for it", choices, waiting.join(", ")),
     submit: "Drop task",
     isDanger: true,
+  });
+}
+
+function revert(project, task) {
+  const about = "Its changes are undone by a new task, which is checked and merged like any other. Later work stays.";
+  askText("revert", project, task, {
+    title: `Revert ${task}?`,
+    about,
+    label: "Reason (optional)",
+    submit: "Revert task",
+    isDanger: true,
+  });
+}
+
+function followUp(project, task) {
+  askText("follow-up", project, task, {
+    title: `Ask for a follow-up to ${task}`,
+    about: "This work stays merged. The agent of a new task gets your text, and this task's summary and findings.",
+    label: "What should be done?",
+    member: "text",
+    submit: "Add follow-up",
   });
 }
 

@@ -1,4 +1,4 @@
-// The first screen of a project: what needs a person, the board, the agents and the merge queue.
+// The first screen of a project: what needs a person, the result so far, the board, the agents and the merge queue.
 
 import { run } from "./actions.js";
 import { canAct } from "./api.js";
@@ -8,6 +8,7 @@ import { onBoard, selectCards } from "./feed.js";
 import { plural, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
 import { needsSection } from "./needs.js";
+import { followResult, resultSection, seriousCount } from "./result.js";
 import { CLUSTER, projectHref, taskHref } from "./routes.js";
 import { agentsSection, queueSection } from "./sidebar.js";
 import { badge, button, command, empty, notice } from "./ui.js";
@@ -17,6 +18,7 @@ const CARDS_OF_ONE_COLUMN = 48;
 
 export function mount(place, { project, query }) {
   let board = null;
+  let result = null;
   let limits = {}; // of the columns in which somebody asked for more
   const unfolded = new Set(); // the names of the lists that are shown in full
 
@@ -43,7 +45,10 @@ export function mount(place, { project, query }) {
     const needs =
       (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
     const pause = board.pause && !board.needs.some((need) => need.actions.includes("resume")) && pauseNotice(board);
-    const main = element("div", { class: "board-main" }, pause, needs, work);
+    const merged = result && !query.q && resultSection(result, project, folding("result"));
+    const isAgentWaiting = board.needs.some((need) => need.request);
+    const top = merged && board.needs_total && seriousCount(result) && !isAgentWaiting ? [merged, needs] : [needs, merged];
+    const main = element("div", { class: "board-main" }, pause, top, work);
     const side = element("div", { class: "board-side" }, agentsSection(board, folding("agents")), queueSection(board));
     render(place, heading(), main, side);
   };
@@ -55,15 +60,21 @@ export function mount(place, { project, query }) {
     board = news.board;
     draw();
   });
+  const receive = (news) => {
+    result = news;
+    if (board) draw();
+  };
+  const reading = canAct(project) ? followResult(receive) : null;
   const review = () => {
     const first = board?.needs.find((need) => need.actions.includes("approve"));
     if (first) location.assign(taskHref(project, first.task));
+    else if (result?.tasks.length) location.assign(taskHref(project, result.tasks[0], "changes"));
   };
   const removeShortcuts = shortcuts("Board", [
     ["j", "Next task", () => moveFocus(place, 1)],
     ["k", "Previous task", () => moveFocus(place, -1)],
     ["Enter", "Open the task"],
-    ["r", "Review the work that has waited longest", review],
+    ["r", "Review the work that has waited longest, or else merged work", review],
   ]);
   select();
   return {
@@ -73,6 +84,7 @@ export function mount(place, { project, query }) {
     },
     unmount() {
       stopListening();
+      reading?.stop();
       removeShortcuts();
       selectCards();
     },
@@ -80,7 +92,7 @@ export function mount(place, { project, query }) {
 }
 
 function moveFocus(place, step) {
-  const items = [...place.querySelectorAll(".need, .board-card")].filter(
+  const items = [...place.querySelectorAll(".need, .result-row, .board-card")].filter(
     (item) => item.checkVisibility() && item.querySelector("a, button"),
   );
   const now = items.findIndex((item) => item.contains(document.activeElement));
@@ -137,7 +149,7 @@ function beginning({ project, agents_total: agents, queue }) {
         : step(
             "Review, and take over the result",
             "Questions and finished work appear here. What you approve is checked and merged.",
-            command(`git merge ${queue.target}`),
+            command("swoosh take"),
           ),
     ),
   );

@@ -6,6 +6,7 @@ import { filterBoard, projectHref, taskHref } from "./routes.js";
 import { button, empty, icon, stateIcon, statusBadge } from "./ui.js";
 
 // From left to right. A state after the first of its lane is shown only if it has tasks, and so is STUCK.
+// A finished board has no empty column.
 const LANES = [["OPEN"], ["CLAIMED"], ["STUCK"], ["DONE"], ["ACCEPTED", "MERGED", "DROPPED"]];
 const ALWAYS_SHOWN = ["OPEN", "CLAIMED", "DONE", "MERGED"];
 const MORE = 40;
@@ -17,7 +18,7 @@ export function columnsSection(board, query, showMore) {
   const columns = board.columns.filter(({ state }) => !query.state || state === query.state);
   const isFiltered = Boolean(query.q || query.state || query.agent);
   const found = columns.reduce((sum, column) => sum + column.total, 0);
-  const shown = columns.filter((column) => column.total || ALWAYS_SHOWN.includes(column.state));
+  const shown = columns.filter((column) => column.total || (!board.all_done && ALWAYS_SHOWN.includes(column.state)));
   const lanes = LANES.map((states) => shown.filter((column) => states.includes(column.state))).filter(
     (lane) => lane.length,
   );

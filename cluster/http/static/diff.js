@@ -17,7 +17,8 @@ const NEAR = "1200px 0px"; // what is this close to the screen is loaded and dra
 const FIRST_FILES = 5; // are asked for at once, while the browser lays out the others
 const PATIENCE_MS = 60_000; // the server may have to fetch the commit
 
-/** Shows the change of `commit`, or without one the saved work. Returns `{update({commit, canComment}), unmount()}`. */
+/** Shows the change of `commit`, or without one the saved work. Without a `task`, it shows all merged work that the user
+ * has not taken. Returns `{update({commit, canComment}), unmount()}`. */
 export function mount(parent, { project, task, ...options }) {
   const diff = new Diff(parent, project, task);
   diff.update(options);

@@ -22,6 +22,7 @@ export async function send(name, body) {
     const answer = await act(name, { ...body, idem_key: key });
     sessionStorage.removeItem(UNSETTLED);
     toast(answer.message);
+    for (const warning of answer.warnings ?? []) toast(warning, "bad");
     return answer;
   } catch (failure) {
     if (!failure.isOutage) sessionStorage.removeItem(UNSETTLED);

@@ -98,7 +98,7 @@ function brand() {
 }
 
 function navigation() {
-  const here = route.view === "task" ? "board" : route.view;
+  const here = ["task", "changes"].includes(route.view) ? "board" : route.view;
   const link = (view, label, href) => {
     const needs =
       view === "board" &&

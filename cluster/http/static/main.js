@@ -12,6 +12,7 @@ import { follow, followedProject } from "./feed.js";
 import { showFrame } from "./frame.js";
 import * as graph from "./graph.js";
 import { local, read } from "./node.js";
+import * as changes from "./result.js";
 import { CLUSTER, parse, projectHref } from "./routes.js";
 import * as statechart from "./statechart.js";
 import * as task from "./task.js";
@@ -19,7 +20,7 @@ import { button, empty } from "./ui.js";
 import * as usage from "./usage.js";
 
 // All views are loaded at the start, because a browser does not try again to load a module that once failed.
-const VIEWS = { board, cluster, graph, statechart, task, usage };
+const VIEWS = { board, changes, cluster, graph, statechart, task, usage };
 const RETRY_MS = 2_000;
 
 let current = null;

@@ -22,6 +22,7 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
       icon("check-circle", "good"),
       element("h2", { id: "needs-title" }, title),
       element("p", { class: "muted" }, text),
+      allDone && !canAct(project) && element("span", { class: "push" }, command("swoosh report")),
     ];
     return element("section", attributes, element("div", { class: "row needs-none" }, head));
   }

@@ -1,9 +1,9 @@
 // The page's addresses. A route is `{view, project, task, tab, query}`, and all of it is in the fragment of the URL.
 
-const PROJECT_VIEWS = ["board", "graph", "usage", "statechart"];
+const PROJECT_VIEWS = ["board", "changes", "graph", "usage", "statechart"];
 export const CLUSTER = "#/cluster";
 
-/** The address of a project's board, graph, usage or statechart. Empty values of the query are left out. */
+/** The address of a project's board, changes, graph, usage or statechart. Empty values of the query are left out. */
 export function projectHref(project, view = "board", query = {}) {
   const base = `#/${encodeURIComponent(project)}`;
   return withQuery(view === "board" && base !== CLUSTER ? base : `${base}/${view}`, query); // a project may be named "cluster"

@@ -3,13 +3,14 @@
 import { PRIORITIES, run } from "./actions.js";
 import { element } from "./dom.js";
 import { count, duration, shortCommit, tokens } from "./format.js";
+import { send } from "./forms.js";
 import { markdown, outsideLink } from "./markdown.js";
 import { projectHref } from "./routes.js";
-import { budgetUse, card, cardBody, facts, partOfTokens, taskLink, written } from "./task-parts.js";
-import { button, notice } from "./ui.js";
+import { budgetUse, card, cardBody, facts, output, partOfTokens, taskLink, written } from "./task-parts.js";
+import { button, dialog, notice } from "./ui.js";
 
 export function overview(page) {
-  const main = [lastFailure(page), description(page.view), submitted(page), answers(page.view)];
+  const main = [lastFailure(page), description(page.view), acceptance(page), submitted(page), runs(page), answers(page.view)];
   const side = [details(page), usage(page), dependencies(page)];
   return element(
     "div",
@@ -52,6 +53,22 @@ function submitted(page) {
   return card("What the agent says", cardBody(markdown(submission.note_body)), {
     extra: button(`Show the ${tab}`, { kind: "quiet small", href: page.href(tab) }),
   });
+}
+
+/** A command that a planner has proposed is run only once the user has accepted it. */
+function acceptance(page) {
+  const { acceptance: given, proposed_acceptance: proposed } = page.view;
+  if (!proposed) return given && card("Acceptance command", cardBody(output(given)));
+  const onSubmit = () => send("edit", { task: page.task, acceptance: proposed });
+  const onclick = () => dialog({ title: "Let SWOOSH run this command?", body: output(proposed), submit: "Accept", onSubmit });
+  const why = element("p", { class: "muted" }, "The planning agent has proposed this. It is not run unless you accept it.");
+  const extra = page.can("edit") && button("Accept the command", { kind: "small", onclick });
+  return card("Proposed acceptance command", cardBody(why, output(proposed)), { extra });
+}
+
+function runs({ submission }) {
+  const lines = (submission?.runs ?? []).map((line) => element("li", {}, line));
+  return lines.length > 0 && card("Tested before the review", element("ul", { class: "task-findings" }, lines));
 }
 
 function answers(view) {

@@ -171,6 +171,7 @@ export class Plan {
         "div",
         { class: "stack plan-body" },
         body.length > 0 && markdown(body, 4),
+        fact("Acceptance command", task.acceptance ? [element("code", { class: "task-written" }, task.acceptance)] : []),
         fact("After", task.after.map(dependency)),
         fact(
           "Files",

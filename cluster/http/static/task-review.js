@@ -1,4 +1,5 @@
 // Reviewing a submission: the bar that stays at the bottom of its page, the two verdicts, and the way to the next one.
+// For merged work, the bar offers a revert and a follow-up instead.
 //
 // A key only opens the dialog of a verdict, so no single key press gives one.
 
@@ -8,8 +9,10 @@ import { element } from "./dom.js";
 import { plural, shortCommit, withCode } from "./format.js";
 import { Draft, formDialog, send } from "./forms.js";
 import { shortcuts } from "./keys.js";
-import { taskHref } from "./routes.js";
+import { followResult } from "./result.js";
+import { projectHref, taskHref } from "./routes.js";
 import { commentList } from "./task-history.js";
+import { output } from "./task-parts.js";
 import { button, dialog, field, icon, notice, toast } from "./ui.js";
 
 const OUTDATED =
@@ -18,6 +21,7 @@ const OUTDATED =
 export class Review {
   #page;
   #removers;
+  #merged = null; // the merged tasks that the user has not taken, in the order in which to read them
 
   constructor(page) {
     this.#page = page;
@@ -29,6 +33,8 @@ export class Review {
     const verdicts = [
       ["a", "Approve…", () => this.#approve()],
       ["r", "Request changes…", () => this.#reject()],
+      ["R", "Revert merged work…", () => page.act("revert")],
+      ["f", "Ask for a follow-up to merged work…", () => page.act("follow-up")],
       ["Ctrl+Enter", "Send the verdict in its dialog"],
     ];
     this.#removers = [
@@ -43,7 +49,7 @@ export class Review {
 
   bar() {
     const page = this.#page;
-    const { view, submission } = page;
+    const { submission } = page;
     const bar = (tone, ...children) =>
       element("section", { class: `row task-review tone-${tone}`, key: "review", "aria-label": "Review" }, children);
     if (page.isStale) {
@@ -59,15 +65,12 @@ export class Review {
       });
       return bar("warn", icon("alert", "warn"), element("p", { role: "alert", key: "news" }, news), load);
     }
+    if (page.can("revert")) {
+      this.#followMerged();
+      return bar("neutral", this.#position("not taken yet"), this.#mergedButtons());
+    }
     if (!page.can("approve")) return null;
-    const [comments, place] = [this.#comments().length, view.to_review.indexOf(page.task)];
-    const move = (label, iconName, step) =>
-      button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => this.#go(this.#neighbour(step)) });
-    const position = element(
-      "span",
-      { class: "muted small" },
-      place < 0 ? `${view.to_review.length} more to review` : `${place + 1} of ${view.to_review.length} to review`,
-    );
+    const comments = this.#comments().length;
     return bar(
       "neutral",
       element(
@@ -78,14 +81,7 @@ export class Review {
       ),
       comments > 0 &&
         element("span", { class: "task-fact", key: "comments" }, icon("comment"), plural(comments, "pending comment")),
-      this.#neighbour(1) &&
-        element(
-          "div",
-          { class: "row task-queue", key: "queue" },
-          move("Previous work to review", "arrow-left", -1),
-          position,
-          move("Next work to review", "arrow-right", 1),
-        ),
+      this.#position("to review"),
       element(
         "div",
         { class: "row push task-verdict-buttons", key: "verdicts" },
@@ -101,6 +97,52 @@ export class Review {
           onclick: () => this.#approve(),
         }),
       ),
+    );
+  }
+
+  #mergedButtons() {
+    const page = this.#page;
+    return element(
+      "div",
+      { class: "row push task-verdict-buttons", key: "merged" },
+      button("Revert", { kind: "danger", shortcut: "R", onclick: () => page.act("revert") }),
+      button("Ask for a follow-up", { shortcut: "f", onclick: () => page.act("follow-up") }),
+      this.#neighbour(1) && this.#list.at(-1) !== page.task
+        ? button("Next", { kind: "primary", shortcut: "]", onclick: () => this.#go(this.#neighbour(1)) })
+        : button("Back to the board", { href: projectHref(page.project) }),
+    );
+  }
+
+  /** Once the list has this task, it stays as it is. A revert would otherwise send the reader back to its start. */
+  #followMerged() {
+    if (this.#merged) return;
+    this.#merged = [];
+    const reading = followResult(({ tasks }) => {
+      this.#merged = tasks;
+      if (tasks.includes(this.#page.task)) reading.stop();
+      this.#page.draw();
+    });
+    this.#removers.push(reading.stop);
+  }
+
+  get #list() {
+    return (this.#page.can("revert") ? this.#merged : this.#page.view?.to_review) ?? [];
+  }
+
+  /** Where this task is in the list, between the buttons that lead on. */
+  #position(what) {
+    const [place, total] = [this.#list.indexOf(this.#page.task), this.#list.length];
+    const move = (label, iconName, step) =>
+      button(label, { icon: iconName, kind: "quiet small icon-only", onclick: () => this.#go(this.#neighbour(step)) });
+    return (
+      this.#neighbour(1) &&
+      element(
+        "div",
+        { class: "row task-queue", key: "queue" },
+        move("Previous work to review", "arrow-left", -1),
+        element("span", { class: "muted small" }, place < 0 ? `${total} more ${what}` : `${place + 1} of ${total} ${what}`),
+        move("Next work to review", "arrow-right", 1),
+      )
     );
   }
 
@@ -153,9 +195,15 @@ export class Review {
       return location.assign(page.href("plan"));
     }
     const told = `You accept ${name(submission)}${edits ? " with your edits" : ""}.`;
-    const body = element("p", { class: "muted" }, told, " Its tasks go on the board, and agents begin them.");
+    const tasks = shown.items.map((item) => item.task);
+    const commands = tasks.map((task) => task.acceptance).filter(Boolean); // they count only if the approval has them
+    const body = [
+      element("p", { class: "muted" }, told, " Its tasks go on the board, and agents begin them."),
+      commands.length > 0 && element("p", {}, "SWOOSH will run these acceptance commands, as it runs your check:"),
+      commands.map(output),
+    ];
     const onSubmit = async () => {
-      await this.#judge("accept-plan", submission, { tasks: edits }, { stays: true });
+      await this.#judge("accept-plan", submission, { tasks: commands.length > 0 ? tasks : edits }, { stays: true });
       plan.forgetEdits();
     };
     const title = `Accept the plan of ${plural(shown.items.length, "task")}?`;
@@ -208,15 +256,14 @@ export class Review {
 
   /** The task that waits for a review after this one (1) or before it (-1). The list goes round. */
   #neighbour(step) {
-    const { view, task } = this.#page;
-    const waiting = view?.to_review ?? [];
+    const [{ task }, waiting] = [this.#page, this.#list];
     const place = waiting.indexOf(task);
     const found = place < 0 ? waiting[0] : waiting.at((place + step) % waiting.length);
     return found === task ? undefined : found;
   }
 
   #go(task) {
-    if (task) location.assign(taskHref(this.#page.project, task));
+    if (task) location.assign(taskHref(this.#page.project, task, this.#page.can("revert") ? "changes" : null));
   }
 }
 

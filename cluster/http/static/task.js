@@ -11,6 +11,7 @@ import { ago, shortCommit, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
 import { markdown } from "./markdown.js";
 import { local } from "./node.js";
+import { findingIcon, findingText } from "./result.js";
 import { projectHref, taskHref } from "./routes.js";
 import { attempts } from "./task-attempts.js";
 import { checks, receipt, verdicts } from "./task-history.js";
@@ -238,13 +239,18 @@ function isHeld({ view, submission }) {
 /** What the user must see on every tab. */
 function alerts(page) {
   const { view, submission } = page;
-  const isWaiting = ["DONE", "ACCEPTED"].includes(view.card.state);
+  const isHandedIn = ["DONE", "ACCEPTED", "MERGED"].includes(view.card.state);
   return [
     page.question.card(),
     isHeld(page) && pointedOut("Only a person can approve this.", submission.holds),
-    isWaiting && submission && pointedOut("The submission gate points this out.", submission.remarks),
+    isHandedIn && submission && findings(submission.findings),
     !page.canAct && readOnly(view),
   ];
+}
+
+function findings(found) {
+  const item = (each) => element("li", {}, findingIcon(each), element("p", {}, findingText(each)));
+  return found.length > 0 && element("ul", { class: "card task-findings", "aria-label": "Findings" }, found.map(item));
 }
 
 function pointedOut(title, lines) {
@@ -297,7 +303,7 @@ function changes(page) {
       element("div", { tabindex: 0 }, markdown(submission.note_body, 2)),
     );
   if (submission?.unchanged)
-    return [note, card("No change", cardBody("The agent says that the tasks before this one have left nothing to do."))];
+    return [note, card("No change", cardBody("The agent says that this task needs no change."))];
   if (submission && !submission.commit)
     return [
       note,

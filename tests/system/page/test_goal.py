@@ -102,3 +102,23 @@ async def test_a_task_that_nobody_can_take_shows_the_command_that_starts_an_agen
         accepted(await board.announce("claude", "work", seconds=600))
     await visit(page, up)
     await expect(page.locator("#needs .command")).to_contain_text("swoosh agent --label gpu")
+
+
+@pytest.mark.extended
+async def test_an_acceptance_command_is_shown_before_it_is_accepted(up, page):
+    async with up.board() as board:
+        accepted(await board.add([{"id": "wiki", "title": "Build a wiki", "goal": True}]))
+    await up.claim("wiki")
+    async with up.board("ada") as board:
+        proposal = [ProposedTask("links", "Links", acceptance="make links")]
+        accepted(await board.done("wiki", evidence="plan:1", proposal=proposal))
+    await visit(page, up, "/tasks/wiki")
+    await page.get_by_role("button", name="Accept").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("make links")
+    await submit(page)
+    assert (await up.task("links")).acceptance == "make links"
+    await visit(page, up, "/tasks/links")
+    await page.get_by_role("button", name="Edit", exact=True).click()
+    await page.get_by_label("Acceptance command").fill("make pages")
+    await submit(page)
+    assert (await up.task("links")).acceptance == "make pages"

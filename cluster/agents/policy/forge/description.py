@@ -14,6 +14,7 @@ from typing import NamedTuple
 from cluster.agents.policy import findings
 from cluster.agents.policy.approvals import reviews_of
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
+from cluster.agents.policy.result import reasons_to_read
 from cluster.agents.policy.task_status import (
     Asked,
     Stuck,
@@ -141,7 +142,7 @@ def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]
             yield block_quote(_cut(verdict.reason, _REASON_CHARS))
     if not verdicts:
         yield "Nobody has reviewed it in SWOOSH."
-    if points := [*map(findings.sentence, findings.by_weight(task.findings or ())), *findings.other_remarks(task)]:
+    if points := list(map(str, reasons_to_read(task))):
         yield "Look at these points with care:"
         yield block_quote("\n".join(f"- {one_line(each)}" for each in points))
     if task.runs:

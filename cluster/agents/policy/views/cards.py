@@ -10,6 +10,7 @@ import msgspec
 from cluster.agents.policy import status
 from cluster.agents.policy.goals import PRIORITIES
 from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.result import reasons_to_read
 from cluster.agents.policy.task_status import (
     After,
     Asked,
@@ -50,6 +51,8 @@ class Action(StrEnum):
     STOP = "stop"
     RETRY = "retry"
     DROP = "drop"
+    REVERT = "revert"
+    FOLLOW_UP = "follow-up"
     ADD = "add"
     BUDGETS = "budgets"
     PAUSE = "pause"
@@ -175,6 +178,8 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
     if isinstance(found, Merged) and found.check is not CheckStatus.CHECKED:
         is_doubtful = rules.check and found.check is not CheckStatus.AT_FORGE
         yield Badge(found.check.capitalize(), Tone.WARNING if is_doubtful else Tone.NEUTRAL)
+    if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED) and (reasons := reasons_to_read(task)):
+        yield Badge(counted(len(reasons), "finding"), Tone.DANGER if reasons[0].serious else Tone.NEUTRAL)
     if task.goal:
         yield Badge("Goal", Tone.ACTIVE)
     if task.added_by:
@@ -226,5 +231,7 @@ def actions_for(task: BoardTask) -> list[Action]:
             return [Action.APPROVE, Action.REJECT, Action.RETRY, Action.DROP]
         case TaskState.ACCEPTED:
             return [Action.RETRY, Action.DROP]
+        case TaskState.MERGED:
+            return [Action.RETRY, Action.FOLLOW_UP, Action.REVERT]
         case _:
             return [Action.RETRY]

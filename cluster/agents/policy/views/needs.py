@@ -494,8 +494,11 @@ def _outage(source: Source) -> Iterator[Need]:
 def _halted(source: Source) -> Iterator[Need]:
     """One need for all agents that have paused or stopped for the same cause, unless that is a need of its own."""
     halted: dict[tuple[Activity, AttemptCause | None], list[LocalAgent]] = {}
+    told = [AttemptCause.LOGIN, AttemptCause.PAUSE]
+    if budgets.day_spent(source.board.rules, source.snapshot.usage, source.now_ms):
+        told.append(AttemptCause.BUDGET)
     for agent in source.agents:
-        if agent.is_halted and agent.cause not in (AttemptCause.LOGIN, AttemptCause.BUDGET, AttemptCause.PAUSE):
+        if agent.is_halted and agent.cause not in told:
             halted.setdefault((agent.activity, agent.cause), []).append(agent)
     for (activity, cause), agents in halted.items():
         who, since_ms = (
@@ -511,7 +514,7 @@ def _halted(source: Source) -> Iterator[Need]:
             subject=who,
             since_ms=since_ms,
             detail=visible("\n".join(others)) or None,
-            is_transient=activity is Activity.PAUSED and cause is not AttemptCause.MACHINE,
+            is_transient=activity is Activity.PAUSED and cause not in (AttemptCause.MACHINE, AttemptCause.BUDGET),
         )
 
 

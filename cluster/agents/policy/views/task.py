@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.agents.policy import status
+from cluster.agents.policy import findings, status
 from cluster.agents.policy.replies import UNCHANGED
+from cluster.agents.policy.result import Reason, reasons_to_read
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.task_status import (
     Asked,
@@ -51,9 +52,10 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         reviewed: what a verdict must name: the ``commit``, or else the evidence exactly. It is not for display.
-        unchanged: the agent says that the tasks before this one have left nothing to change.
+        unchanged: the agent says that the task needs no change.
         holds: why only a person may approve it.
-        remarks: what the submission gate points out to the reviewer.
+        remarks: what the submission gate points out to the reviewer. ``findings`` includes these.
+        runs: how it was tested before its review, in sentences.
         approvals: how many it has, of ``approvals_needed``. That of an operator is enough by itself.
         merged: the commit of the target that contains it.
         command: shows its changes in a terminal.
@@ -67,6 +69,8 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
     note: str | None
     holds: list[str]
     remarks: list[str]
+    findings: list[Reason]
+    runs: list[str]
     approvals: int
     approvals_needed: int
     merged: str | None
@@ -159,6 +163,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
         plan_file: the plan that it comes from, and ``phase`` its phase there.
         added_by: the name of the agent that has added it.
         files: those that it will probably touch.
+        acceptance: its acceptance command, to be edited. A ``proposed_acceptance`` is not run.
         cause: why it waits, or what has become of it.
         need: what it needs from a person.
         question: the one with which its last attempt has ended, until it is answered.
@@ -190,6 +195,8 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     priority: int
     labels: list[str]
     files: list[str]
+    acceptance: str
+    proposed_acceptance: str | None
     cause: str | None
     need: Need | None
     question: str | None
@@ -252,6 +259,8 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         priority=task.effective_priority,
         labels=[one_line(each) for each in task.labels or ()],
         files=[one_line(each) for each in task.files or ()],
+        acceptance=visible(task.acceptance or ""),
+        proposed_acceptance=visible(task.proposed_acceptance or "") or None,
         cause=_cause(name, source),
         need=need,
         question=asked and visible(asked),
@@ -313,6 +322,8 @@ def _submission(name: str, source: Source) -> Submission | None:
         note=visible(task.note) if is_handed_in and task.note else None,
         holds=[in_sentence_case(one_line(each)) for each in task.holds or ()],
         remarks=[in_sentence_case(one_line(each)) for each in task.remarks or ()],
+        findings=reasons_to_read(task),
+        runs=[in_sentence_case(each) for each in findings.run_sentences(task.runs)] if task.runs else [],
         approvals=sum(each.verdict == "approve" for each in task.verdicts.values()),
         approvals_needed=rules.approvals,
         merged=task.merged if task.state == TaskState.MERGED else None,

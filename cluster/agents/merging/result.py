@@ -1,0 +1,72 @@
+"""Asks git which merged work the user's branch lacks, and what taking all of it would change there."""
+
+from __future__ import annotations
+
+from cluster.agents.changes.comparison import Comparison, NothingToShow, Work, fetch_content
+from cluster.agents.changes.entries import with_counts
+from cluster.agents.changes.isolated import isolated
+from cluster.agents.changes.reapply import reapply
+from cluster.agents.changes.visible import spelled_out
+from cluster.agents.git.branches import Branches
+from cluster.agents.home import Home
+from cluster.agents.merging.takeover import takeover
+from cluster.agents.merging.untaken import untaken_work
+from cluster.agents.policy.result import Outstanding, Size
+from cluster.agents.policy.target import TARGET
+from cluster.agents.policy.text import named_files
+from swoosh.client.tasks import Seen
+from swoosh.state import MergeQueue, TaskRules, TaskState
+
+TAKE = "swoosh take"
+
+
+async def outstanding(home: Home, board: Seen, queue: MergeQueue) -> Outstanding:
+    """The merged work that waits. Raises ``RepositoryError`` if git fails, or the remote is away."""
+    rules = board.rules
+    try:
+        change = await whole_change(home, rules)
+    except NothingToShow:
+        return Outstanding((), Size(0, 0, 0), TAKE)
+    if rules.delivery:
+        tasks = await _not_pulled(home, board, change)
+    else:
+        tasks = [each.task for each in await untaken_work(home, board, queue)]
+    with isolated(home, change.commit) as git:
+        counts = [each or (0, 0) for _, each in await with_counts(git, change.old, change.head)]
+    size = Size(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
+    command = (await takeover(home, rules)).command if rules.delivery or home.top == home.git_folder else TAKE
+    return Outstanding(tuple(dict.fromkeys(tasks)), size, command)
+
+
+async def _not_pulled(home: Home, board: Seen, change: Comparison) -> list[str]:
+    """The tasks that a forge has merged, and that the user's branch lacks."""
+    by_merge = {board.tasks[name].merged: name for name in board.in_state(TaskState.MERGED)}
+    commits = await Branches(home.git_folder).git("rev-list", "--reverse", f"{change.base}..{change.commit}", "--")
+    return [by_merge[commit] for commit in commits.split() if commit in by_merge]
+
+
+async def own_tip(home: Home, rules: TaskRules) -> str | None:
+    """The newest commit of the user's branch in this repository."""
+    local = Branches(home.git_folder)
+    return await local.tip(rules.base) or await local.git.resolve("HEAD")
+
+
+async def whole_change(home: Home, rules: TaskRules) -> Comparison:
+    """The user's branch without and with all merged work. What they have already taken in any way does not show.
+
+    Raises:
+        RepositoryError: there is no such work, or it cannot be read.
+    """
+    branches, target = Branches(home.git_folder, home.remote), rules.base if rules.delivery else rules.target or TARGET
+    tip, mine = await branches.tip(target), await own_tip(home, rules)
+    if not tip or not mine:
+        raise NothingToShow("no work has been merged yet")
+    fork = await branches.fork(mine, tip)
+    await fetch_content(home, fork, tip, mine)
+    with isolated(home, tip) as git:
+        tree, conflicts = await reapply(git, fork, tip, mine)
+    if not conflicts:
+        return Comparison(Work.MERGED, tip, mine, mine, tree)
+    files = named_files([spelled_out(each) for each in conflicts])
+    notice = f"Your branch has other changes in {files}. So this shows all of {target} since it left your branch."
+    return Comparison(Work.MERGED, tip, fork, fork, tip, notices=(notice,))
