@@ -52,7 +52,7 @@ class _Target:
 @click.option("--plan", "plan_file", type=FILE, help="A YAML file that lists faults. Default: some for the leader.")
 @click.option("--endpoint", "endpoints", multiple=True, help="Base URL of a node of your cluster; repeat it for each.")
 @click.option("--commands", type=FILE, help="With --endpoint: a TOML file with commands that cause and undo faults.")
-@click.option("--key", type=FILE, help="With --endpoint: a key with the role operator.")
+@click.option("--key", type=FILE, help="With --endpoint: an operator's key (Ed25519, PKCS #8 PEM).")
 @click.option("--token-file", type=FILE, help="A file with the token that reads need. Default: SWOOSH_TOKEN.")
 @click.option("--yes", is_flag=True, help="Cause faults in your cluster without asking.")
 @click.option("--repair", is_flag=True, help="Only undo what a killed or failed run has left.")
