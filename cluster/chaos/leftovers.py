@@ -49,7 +49,7 @@ class Record:
         if self.left.undo or self.left.projects:
             with new_file(self.path) as draft:
                 draft.write_bytes(msgspec.json.format(msgspec.json.encode(self.left)))
-            sync_names(self.path)
+            sync_names(self.path.parent.parent)  # the folder may be new
         else:
             self.path.unlink(missing_ok=True)
 
