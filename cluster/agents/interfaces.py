@@ -140,7 +140,7 @@ class Submission:
 
     ``size`` says in words how much it changes. ``holds`` says why only a person may approve it, and ``remarks`` what
     its reviewer should look at: at most 16 cleaned sentences each. ``files`` are those that it changes. It gets its
-    ``evidence`` after the gate.
+    ``evidence`` after the gate. ``change`` is the id of its difference to the commit ``base``.
     """
 
     commit: str
@@ -148,6 +148,8 @@ class Submission:
     holds: tuple[str, ...] = ()
     remarks: tuple[str, ...] = ()
     files: tuple[FileChange, ...] = field(default=(), compare=False, repr=False)
+    base: str = ""
+    change: str = ""
     evidence: Evidence = field(default_factory=Evidence, kw_only=True)
 
 
@@ -270,6 +272,7 @@ class Repository(Protocol):
         rules: TaskRules,
         discarded: Sequence[str] = (),
         history: ForgeHistory | None = None,
+        bases: Sequence[str] = (),
     ) -> Workspace:
         """A workspace for attempt ``number`` at a task, on the newest commit of the target, after the setup command.
         If a forge merges, the base branch takes the place of the target.
@@ -278,7 +281,7 @@ class Repository(Protocol):
         their agents may be frozen and not know that they have lost the task.
 
         Nothing comes back that only the target's ``discarded`` tips contain, and nothing that is left over from before
-        a merge of the task.
+        a merge of the task. Of work that began on one of the ``bases``, only its own change does.
 
         Raises:
             MergeMissing: the base branch lacks one of the merges in ``history``.
@@ -299,9 +302,16 @@ class Repository(Protocol):
         ...
 
     async def gate(
-        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, pushed: str | None = None
+        self,
+        agent: Identity,
+        task: str,
+        saved: Saved,
+        title: str,
+        rules: TaskRules,
+        pushed: str | None = None,
+        body: str = "",
     ) -> Submission | Refusal:
-        """Inspect saved work, and make the submission. ``title`` is the subject of the commit that this may make.
+        """Inspect saved work, and make the submission. A commit that this makes has ``title`` and ``body``.
 
         The submission goes on top of the commit that people have ``pushed``, if the workspace began with one.
         """

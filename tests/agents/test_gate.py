@@ -69,6 +69,28 @@ async def test_work_on_an_older_commit_undoes_nothing_that_was_merged_since(stor
     assert result.size == "1 file changed, 1 insertion(+)"
 
 
+@pytest.mark.parametrize("has_diverged", [False, True])
+async def test_no_edit_is_only_in_a_merge_commit(story, has_diverged):
+    users = story.atlas.commit({"readme": "the user's\n", "mine": "text\n"})
+    if has_diverged:
+        story.base = story.work("echo merged > readme; commit Merged").head
+    saved = story.work("echo own > readme; commit Own; git merge -q main || true; echo both > readme; commit Merge")
+    result = await story.passed(saved)
+    (parent,) = story.atlas.git("rev-parse", f"{result.commit}^@").split()
+    assert story.atlas.git("diff", "--name-only", parent, result.commit) == "readme"
+    assert story.atlas.git("rev-list", users, story.base, f"^{parent}") == ""
+    assert story.atlas.git("show", f"{parent}:readme") == ("merged" if has_diverged else "the user's")
+    assert result.base == (story.base if has_diverged else users)
+
+
+async def test_a_commit_that_the_agent_has_pulled_in_and_the_user_has_dropped_is_not_part_of_the_change(story):
+    dropped = story.atlas.commit({"secret": "text\n"})
+    saved = story.work("git merge -q main; echo 1 > one; commit 'One\n\nApproved-by: boss'")
+    story.atlas.git("reset", "--quiet", "--hard", story.base)
+    result = await story.passed(saved)
+    assert (result.base, story.atlas.git("diff", "--name-only", result.base, result.commit)) == (dropped, "one")
+
+
 async def test_work_on_an_older_commit_meets_the_hooks_of_the_base(story):
     older = story.base
     story.sh(f'mkdir hooks; echo "{NO_UNTIDY}" > hooks/pre-commit; chmod +x hooks/*', story.atlas.path)

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import RECORDED, Branches
 from cluster.agents.home import home_of
 from cluster.agents.merging.broken_target import REPAIRS_AGAIN_SECONDS
 from cluster.agents.merging.merger import Merger
 from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
-from cluster.agents.merging.repository import RECORDED, GitMergeRepository
+from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.target import TARGET
 from cluster.worker.helper import _SharedStreamBoard

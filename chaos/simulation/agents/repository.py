@@ -192,6 +192,7 @@ class FakeRepository:
         rules: TaskRules,
         discarded: Sequence[str] = (),
         history: ForgeHistory | None = None,
+        bases: Sequence[str] = (),
     ) -> FakeWorkspace:
         assert history is None, "the simulation has no forge"
         await self._reach_branches()
@@ -209,8 +210,8 @@ class FakeRepository:
             (tip for tip in work.values() if own is None or self._objects.contains(tip, own)),
             key=list(self._objects.commits).index,
         )
-        has_discarded = not (done - self._objects.history(base)).isdisjoint(self._objects.history(newest))
-        files, conflicts = (self._objects.apply if has_discarded else self._objects.merge)(
+        lost = self._objects.history(*discarded, *bases) - self._objects.history(base)
+        files, conflicts = (self._objects.apply if lost & self._objects.history(newest) else self._objects.merge)(
             base, self.clone.keep(newest)
         )
         others = tuple(name for name, tip in work.items() if not self._objects.contains(newest, tip))
@@ -230,7 +231,14 @@ class FakeRepository:
         return Saved(self._objects.base_of(commit), commit, commit, self._objects.commits[commit].tree, changed=True)
 
     async def gate(
-        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, pushed: str | None = None
+        self,
+        agent: Identity,
+        task: str,
+        saved: Saved,
+        title: str,
+        rules: TaskRules,
+        pushed: str | None = None,
+        body: str = "",
     ) -> Submission | Refusal:
         await self.pause()
         old, new = self._objects.files(saved.base), self._objects.trees[saved.tree]
@@ -238,10 +246,15 @@ class FakeRepository:
         found = gate_rules.inspect(changes, Project(rules.check, protected=rules.protected or (), ignored=[IGNORED]))
         if found.refusals:
             return Refusal(found.refusals)
-        message = gate_rules.title_message(title, task)
+        message = gate_rules.title_message(title, task, body)
         commit = self._objects.commit(new, [saved.base], agent.public_name, message, dated=True)
         return Submission(
-            self.clone.keep(commit), f"{len(changes)} files changed", found.holds, found.remarks, found.changes
+            self.clone.keep(commit),
+            f"{len(changes)} files changed",
+            found.holds,
+            found.remarks,
+            found.changes,
+            base=saved.base,
         )
 
     async def publish(

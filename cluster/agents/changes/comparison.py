@@ -105,7 +105,8 @@ class TaskWork:
 
     async def base_of(self, earlier: str, comparison: Comparison) -> str:
         """The point where an earlier submission left the target."""
-        return await self._branches.fork(comparison.base, earlier)
+        branches = self._branches
+        return await branches.departure(comparison.base, earlier) or await branches.fork(comparison.base, earlier)
 
     async def _whole(self, named: str | None) -> Comparison:
         task = self.task
@@ -158,6 +159,8 @@ class TaskWork:
 
     async def _against(self, work: Work, commit: str, target: str) -> Comparison:
         """A commit against the point where it left ``target``."""
+        if not self._rules.delivery and (base := await self._branches.departure(target, commit)):
+            return Comparison(work, commit, base, base, commit)
         bases = await self._merge_bases(target, commit) or [target]
         if bases == [commit]:
             return await self._on_target(work, commit)

@@ -20,6 +20,9 @@ from pathlib import Path
 from cluster.agents.git.command import Git, GitError, git, succeeds
 from cluster.agents.interfaces import RemoteAway
 
+RECORDED = "refs/swoosh/target"
+"""The target's recorded commit. Its reflog keeps the earlier ones for as long as git keeps reflogs."""
+_FORMER_TIPS = 200
 _HEADS = "refs/heads/"
 _DIGITS = 12
 _REFUSED = re.compile(
@@ -198,6 +201,16 @@ class Branches:
         """The newest ancestors that ``commit`` has in common with any of ``others``, and that no tip contains."""
         shared = (await self.git.answer("merge-base", "--all", commit, *others))[1].split() if others else []
         return [each for each in shared if not any([await self.contains(tip, each) for tip in tips])]
+
+    async def former_tips(self, ref: str) -> list[str]:
+        """The latest commits at which a ref of this repository has been, according to its reflog."""
+        words = ("rev-list", "--walk-reflogs", "--ignore-missing", f"--max-count={_FORMER_TIPS}", ref, "--")
+        return (await self.git(*words)).split()
+
+    async def departure(self, target: str, work: str) -> str | None:
+        """The commit at which ``work`` left the target, if the target has been rebuilt without that commit since."""
+        lost = await self.shared_beyond(work, await self.former_tips(RECORDED), [target])
+        return lost[0] if len(lost) == 1 and lost != [work] else None
 
     async def fork(self, onto: str, work: str) -> str:
         """The merge base of two commits, or ``onto`` if they have no common history."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import AGENTS_AT, MERGER, GitError, signing_as
 from cluster.agents.git.merge import PLAIN_MERGE
+from cluster.agents.git.plain_merge import plain_merge
 
 
 async def has_peoples_commits(branches: Branches, tip: str, base: str) -> bool:
@@ -35,14 +36,14 @@ async def combined(branches: Branches, work: str, pushed: str, delivered: str) -
 
 
 async def stacked(branches: Branches, submission: str, pushed: str, base: str, author: str) -> str:
-    """A commit on top of ``pushed``, with the files and the message of a submission that was made on ``base``."""
+    """An ordinary commit on top of ``pushed``, with the files and message of a submission that was made on ``base``."""
     if await branches.contains(submission, pushed):
         return submission
     fork = await branches.fork(base, submission)
-    parents = ["-p", pushed, *([] if await branches.contains(pushed, fork) else ["-p", fork])]
+    parent = await plain_merge(branches.git, [pushed, fork], author)
     message = await branches.git("rev-list", "--no-walk", "--no-commit-header", "--format=%B", submission)
     return await branches.git(
-        "commit-tree", f"{submission}^{{tree}}", *parents, send=f"{message}\n", **signing_as(author)
+        "commit-tree", f"{submission}^{{tree}}", "-p", parent, send=f"{message}\n", **signing_as(author)
     )
 
 

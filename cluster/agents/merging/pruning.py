@@ -7,13 +7,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import RECORDED, Branches
 from cluster.agents.git.old_history import HEADS, refs_of_tasks, refs_with, remote_branches_with, task_of, with_reflog
 from cluster.agents.home import Home
 from cluster.agents.merging.answering import read_target
 from cluster.agents.merging.comparing import Comparer
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.repository import RECORDED
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue, TaskState
 

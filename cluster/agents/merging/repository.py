@@ -11,7 +11,7 @@ import platform
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
-from cluster.agents.git.branches import Branches
+from cluster.agents.git.branches import RECORDED, Branches
 from cluster.agents.git.change_id import change_id
 from cluster.agents.git.command import MERGER, signing_as
 from cluster.agents.git.old_history import refs_with, remote_branches_with
@@ -26,9 +26,6 @@ from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest_hex, is_commit
 from swoosh.state import TaskRules
-
-RECORDED = "refs/swoosh/target"
-"""The target's recorded commit. Its reflog keeps the earlier ones for as long as git keeps reflogs."""
 
 
 class GitMergeRepository:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 import textwrap
 
-from cluster.agents.policy.forge.text import inert
+from cluster.agents.policy.forge.text import BREAK, inert
 from cluster.agents.policy.scrubbing import Scrubber
 
 WIDTH = 72
@@ -28,7 +28,7 @@ def commit_body(asked: str, done: str) -> str:
 
 
 def _harmless(text: str) -> str:
-    text = Scrubber().scrub(text).strip()  # before it is cut or wrapped, which could split a secret
+    text = Scrubber().scrub(text.replace(BREAK, "")).strip()  # first, since cutting or wrapping could split a secret
     if len(text) > CHARS_MAX:
         text = f"{text[:CHARS_MAX].rsplit(maxsplit=1)[0]} …"
     wrapped = "\n".join(_wrapped(_MARKUP.sub("", line)) for line in text.splitlines())

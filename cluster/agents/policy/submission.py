@@ -17,6 +17,7 @@ from enum import Enum, auto
 from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS, CHECK_SETTINGS, MANIFESTS, TEST_FILES
 from cluster.agents.policy.evidence.settings import has_several_purposes, settings_in
 from cluster.agents.policy.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
+from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.paths import literal, matches
 from cluster.agents.policy.text import clean, listed, one_line, scanner, short_line
 from swoosh import limits
@@ -350,12 +351,12 @@ def is_fit_message(message: str, task: str) -> bool:
     return not forged and legible(message) == message and not _secrets(message)
 
 
-def title_message(title: str, task: str) -> str:
+def title_message(title: str, task: str, body: str = "") -> str:
     """The message of a commit that the gate makes. The title stays one line, and cannot pass for a trailer."""
-    subject = clean(one_line(title))
+    subject = inert(clean(one_line(title)))
     if not subject or _OUR_TRAILER.match(subject):
         subject = f"Task {task} {subject}".strip()
-    return with_trailer(subject, task)
+    return with_trailer(f"{subject}\n\n{body}", task)
 
 
 def with_trailer(message: str, task: str) -> str:

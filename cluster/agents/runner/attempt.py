@@ -29,6 +29,7 @@ from cluster.agents.interfaces import (
     Workspace,
 )
 from cluster.agents.policy import outcomes, scheduling, supervision
+from cluster.agents.policy.commit_message import commit_body
 from cluster.agents.policy.evidence import conclusions
 from cluster.agents.policy.evidence.diff import Diff
 from cluster.agents.policy.findings import sentence
@@ -133,10 +134,11 @@ class Attempt:
         """Make the workspace. It gets no earlier work that was discarded by a reset of the target."""
         self.wrote = self._wrote_earlier
         await self._wait_for_stopped_work()
-        discarded = (await self._connection.snapshot()).queue.discarded
+        queue, rules = (await self._connection.snapshot()).queue, self.board.rules
+        bases = (*self._bases(), *(queue.following.replaced if queue.following else ()))
         history = self._forge_history()
         self.workspace = await self._connection.call(
-            lambda: self._repository.open(self._agent, self.name, self.number, self.board.rules, discarded, history)
+            lambda: self._repository.open(self._agent, self.name, self.number, rules, queue.discarded, history, bases)
         )
         self.wrote = True
         self._ignored_at_start = await self.workspace.ignored_sources()
@@ -165,8 +167,12 @@ class Attempt:
             for name, other in before.items()
             if other.state == TaskState.MERGED and other.merged[:SHORT] not in asked
         }
-        bases = {each.base for each in task.attempts or () if each.role == AttemptRole.WORK and each.base}
-        return ForgeHistory(delivered, tuple(sorted({*bases, *self.earlier_bases})), merges)
+        return ForgeHistory(delivered, self._bases(), merges)
+
+    def _bases(self) -> tuple[str, ...]:
+        """The commits on which earlier work on the task began, as far as they are known."""
+        bases = {each.base for each in self.task.attempts or () if each.role == AttemptRole.WORK}
+        return tuple(sorted(each for each in {*bases, *self.earlier_bases, self.task.base} if each))
 
     async def _wait_for_stopped_work(self) -> None:
         """After a quick retry, give the stopped agent time to save its work. It may be on another machine."""
@@ -217,15 +223,16 @@ class Attempt:
         if is_rejected and self.task.commit == unchanged:
             return Refusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
+        body = commit_body(self.task.text, "" if self.summary == title else self.summary)
         return await self._connection.call(
-            lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed)
+            lambda: self._repository.gate(self._agent, self.name, saved, title, self.board.rules, pushed, body)
         )
 
     def work(self, saved: Saved, submission: Submission) -> Work:
         """What is to be tested, by the newest rules and acceptance command."""
         board = self._connection.latest.board
         diff, acceptance = Diff(submission.files, board.rules), board.tasks[self.name].acceptance or None
-        return Work(saved.base, submission.commit or saved.base, diff, board.rules, acceptance)
+        return Work(submission.base or saved.base, submission.commit or saved.base, diff, board.rules, acceptance)
 
     async def test(self, examiner: Examiner, saved: Saved, submission: Submission) -> Submission | Failed:
         """The submission with its evidence, unless it fails the check or its acceptance command."""
@@ -299,7 +306,7 @@ class Attempt:
         work = submission or Submission(commit="", size="")
         board, step, report = self._connection.board, self._connection.step, self._report()
         done = partial(board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence, report=report)
-        done, found = partial(done, runs=work.evidence.runs), work.evidence.findings
+        done, found = partial(done, runs=work.evidence.runs, base=work.base, change=work.change), work.evidence.findings
         in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found)
         outcome = await step(lambda key: in_full(idem_key=key))
         if isinstance(outcome, Refused) and outcome.findings:  # any of the texts may be forbidden; a hold must stay

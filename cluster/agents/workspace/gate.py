@@ -6,6 +6,7 @@
 
 So a secret that a later commit deletes, or a snapshot of unfinished work, never enters the target's history. Nor does
 a message that a forge would act on, if the work goes into a pull request. The rules are in ``policy/submission.py``.
+A merge commit with edits of its own counts as a fault of the commits, since a rebase would lose those edits.
 Nothing here reads the agent's workspace.
 
 If the agent went back to an older commit and worked there, as after `git switch main`, that commit takes the place of
@@ -18,11 +19,15 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 
-from cluster.agents.git.command import GitError, git, signing_as
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.change_id import change_id
+from cluster.agents.git.command import Git, GitError, git, signing_as
+from cluster.agents.git.plain_merge import has_own_edits, plain_merge
 from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import submission
 from cluster.agents.policy.forge.text import BREAK, inert
 from cluster.agents.policy.submission import Project
+from cluster.agents.policy.target import start_branches
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Commit, Inspector
 from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, Installed, installed_hooks
@@ -36,9 +41,9 @@ COMMITS_MAX = 100
 
 
 async def gate(
-    workspaces: Workspaces, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules
+    workspaces: Workspaces, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, body: str = ""
 ) -> Submission | Refusal:
-    """Inspect saved work, and make the submission.
+    """Inspect saved work, and make the submission. A commit that this makes has ``title`` and ``body``.
 
     Raises:
         SetupFailed: the setup command fails on the base commit, so the hooks cannot run.
@@ -58,7 +63,7 @@ async def gate(
     work = replace(saved, base=fork)
     try:
         return await _Gate(
-            workspaces, inspector, installed, saved.base, agent.public_name, task, work, title, rules
+            workspaces, inspector, installed, saved.base, agent.public_name, task, work, title, body, rules
         ).run()
     except OSError as error:
         raise RepositoryError(f"the work on {task} is saved, but cannot be inspected: {error}") from None
@@ -76,6 +81,7 @@ class _Gate:
     task: str
     saved: Saved
     title: str
+    body: str
     rules: TaskRules
 
     async def run(self) -> Submission | Refusal:
@@ -92,7 +98,9 @@ class _Gate:
                 return Refusal(findings.refusals)
         await self._git("update-ref", saved_ref(self.task, commit), commit)
         size = await self._git("diff-tree", "-r", "-M", "--shortstat", self.saved.base, commit)
-        return Submission(commit, size.strip(), findings.holds, findings.remarks, findings.changes)
+        base = await self._base_of(commit)
+        change = await change_id(Git(self.workspaces.home.git_folder), base, commit)
+        return Submission(commit, size.strip(), findings.holds, findings.remarks, findings.changes, base, change)
 
     async def _commit(self) -> str:
         """The commit to hand in. Raises HookRefused."""
@@ -100,7 +108,8 @@ class _Gate:
         is_committed = await self._tree(saved.head) == saved.tree
         own = await self._own_commits(is_committed)
         keeps_history = await self._is_fit_history(own)
-        messages = [submission.title_message(self.title, self.task)]
+        # A hook may refuse the body, for example for a long line.
+        messages = [submission.title_message(self.title, self.task, body) for body in dict.fromkeys([self.body, ""])]
         if own and submission.is_fit_message(own[-1].message, self.task):
             messages.append(submission.with_trailer(own[-1].message, self.task))
         if self.rules.delivery:
@@ -108,7 +117,7 @@ class _Gate:
         if not self.installed.names:
             if keeps_history and is_committed:
                 return saved.head
-            words = ("commit-tree", saved.tree, "-p", saved.head if keeps_history else saved.base)
+            words = ("commit-tree", saved.tree, "-p", saved.head if keeps_history else await self._below(own))
             return await self._git(*words, send=messages[0], **signing_as(self.author))
         async with self._clean_workspace() as workspace:
             hooks = Hooks(workspace, self.workspaces.clock, self.installed, self.author, self.rules)
@@ -118,9 +127,38 @@ class _Gate:
                     return saved.head
                 with suppress(HookRefused):
                     commit = await hooks.commit(saved.head, saved.tree, messages)
-            commit = commit or await hooks.commit(saved.base, saved.tree, messages)
+            commit = commit or await hooks.commit(await self._below(own), saved.tree, messages)
             await workspace.export(commit, saved_ref(self.task, commit))
             return commit
+
+    async def _base_of(self, commit: str) -> str:
+        """Where the submission's own change begins. The agent may have moved on to newer commits."""
+        if self.saved.head == self.saved.base:
+            return self.saved.base
+        patterns = [f"refs/{place}/{name}" for name in start_branches(self.rules) for place in ("heads", "remotes/*")]
+        tips = (await self._git("for-each-ref", "--format=%(objectname)", *patterns)).split() if patterns else []
+        found = (
+            await self._git("merge-base", "--all", commit, self.saved.base, *tips, *await self._users_tips())
+        ).split()
+        return found[0] if len(found) == 1 and found != [commit] else self.saved.base
+
+    async def _users_tips(self) -> list[str]:
+        """Where the user's branch has been. A commit that they have dropped meanwhile is still not the agent's."""
+        branches = Branches(self.workspaces.home.git_folder)
+        return await branches.former_tips(f"refs/heads/{self.rules.base}") if self.rules.base else []
+
+    async def _below(self, own: Sequence[Commit]) -> str:
+        """The parent of the one commit that replaces the agent's. What it has merged does not become its own change."""
+        if len(own) > COMMITS_MAX or not own or await self._has_snapshot():
+            return self.saved.base
+        names = {each.id for each in own}
+        others = [parent for each in own for parent in each.parents if parent not in names]
+        return await plain_merge(Git(self.workspaces.home.git_folder), [self.saved.base, *others], self.author)
+
+    async def _has_snapshot(self) -> bool:
+        return bool(
+            await self._git("rev-list", "--max-count=1", f"--grep=^{TRAILER}:", f"{self.saved.base}..{self.saved.head}")
+        )
 
     async def _own_commits(self, is_committed: bool) -> list[Commit]:
         """The agent's commits since the base, oldest first, without those that it has merged from the user's branches.
@@ -136,6 +174,7 @@ class _Gate:
         if self.rules.base:
             refs += (await self._git(*listing, f"refs/heads/{self.rules.base}")).splitlines()
         theirs = [ref.split()[0] for ref in refs if "/swoosh/tasks/" not in ref and "/swoosh/kept/" not in ref]
+        theirs += [each for each in await self._users_tips() if not (is_committed and each == self.saved.head)]
         revisions = "".join(f"^{commit}\n" for commit in (self.saved.base, *theirs)) + f"{self.saved.head}\n"
         words = ("log", "-z", "--topo-order", f"--max-count={COMMITS_MAX + 1}", "--encoding=UTF-8", "--stdin")
         listed = await self._git(*words, "--format=%H %T %P%n%B", send=revisions)
@@ -151,15 +190,15 @@ class _Gate:
         base, head = self.saved.base, self.saved.head
         if head == base:
             return True
-        if len(own) > COMMITS_MAX:
-            return False
-        if await self._git("rev-list", "--max-count=1", f"--grep=^{TRAILER}:", f"{base}..{head}"):
+        if len(own) > COMMITS_MAX or await self._has_snapshot():
             return False
         for commit in own:
             is_inspected = (commit.parents, commit.tree) == ((base,), self.saved.tree)
             if not submission.is_fit_message(commit.message, self.task):
                 return False
             if self.rules.delivery and BREAK in inert(commit.message):  # the forge would close an issue, for example
+                return False
+            if await has_own_edits(Git(self.workspaces.home.git_folder), commit.tree, commit.parents):
                 return False
             if not (is_inspected or await self.inspector.is_clean(commit)):
                 return False

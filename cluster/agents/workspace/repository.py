@@ -62,6 +62,7 @@ class GitRepository:
         rules: TaskRules,
         discarded: Sequence[str] = (),
         history: ForgeHistory | None = None,
+        bases: Sequence[str] = (),
     ) -> GitWorkspace:
         """A workspace for an attempt, with the earlier work on the task."""
         await self._save_other_workspaces(task)
@@ -71,7 +72,7 @@ class GitRepository:
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
         discarded = await self._discarded.note(discarded)
         if history is None:
-            earlier = await choose_earlier(self._branches, task, work, base, discarded)
+            earlier = await choose_earlier(self._branches, task, work, base, discarded, bases)
         else:
             for other, merge in history.merges.items():
                 if not await self._branches.contains(base, merge):
@@ -95,7 +96,14 @@ class GitRepository:
         return Saved(base, commit, commit, await self._git("rev-parse", f"{commit}^{{tree}}"), changed=commit != base)
 
     async def gate(
-        self, agent: Identity, task: str, saved: Saved, title: str, rules: TaskRules, pushed: str | None = None
+        self,
+        agent: Identity,
+        task: str,
+        saved: Saved,
+        title: str,
+        rules: TaskRules,
+        pushed: str | None = None,
+        body: str = "",
     ) -> Submission | Refusal:
         """Inspect saved work, and make the submission.
 
@@ -114,7 +122,7 @@ class GitRepository:
                 "do the task on the commit that was checked out, and do not merge or check out other branches"
             )
             return Refusal((reason,))
-        result = await gate(self._workspaces, agent, task, saved, title, rules)
+        result = await gate(self._workspaces, agent, task, saved, title, rules, body)
         if pushed is None or isinstance(result, Refusal):
             return result
         commit = await stacked(self._branches, result.commit, pushed, saved.base, agent.public_name)
@@ -141,7 +149,9 @@ class GitRepository:
     async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
         """What a submission changes."""
         await self._get(commit, *filter(None, [branch]))
-        since = await self._branches.fork(await self.base(rules), commit)
+        tip = await self.base(rules)
+        departure = None if rules.delivery else await self._branches.departure(tip, commit)
+        since = departure or await self._branches.fork(tip, commit)
         files = await self._git.entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit)
         addresses = (await self._git("log", "--format=%ae%n%ce", f"{since}..{commit}", "--")).split("\n")
         authors = sorted({each.removesuffix(AGENTS_AT) for each in addresses if each.endswith(AGENTS_AT)})

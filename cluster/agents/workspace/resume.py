@@ -3,8 +3,8 @@
 HEAD stays at the base. So the commits of an attempt never have a snapshot as an ancestor, and hooks and the gate see
 the earlier work again as part of the new change.
 
-Work that the user has discarded from the target never comes back this way. Of an attempt that began on such work, only
-its own changes are taken, and a task whose merge was discarded or reverted begins afresh.
+Work that the user has discarded from the target, or dropped from their branch, never comes back this way. Of an attempt
+that began on such work, only its own changes are taken. A task whose merge was discarded or reverted begins afresh.
 """
 
 from __future__ import annotations
@@ -43,12 +43,18 @@ class Earlier:
 
 
 async def choose_earlier(
-    branches: Branches, task: str, tips: Mapping[str, str], base: str, discarded: Sequence[str] = ()
+    branches: Branches,
+    task: str,
+    tips: Mapping[str, str],
+    base: str,
+    discarded: Sequence[str] = (),
+    bases: Sequence[str] = (),
 ) -> Earlier | None:
     """The newest work among ``tips``, {branch: commit}, that neither ``base`` nor a ``discarded`` tip contains.
 
     That is the task's own branch, or a kept branch that continues it. Without an own branch, snapshots go before other
     commits, which may be a stash or an experiment, and what is older than a merge of the task does not count.
+    ``bases`` are commits on which the work may have begun.
     """
     git, targets = branches.git, (base, *discarded)
     tips = await branches.outside(tips, targets)
@@ -63,7 +69,9 @@ async def choose_earlier(
         if commit != newest and await branches.contains(commit, newest):
             newest = commit
     others = await branches.outside({name: commit for name, commit in tips.items() if commit != newest}, [newest])
-    return Earlier(newest, tuple(others), await _lost(branches, newest, base, discarded))
+    known = (await git("rev-list", "--no-walk", "--ignore-missing", *bases, "--")).split() if bases else []
+    former = [each for each in known if not await branches.contains(each, newest)]  # the user may have tried the work
+    return Earlier(newest, tuple(others), await _lost(branches, newest, base, [*discarded, *former]))
 
 
 async def choose_for_forge(
