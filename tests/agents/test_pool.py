@@ -13,6 +13,7 @@ from cluster.agents.interfaces import Identity
 from cluster.agents.policy.availability import ERRORS_UNTIL_BLAMED
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.idle import IDLE_SECONDS, IdleAgents
+from cluster.agents.runner.memory import Memory
 from cluster.agents.runner.pool import Agent, Options, Pool, Result, Shared
 from cluster.agents.runner.sleep import SleepDetector
 from cluster.agents.runner.status import Activity
@@ -72,7 +73,8 @@ def new_world(tasks):
 
 def takers(size, said, shortage=None, once=True, world=None, shared=None):
     repository, no_pauses = SimpleNamespace(shortage=lambda: shortage), SimpleNamespace(random=lambda: 0.0)
-    pool = Pool(None, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None)
+    launcher = SimpleNamespace(name="ada")
+    pool = Pool(launcher, repository, Options(once=once), Hasty(), no_pauses, said.append, shared=shared, examiner=None)
     client = sdk(world or new_world(20), "alice")
     return [Taker(Identity("ada", f"ada-{place}"), client, PROJECT, pool) for place in range(size)]
 
@@ -104,6 +106,25 @@ async def test_the_agents_of_a_process_take_different_tasks():
     async with running(agents):
         await until(lambda: all(agent.got for agent in agents))
     assert {agent.got for agent in agents} == {f"t{place}" for place in range(20)}
+
+
+async def test_agents_wait_for_memory_and_a_review_goes_first(tmp_path):
+    said, shared = [], Shared(Memory(1, (), tmp_path / "memory.json"))
+    first, second = takers(2, said, once=False, shared=shared)
+
+    class Judge(Taker):
+        role = AttemptRole.REVIEW
+
+    judge = Judge(Identity("bob", "bob"), first.connection.board.client, PROJECT, first.pool)
+    async with running([first]):
+        await until(lambda: first.got)
+        async with running([second, judge]):
+            await until(lambda: first.pool.queued == set(AttemptRole))
+            assert len(said) == 1 and "waits for memory: an attempt may take 2 GB, 1 is running" in said[0]
+            first.got = None
+            first.release.set()
+            await until(lambda: judge.got and len(idle(first.pool)) == 2)
+            assert (first.got, second.got) == (None, None)
 
 
 async def test_only_as_many_agents_wake_as_there_are_tasks():

@@ -6,9 +6,10 @@ import pytest
 
 from cluster.agents.policy import pool
 from cluster.agents.policy.availability import Availability
-from cluster.agents.policy.pool import Finish, Idle, Quit, Situation, Take, Wait
+from cluster.agents.policy.pool import Finish, Idle, Queue, Quit, Situation, Take, Wait
 from cluster.agents.policy.routing import Workers, worker_pool
 from cluster.agents.policy.runs import Unavailability
+from cluster.agents.policy.supervision import Hold
 from swoosh import budgets
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.state import (
@@ -25,6 +26,7 @@ from swoosh.state import (
 
 USUAL, PAUSED, SPENT = TaskRules(), TaskRules(paused=AgentPause(0)), TaskRules(day_budget=Budget(100))
 LOGIN, LIMIT = AttemptCause.LOGIN, AttemptCause.LIMIT
+RUN_SPENT = Hold(AttemptCause.BUDGET, "spent")
 
 
 def decide(state="OPEN", rules=USUAL, errors=(), delay="", **how):
@@ -46,6 +48,9 @@ def decide(state="OPEN", rules=USUAL, errors=(), delay="", **how):
     ("situation", "expected"),
     [
         ({}, Take(["a"])),
+        ({"no_room": "full", "once": True}, Queue("full")),
+        ({"run_hold": RUN_SPENT, "now_ms": budgets.DAY_MS}, Wait(AttemptCause.BUDGET, "spent", inf)),
+        ({"run_hold": RUN_SPENT, "until_done": True}, Finish(hold=RUN_SPENT)),
         ({"errors": [LIMIT], "now_ms": 10_000}, Take(["a"])),
         ({"state": "STUCK", "errors": [LIMIT], "once": True}, Idle()),
         ({"state": "CLAIMED", "until_done": True}, Idle()),

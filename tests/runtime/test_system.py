@@ -36,6 +36,32 @@ def failing(number):
     return fail
 
 
+def test_the_limit_of_a_container_bounds_the_available_memory(tmp_path, monkeypatch):
+    files = {
+        "self/cgroup": "0::/box/inner\n",
+        "box/inner/memory.max": "max\n",
+        "box/memory.max": "1000\n",
+        "box/memory.current": "900\n",
+        "box/memory.stat": "anon 600\ninactive_file 200\nactive_file 100\n",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(system, "_PROC", tmp_path)
+    monkeypatch.setattr(system, "_CGROUPS", tmp_path)
+    assert system.available_memory() == 400
+
+
+def test_the_memory_of_a_command_includes_children_in_other_sessions(each_system):
+    child = "import os; os.setsid(); held = b'x' * (40 << 20); print(flush=True); os.read(0, 1)"
+    words = ["sh", "-c", '"$@"; true', "sh", sys.executable, "-Sc", child]
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True) as shell:
+        shell.stdout.readline()
+        found = system.memory_of_trees([shell.pid])[shell.pid]
+    assert 40 << 20 < found.now <= found.peak < 80 << 20
+    assert system.memory_of_trees([shell.pid]) == {shell.pid: (0, 0)}
+
+
 def test_time_memory_and_priorities_are_there(each_system):
     assert 0 < SystemClock().uptime_us() <= SystemClock().uptime_us()
     assert system.available_memory() > 1 << 20

@@ -95,7 +95,18 @@ class Gemini(CodingAgent):
                 words += ["--policy", str(state / "policies")]
         if not self.has("--approval-mode", "--yolo", "-y"):
             words += ["--approval-mode", "auto_edit" if job.role is AttemptRole.WORK else "default"]
-        return Invocation((*words, "--skip-trust", *self.resume_words, *self.flags), writable=(state,), note=note)
+        # With --skip-trust alone, it would ignore the project's settings.
+        is_trusted = access.checkout and not job.is_untrusted and self._trusts(access.checkout)
+        variables = {"GEMINI_CLI_TRUST_WORKSPACE": "true"} if is_trusted else {}
+        return Invocation((*words, "--skip-trust", *self.resume_words, *self.flags), variables, (state,), note)
+
+    def _trusts(self, checkout: Path) -> bool:
+        """The user's answer for the nearest folder decides."""
+        file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.state()[0] / "trustedFolders.json"
+        answers = Settings.read(Path(file)).table.items()
+        levels = {Path(name).parent if level == "TRUST_PARENT" else Path(name): level for name, level in answers}
+        nearest = next((levels[each] for each in (checkout, *checkout.parents) if each in levels), None)
+        return nearest in ("TRUST_FOLDER", "TRUST_PARENT")
 
     def account(self, checkout: Path | None) -> Account:
         """Who pays. What the user has chosen in its settings wins over its variables."""

@@ -1,0 +1,210 @@
+"""What agents may run and reach, who pays, and what is tried before they start. tests/real_agents has the real ones."""
+
+import json
+import os
+import socket
+
+import pytest
+
+from cluster.agents.adapters.plain import Plain
+from cluster.agents.adapters.registry import NAMES, adapter_for
+from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.agents.local.readiness import check_agents
+from cluster.agents.policy.permissions import is_untrusted
+from cluster.agents.runner.launcher import ProcessLauncher
+from cluster.agents.runner.run_budget import RunBudget
+from cluster.agents.runner.supervisor import Stopped
+from cluster.agents.workspace.sandbox import choose, default_mode
+from cluster.runtime.clock import SystemClock
+from swoosh.state import Attempt, BoardTask, Budget
+from tests.helpers.launching import Folder, job
+from tests.helpers.needs import needs
+from tests.helpers.scripted_claude import script
+from tests.helpers.workspaces import COMMIT, user
+
+__all__ = ["user"]
+KEY = "dummy-0123456789-0123456789"
+SUBSCRIPTION = {".claude/.credentials.json": {"claudeAiOauth": {"subscriptionType": "max"}}}
+DECLINED = {".claude.json": {"customApiKeyResponses": {"rejected": [KEY[-20:]]}}}
+
+
+@pytest.fixture(autouse=True)
+def programs(user, monkeypatch):
+    """Each agent writes down its arguments and variables."""
+    for name in [each for each in os.environ if each not in ("PATH", "HOME", "GIT_CONFIG_NOSYSTEM")]:
+        monkeypatch.delenv(name)
+    for name in NAMES:
+        script(user.folder / "bin" / name, "printf '%s\\n' \"$@\" > given; env >> given")
+    monkeypatch.setenv("PATH", f"{user.folder / 'bin'}:{os.environ['PATH']}")
+    return user.folder / "bin"
+
+
+@pytest.fixture
+def workspace(user):
+    return Folder(user.folder / "workspace")
+
+
+def launcher(user, name="claude", **how):
+    return ProcessLauncher(adapter_for(name), user.folder / "logs", SystemClock(), checkout=user.top, **how)
+
+
+async def given(launching, workspace, **about):
+    """The lines that the program has written down, and its prompt."""
+    await launching.prepare(job(check="make test", **about), workspace).run()
+    return (workspace.folder / "given").read_text().splitlines(), (workspace.scratch / "task.md").read_text()
+
+
+def write(top, files):
+    for name, value in files.items():
+        (top / name).parent.mkdir(parents=True, exist_ok=True)
+        (top / name).write_text(value if isinstance(value, str) else json.dumps(value))
+
+
+def printing(*records):
+    return "cat <<'END'\n" + "".join(f"{json.dumps(each)}\n" for each in records) + "END\n"
+
+
+def test_follow_ups_of_a_strangers_task_are_untrusted():
+    review = Attempt(1, "review", "eve", "eve", "submitted", 0, 0)
+    about = {
+        "before": {"added_by": "ada"},
+        "issue": {"outside": True, "owner": "ada", "attempts": (review,)},
+        "follow-up": {"added_by": "ada", "authors": {"bob": 1}},
+        "second": {"added_by": "bob"},
+        "planned": {"part_of": "second"},
+        "from-review": {"added_by": "eve"},
+        "unrelated": {"added_by": "cy"},
+        "users": {"owner": "ada"},
+    }
+    tasks = {name: BoardTask(name, number, **fields) for number, (name, fields) in enumerate(about.items())}
+    assert [name for name, task in tasks.items() if not is_untrusted(task, tasks)] == ["before", "unrelated", "users"]
+
+
+async def test_the_tools_are_those_of_the_checkout_and_the_planner_is_told_of_them(user, workspace):
+    user.sh(f"touch uv.lock; {COMMIT} Lock; touch {workspace.folder}/package.json")
+    words, prompt = await given(launcher(user), workspace, acceptance="./try.sh")
+    assert {f"Bash({each}:*)" for each in ("make test", "./try.sh", "uv add", "ruff", "git mv")} <= set(words)
+    assert not {"Bash", "Bash(npm install:*)", "Bash(git push:*)"} & set(words) and "uv run|add" in prompt
+    _, prompt = await given(launcher(user), workspace, plan_file=workspace.folder / "plan")
+    assert "The agents that do the tasks may run" in prompt and "uv run|add" in prompt
+
+
+async def test_a_strangers_task_gets_only_the_check_whatever_else_is_allowed(user, workspace):
+    write(user.top, {".claude/settings.local.json": {"permissions": {"allow": ["Bash(./a)"], "deny": ["Read(./b)"]}}})
+    assert {"Bash", "Bash(./a)"} <= set((await given(launcher(user, allows_commands=True), workspace))[0])
+    words, _ = await given(launcher(user, allows_commands=True), workspace, is_untrusted=True, acceptance="./try.sh")
+    assert [each for each in words if each.startswith("Bash")] == ["Bash(make test:*)"]
+    assert {"Read(./b)", "user,project"} <= set(words)
+
+
+async def test_shared_settings_allow_something_only_in_a_checkout_that_the_user_trusts(user, workspace):
+    rules = {"allow": ["Bash(./a)"], "deny": [f"Read(/{user.top}/b)"], "additionalDirectories": ["../bin"]}
+    write(user.top, {".claude/settings.json": {"permissions": rules}, ".claude/settings.local.json": "{broken"})
+    words, _ = await given(launcher(user), workspace)
+    assert "Bash(./a)" not in words and f"Read(/{workspace.folder}/b)" in words
+    write(user.home_folder, {".claude.json": {"projects": {str(user.top): {"hasTrustDialogAccepted": True}}}})
+    assert {"Bash(./a)", str(user.folder / "bin")} <= set((await given(launcher(user), workspace))[0])
+
+
+async def test_codex_may_write_the_caches_and_has_no_network(user, workspace):
+    workspace.caches, workspace.offline_variables = [user.folder / "cache"], {"UV_OFFLINE": "1"}
+    offline, git = 'shell_environment_policy.set.UV_OFFLINE="1"', str(workspace.folder / ".git")
+    words, prompt = await given(launcher(user, "codex"), workspace)
+    assert {str(user.folder / "cache"), git, offline} <= set(words) and "edit the manifest" in prompt
+    assert offline not in (await given(launcher(user, "codex", allows_commands=True), workspace))[0]
+    words, _ = await given(launcher(user, "codex", allows_commands=True), workspace, is_untrusted=True)
+    assert offline in words and git not in words
+
+
+async def test_each_denial_counts_once_and_shows_no_secret(user, workspace, programs, monkeypatch):
+    monkeypatch.setenv("SHOP_TOKEN", KEY)
+    deploy = {"command": f"deploy\n{KEY}"}
+    calls = [{"type": "tool_use", "id": each, "name": "Bash", "input": deploy} for each in "abc"]
+    events = printing(
+        {"type": "assistant", "message": {"content": calls}},
+        *({"type": "system", "subtype": "permission_denied", "tool_use_id": each} for each in "ab"),
+        {"type": "result", "result": "Done.", "permission_denials": [{"tool_use_id": "a", "tool_input": deploy}, 7]},
+    )
+    script(programs / "claude", events)
+    assert (await launcher(user).prepare(job(), workspace).run()).denied == ("deploy [REDACTED]",) * 2
+
+
+async def test_the_budget_of_a_run_stops_a_program_and_starts_no_other(user, workspace, programs, monkeypatch):
+    monkeypatch.setattr("cluster.agents.runner.run_budget.LAST_REPORT_SECONDS", 0)
+    used = printing({"type": "assistant", "message": {"content": [], "usage": {"input_tokens": 60}}})
+    script(programs / "claude", f"echo x >> starts; {used}test $(wc -l < starts) = 1 || exec sleep 600")
+    launching = launcher(user, budget=RunBudget(Budget(100)))
+    await launching.prepare(job(), workspace).run()
+    assert launching.budget.hold() is None
+    for _ in range(2):
+        with pytest.raises(Stopped, match="120 tokens of a budget of 100"):
+            await launching.prepare(job(), workspace).run()
+    assert (workspace.folder / "starts").read_text() == "x\nx\n" and "--run-budget" in launching.budget.hold().reason
+
+
+@needs("bwrap")
+async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own(user, programs, monkeypatch):
+    write(user.home_folder, {".aws/credentials": "aws ", ".kube/config": "kube ", "key.json": "google "})
+    monkeypatch.chdir(user.home_folder)
+    with socket.socket(socket.AF_UNIX) as stand_in:
+        stand_in.bind("docker.sock")
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{user.home_folder}/docker.sock")
+    monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", f"{user.home_folder}/key.json")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "secret")
+    look = "cat ~/.aws/* ~/.kube/* ~/key.json 2>&-; echo $AWS_SECRET_ACCESS_KEY; test -S ~/docker.sock && echo docker"
+    script(programs / "claude", look)
+    workspace = await user.open(SandboxMode.STRICT)
+
+    async def seen(**how):
+        launching = ProcessLauncher(Plain(["claude"]), user.folder / "logs", SystemClock(), **how)
+        return (await launching.prepare(job(), workspace).run()).reply.split()
+
+    assert await seen() == ["aws", "kube", "google", "secret", "docker"]
+    assert await seen(allows_commands=True) == []
+    write(user.home_folder, {".claude/settings.json": {"env": {"CLAUDE_CODE_USE_BEDROCK": "1"}}})
+    assert await seen(allows_commands=True) == ["aws", "secret"]
+
+
+async def test_any_command_is_not_allowed_without_a_sandbox_by_accident(programs, monkeypatch):
+    monkeypatch.setenv("PATH", str(programs))
+    default = default_mode(has_adapter=False, allows_commands=True)
+    with pytest.raises(RepositoryError, match="--allow-commands needs a sandbox"):
+        await choose(None, default, print)
+    assert await choose(SandboxMode.OFF, default, print) is SandboxMode.OFF
+
+
+@pytest.mark.parametrize(
+    ("spec", "variable", "files", "payer"),
+    [
+        ("claude", "OTHER", SUBSCRIPTION, "your Max subscription."),
+        ("claude", "ANTHROPIC_API_KEY", SUBSCRIPTION, "the API key in ANTHROPIC_API_KEY; unset it to use your Max"),
+        ("claude", "ANTHROPIC_API_KEY", SUBSCRIPTION | DECLINED, "your Max subscription, and not ANTHROPIC_API_KEY"),
+        ("claude", "ANTHROPIC_API_KEY", DECLINED, "the API key in ANTHROPIC_API_KEY."),
+        ("codex", "OPENAI_API_KEY", {".codex/auth.json": {"tokens": {"id_token": KEY}}}, "your ChatGPT plan"),
+        ("codex", "CODEX_API_KEY", {".codex/auth.json": {"tokens": {"id_token": KEY}}}, "the API key in CODEX_API_KEY"),
+        ("codex -c model_provider=lab", "CODEX_API_KEY", {}, "your account at its model provider lab"),
+        ("gemini", "GEMINI_API_KEY", {}, "the API key in GEMINI_API_KEY"),
+        ("opencode -m lab/large", "OTHER", {}, "your account at its model provider lab"),
+    ],
+)
+async def test_the_user_is_told_who_pays(user, workspace, monkeypatch, spec, variable, files, payer):
+    monkeypatch.setenv(variable, KEY)
+    write(user.home_folder, files)
+    (line,) = await check_agents([adapter_for(spec)], user.top, SandboxMode.OFF, SystemClock())
+    assert f"paid for by {payer}" in line and KEY not in line
+    assert (f"{variable}={KEY}" in (await given(launcher(user, spec), workspace))[0]) == ("declined" not in line)
+
+
+@needs("bwrap")
+async def test_an_agent_whose_own_sandbox_does_not_start_is_refused_with_ways_that_work(user, programs):
+    async def check(spec, mode):
+        return await check_agents([adapter_for(spec)], user.top, mode, SystemClock())
+
+    is_outside = f"test $(readlink /proc/self/ns/pid) = '{os.readlink('/proc/self/ns/pid')}'"
+    script(programs / "codex", f"{is_outside} || {{ echo 'bwrap: No permissions to create a namespace'; exit 1; }}")
+    with pytest.raises(RepositoryError, match=r"inside SWOOSH's \(bwrap: No perm.*--sandbox off.*danger-full-access"):
+        await check("codex", SandboxMode.PROTECT)
+    assert len(await check("codex", SandboxMode.OFF)) == 1
+    assert len(await check("codex --sandbox danger-full-access", SandboxMode.STRICT)) == 1
+    script(programs / "codex", "echo unexpected argument; exit 2")
+    assert "not known whether" in (await check("codex", SandboxMode.PROTECT))[1]

@@ -1,0 +1,50 @@
+"""A source of packages for uv and npm on loopback. Like a real one, it is out of reach in Codex's sandbox.
+
+It has the package `pad` for both, and for Python also pytest and Ruff, packed again from this environment.
+"""
+
+import io
+import json
+import tarfile
+import zipfile
+from importlib.metadata import distribution
+
+from aiohttp import web
+
+_TOOLS = ("pytest", "pluggy", "iniconfig", "packaging", "pygments", "ruff")
+_PAD = {"name": "pad", "version": "1.0.0"}
+
+
+def package_source(folder):
+    """The server's application. Wheels are below /wheels/."""
+    folder.mkdir()
+    metadata = "Metadata-Version: 2.1\nName: pad\nVersion: 1.0.0\n"
+    _wheel(folder, "pad-1.0.0", {"pad.py": "WIDTH = 4\n", "pad-1.0.0.dist-info/METADATA": metadata})
+    for name in _TOOLS:
+        installed = distribution(name)
+        stem = f"{name}-{installed.version}"
+        wanted = (each for each in installed.files if each.name not in ("RECORD", "WHEEL") and each.suffix != ".pyc")
+        files = {str(each): each.read_binary() for each in wanted if ".." not in each.parts}
+        files |= {f"{stem}.data/scripts/ruff": each.read_binary() for each in installed.files if each.name == "ruff"}
+        _wheel(folder, stem, files)
+    with tarfile.open(folder / "pad.tgz", "w:gz") as archive:
+        for name, text in {"package.json": json.dumps(_PAD), "index.js": "exports.WIDTH = 4;\n"}.items():
+            entry = tarfile.TarInfo(f"package/{name}")
+            entry.size = len(text)
+            archive.addfile(entry, io.BytesIO(text.encode()))
+    application = web.Application()
+    application.add_routes([web.get("/pad", _about_pad), web.static("/wheels", folder, show_index=True)])
+    return application
+
+
+async def _about_pad(request):
+    version = {**_PAD, "dist": {"tarball": str(request.url.with_path("/wheels/pad.tgz"))}}
+    return web.json_response({"name": "pad", "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": version}})
+
+
+def _wheel(folder, stem, files):
+    files[f"{stem}.dist-info/WHEEL"] = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
+    files[f"{stem}.dist-info/RECORD"] = "".join(f"{name},,\n" for name in files)
+    with zipfile.ZipFile(folder / f"{stem}-py3-none-any.whl", "w") as wheel:
+        for name, content in files.items():
+            wheel.writestr(name, content)
