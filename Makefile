@@ -287,6 +287,10 @@ bench-floods: $(STAMP) ## Measure what a flood from one caller, project or addre
 bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 merges
 	@$(BIN)/python -m chaos audit
 
+.PHONY: bench-take
+bench-take: $(STAMP) ## Measure the CPU time of `swoosh take` for 100 and 1,000 tasks, compared with `git cherry-pick`
+	@$(BIN)/python -m chaos take
+
 .PHONY: bench-workspaces
 bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` (REPOSITORY=)
 	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")

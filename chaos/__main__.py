@@ -23,7 +23,7 @@ import msgspec
 import uvloop
 
 from chaos import replay
-from chaos.bench import agents, audit, core, floods, pages, steady, throughput, workspaces
+from chaos.bench import agents, audit, core, floods, pages, steady, take, throughput, workspaces
 from chaos.demo import book, dashboards, links
 from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
@@ -250,6 +250,10 @@ def _parser() -> argparse.ArgumentParser:
     option("--keep", action="store_true", help="keep the repositories and the logs")
     option = add("audit", lambda o, d: audit.conduct(o.merges, d), "how long does it take to verify a long history?")
     option("--merges", type=at_least_one, default=10_000)
+    option = add(
+        "take", lambda o, d: take.conduct(o.tasks, d), "does taking ten times the tasks cost ten times as much?"
+    )
+    option("--tasks", type=at_least_one, default=100, help="the smaller number")
     add("core", lambda o, d: core.conduct(), "microseconds per transition without disk and network")
     add("demo", lambda o, d: links.conduct(d), "the page, with scripted agents at work")
     add("screenshots", _screenshots, "the manual's pictures of the page, taken from the demo")(

@@ -25,6 +25,7 @@ _GROUPS = {
         "plan": "plan",
         "open": "open",
         "report": "report",
+        "take": "take",
         "stop": "report",
         "tasks": "tasks",
         "task": "tasks",
@@ -43,6 +44,7 @@ _GROUPS = {
         "doctor": "doctor",
         "clean": "clean",
         "audit": "audit",
+        "receipts": "receipts",
     },
     "Inspect projects, and propose steps": {
         "projects": "inspect",
@@ -92,7 +94,7 @@ _GROUPS = {
 }
 """{what for: {command: the module, relative to this package, that defines it under the same name, with _ for -}}."""
 _COMMON = {
-    *("up", "plan", "open", "report", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
+    *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
     *("agent", "mcp", "invite", "join", "doctor", "init", "serve", "status"),
 }
 """What `--help` lists, besides the commands of plugins. `--help-all` lists the others too."""

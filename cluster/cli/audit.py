@@ -1,4 +1,4 @@
-"""``swoosh audit``: verifies the receipts of merges in any clone. It needs no cluster and no network."""
+"""``swoosh audit``: verifies the receipts of merges and changes in any clone. It needs no cluster and no network."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from cluster.agents.home import home_of, keys_to_trust
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts import audit as audits
+from cluster.agents.receipts.comparing import compare
 from cluster.agents.receipts.history import default_revisions, read_history
 from cluster.agents.receipts.text import audit_lines
 from cluster.agents.receipts.trust import Trust, parse_trust
@@ -33,7 +34,11 @@ CANNOT_AUDIT = 2
     "may list them too. Default: the git setting swoosh.trust, and your own key where `swoosh up` has run.",
 )
 @click.option("--agent", metavar="NAME", help="List only what this agent, or key, wrote or approved.")
-@click.option("--strict", is_flag=True, help="Also fail on commits without a receipt, and on an incomplete history.")
+@click.option(
+    "--strict",
+    is_flag=True,
+    help="Also fail on commits without a receipt, except clean merges, and on an incomplete history.",
+)
 @click.option(
     "--approvals",
     type=click.IntRange(min=0),
@@ -44,23 +49,24 @@ CANNOT_AUDIT = 2
 def audit(
     revision: str | None, keys: tuple[str, ...], agent: str | None, strict: bool, approvals: int, output: str
 ) -> None:
-    """Verify who wrote, approved and checked each merge.
+    """Verify who wrote, approved and checked the work in a history.
 
     It works offline, in any clone. REVISION is a branch, a commit or a range A..B; the default is HEAD and
     swoosh/merged. The exit code is 1 if anything fails, and 2 if nothing could be audited. See docs/receipts.md.
     """
 
-    async def read() -> tuple[Trust, list[str], audits.History]:
+    async def read() -> tuple[Trust, list[str], audits.Audit]:
         home = await home_of(Path.cwd())
         trust = parse_trust(keys or await keys_to_trust(home))
         revisions = [revision] if revision else await default_revisions(home.top)
-        return trust, revisions, await read_history(home.top, revisions)
+        history = await read_history(home.top, revisions)
+        comparison = await compare(home.top, history, all_merges=strict)
+        return trust, revisions, audits.audit(history, trust, audits.Demands(strict, approvals), comparison)
 
     try:
-        trust, revisions, history = run(read())
+        trust, revisions, found = run(read())
     except (RepositoryError, OSError, ValueError) as error:
         fail(str(error), CANNOT_AUDIT)
-    found = audits.audit(history, trust, audits.Demands(strict, approvals))
     if agent:
         found = audits.work_of(found, agent)
     if output == "json":

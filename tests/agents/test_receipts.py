@@ -9,6 +9,7 @@ import re
 from pathlib import Path
 
 import msgpack
+import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from msgspec.structs import replace
@@ -16,10 +17,12 @@ from msgspec.structs import replace
 from chaos.workload.receipts import KEYS, NAMES, approval, identity, message, receipt
 from cluster.agents.policy.rules import LOWERED
 from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit, work_of
+from cluster.agents.receipts.evidence import with_evidence
 from cluster.agents.receipts.format import Commit, Identity, parse_commit, with_receipt
 from cluster.agents.receipts.text import audit_lines
 from cluster.agents.receipts.trust import parse_trust
-from cluster.agents.receipts.writing import without_secrets
+from cluster.agents.receipts.writing import evidence_of, without_secrets
+from swoosh.state import BoardTask, EvidenceRun, Finding
 
 BASE, WORK, TREE, OTHER = (digit * 40 for digit in "1234")
 GOOD = receipt("parser", WORK, TREE)
@@ -64,13 +67,14 @@ def approved(*names, reason="", **changes):
 
 def test_a_merge_says_who_wrote_approved_and_checked_it():
     found = audited(merge(), strict=True, approvals=1)
-    assert shown(found).splitlines()[1:] == [
+    assert shown(found).splitlines() == [
+        "Passed: 1 merge verified (project atlas), 0 commits without a receipt.",
+        "",
+        f"{merge().id[:10]}  parser",
         "  written by   ada, as 2222222222",
         "  approved by  bo",
         "  check        `make test` passed on tree 3333333333",
         "  merged by    helper",
-        "",
-        "1 merge verified (project atlas), 0 commits without a receipt.",
     ]
     assert found.ok
 
@@ -167,6 +171,21 @@ def test_the_approvals_of_a_carried_change_are_those_of_its_submission():
 
     assert audited(carried(WORK), approvals=1).ok
     assert set(faults(carried(BASE))) == {"forged_statement"}
+
+
+def test_findings_are_signed_and_shown_before_the_merges():
+    findings = Finding("denied_commands", ("TOKEN=hunter2 make",)), Finding("tests_lost", ("fixes #1\n", *"abc"), 2)
+    task = BoardTask("Parse", findings=findings, runs=(EvidenceRun("submission", "passed", 7),))
+    text = with_evidence("Merge\n\nTask: parser", evidence_of(task))
+    signed = with_receipt(text, GOOD, TREE, [BASE, WORK], KEYS["helper"].sign_statement)
+    found = audited(commit(signed, TREE, (BASE, WORK)))
+    assert found.ok and "#1" not in signed
+    assert shown(found).splitlines()[3].endswith("parser: tests no longer run: fixes #1 and 5 more")
+    assert "TOKEN=*** make" in shown(found) and "passed (7 tests pass)" in shown(found)
+    as_json = json.loads(msgspec.json.encode(found))["merges"][0]
+    assert as_json["runs"] == [{"kind": "submission", "outcome": "passed", "tests_passed": 7}]
+    assert as_json["findings"][1]["more"] == 3
+    assert faults(commit(re.sub("Swoosh-Evidence.*\n", "", signed), TREE, (BASE, WORK))) == ["altered"]
 
 
 # --- keys -------------------------------------------------------------------------------------------------------------
@@ -288,7 +307,7 @@ def test_version_1_stays_readable():
 
 
 def test_the_manual_is_enough_to_verify_a_receipt():
-    """Follows docs/receipts.md, with none of our code."""
+    """Follows docs/reference/receipt-format.md, with none of our code."""
 
     def check(key, signature, kind, /, **members):
         body = json.dumps(members, sort_keys=True, separators=(",", ":"), ensure_ascii=False)

@@ -180,9 +180,7 @@ def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: Story) ->
         "Checked: PASSWORD=*** true\\ntrue (in a batch, 3 of 3)"
     )
     assert "stops inside the batch" in audit(atlas.path, f"{TARGET}~1")[1]
-    atlas.git("merge", "--quiet", "--ff-only", TARGET)
-    assert faults(atlas.path, f"{story.base}..", "--strict", "--approvals", "1") == []
-    atlas.git("reset", "--quiet", "--hard", story.base)
+    assert faults(atlas.path, f"{story.base}..{TARGET}", "--strict", "--approvals", "1") == []
     atlas.commit({"mine": "text"})
     asyncio.run(story.merge())
     atlas.commit({"mine": "more"})
@@ -190,7 +188,7 @@ def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: Story) ->
     found = report(atlas.path, "main")
     assert found["ok"] and len({each["checked_at"] for each in found["merges"]}) == 1 and len(found["merges"]) == 3
     assert sorted(each["origin"] for each in found["others"]) == ["base_merge", "commit", "commit", "commit", "merge"]
-    assert faults(atlas.path, f"{TARGET}..main", "--strict") == ["no_receipt"] * 2
+    assert faults(atlas.path, f"{TARGET}..main", "--strict") == ["no_receipt"]
 
 
 def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it_lacks(story: Story) -> None:

@@ -14,6 +14,7 @@ from chaos.simulation.agents.repository import Clone
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
 from cluster.agents.policy.target import Change, Commit, Committer, FileEdit
+from cluster.agents.receipts.change_format import Sign
 from swoosh.hashing import digest_hex
 from swoosh.state import TaskRules
 
@@ -201,7 +202,7 @@ class FakeMergeRepository:
             merged = self._store(objects.commit(files, [onto, commit], MERGER, "Trial merge", dated=True))
             return Merged(merged, objects.commits[merged].tree)
 
-    async def apply(self, onto: str, change: Change, rules: TaskRules) -> Merged | Conflict:
+    async def apply(self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True) -> Merged | Conflict:
         async with self._call("apply"):
             self._require(onto)
             self._require_space()
@@ -212,6 +213,9 @@ class FakeMergeRepository:
             applied = self._store(self._objects.commit(files, [onto], MERGER, "Trial merge", dated=True))
             self._objects.originals[applied] = change.after
             return Merged(applied, self._objects.commits[applied].tree)
+
+    async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
+        self._require(*merges)
 
     async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
         async with self._call("copy"):

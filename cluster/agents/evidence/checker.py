@@ -44,7 +44,7 @@ class GitChecker:
         if (tip := await GitRepository(workspaces).base(rules)) == base:
             return ()
         async with TrialMerges(workspaces) as merges:
-            merged = await merges.apply(tip, base, commit, rules)
+            merged = await merges.apply(tip, base, commit, rules, runs_tools=True)
         return merged.files if isinstance(merged, Conflict) else ()
 
     async def tree(self, commit: str) -> str:

@@ -94,3 +94,7 @@ def _fingerprint(diff: str) -> Fingerprint:
 
 def _hash(kind: str, lines: Iterable[str]) -> str:
     return digest_hex(kind, "".join(f"{line}\n" for line in lines).encode(errors="surrogateescape"))
+
+
+NO_CHANGE = _fingerprint("").id
+"""The id of a change that changes no file."""

@@ -75,11 +75,13 @@ class Git:
         folder: the top of a working tree, or a git folder. If it is neither, git does not look in the folders above.
         wrapper: the command that starts git, such as a sandbox.
         variables: environment variables for every command.
+        keeps_terminal: whether a program that git starts, such as one that signs, can ask at the user's terminal.
     """
 
     folder: Path
     wrapper: tuple[str, ...] = ()
     variables: Mapping[str, str] = field(default_factory=dict)
+    keeps_terminal: bool = False
 
     async def __call__(self, *words: str, send: str = "", **variables: str) -> str:
         """Run ``git WORDS`` with ``send`` as its standard input. Returns its output without the last line feed.
@@ -227,7 +229,7 @@ async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[
         asked.seek(0)
         process = await asyncio.create_subprocess_exec(
             *git.wrapper, "git", *_CONFIGURED, *login, *words, cwd=git.folder, env=variables | secret,
-            start_new_session=True, stdin=asked, stdout=printed, stderr=said,
+            start_new_session=not git.keeps_terminal, stdin=asked, stdout=printed, stderr=said,
         )  # fmt: skip
         ended = asyncio.ensure_future(process.wait())
         try:
@@ -238,7 +240,7 @@ async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[
         finally:
             if not ended.done():  # let git and its hooks tidy up, so that nothing changes after this
                 with suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGTERM)
+                    (os.kill if git.keeps_terminal else os.killpg)(process.pid, signal.SIGTERM)
                 await ended
         if ended.result() > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
             raise GitError(f"git {_name(words)}: the disk of {gettempdir()} is full; free some disk space")

@@ -78,7 +78,7 @@ async def write_target(
         if work.task in tasks and await _is_as_approved(repository, work, tasks[work.task])
     }
     batch, places = list(approved.values()), {name: index for index, name in enumerate(approved)}
-    tip, foreign = base, []
+    tip, foreign, merges = base, [], []
     for work, tree in applied:
         assert work.commit, "it could not have been applied otherwise"
         (original,) = await repository.commits(work.commit.parents[-1:]) if work.task else [work.commit]
@@ -93,6 +93,8 @@ async def write_target(
             batch[index] = batch[index]._replace(carried=copy)
             message = await messages.message(batch, index, tip, check, snapshot.rules, len(applied) - len(batch))
         tip = await repository.commit(tree, [tip, copy], message)
+        merges.append(tip)
+    await repository.store_receipts(merges, messages.sign)
     return Rebuilt(tip, foreign)
 
 

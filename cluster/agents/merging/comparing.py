@@ -112,7 +112,7 @@ class Comparer:
             return found
 
     async def _changes_nothing(self, probe: Probe) -> bool:
-        result = await self._repository.apply(probe.commit, probe.change, self._target.rules)
+        result = await self._repository.apply(probe.commit, probe.change, self._target.rules, runs_tools=False)
         if isinstance(result, Conflict):
             return False
         changed = await self._repository.changed_files(probe.commit, result.commit)

@@ -9,6 +9,7 @@ from enum import Enum, auto
 from typing import NamedTuple, Protocol
 
 from cluster.agents.policy.target import Change, Commit, FileEdit
+from cluster.agents.receipts.change_format import Sign
 from swoosh.state import TaskRules
 
 OnStart = Callable[[], Awaitable[None]] | None
@@ -17,12 +18,12 @@ OnStart = Callable[[], Awaitable[None]] | None
 class Merged(NamedTuple):
     """A trial merge. Its commit can be checked and merged further, but never goes onto the target.
 
-    ``changelogs`` are the files in which git has found a conflict, and the entries of both sides were kept.
+    ``resolved`` are the changelogs or lock files in which git has found a conflict that needed no decision.
     """
 
     commit: str
     tree: str
-    changelogs: tuple[str, ...] = ()
+    resolved: tuple[str, ...] = ()
 
 
 class Conflict(NamedTuple):
@@ -189,8 +190,11 @@ class MergeRepository(Protocol):
         """
         ...
 
-    async def apply(self, onto: str, change: Change, rules: TaskRules) -> Merged | Conflict:
-        """As ``merge``, for only a change. The result has none of the history on which that was made."""
+    async def apply(self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True) -> Merged | Conflict:
+        """As ``merge``, for only a change. The result has none of the history on which that was made.
+
+        Without ``runs_tools``, no package manager runs, so a conflict in a lock file stays one.
+        """
         ...
 
     async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
@@ -199,6 +203,10 @@ class MergeRepository(Protocol):
 
     async def commit(self, tree: str, parents: Sequence[str], message: str) -> str:
         """Write a commit in the merger's name, on no branch. The message is kept exactly."""
+        ...
+
+    async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
+        """Keep the receipts of these merges so that they also verify copies of the changes, such as a squash."""
         ...
 
     async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:

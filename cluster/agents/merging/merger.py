@@ -354,7 +354,7 @@ class Merger:
 
     async def _land(self, snapshot: Snapshot, target: Target, passed: Passed) -> None:
         """Write the merge commits, whose receipts name the check, and move the target. The next pass records that."""
-        tip = target.tip
+        tip, merges = target.tip, []
         for index, each in enumerate(passed.batch):
             if each.name in passed.carried:
                 (original,) = await self._repository.commits([each.task.commit])
@@ -362,4 +362,6 @@ class Merger:
                 passed.batch[index] = each._replace(carried=copy)
             message = await self._messages.message(passed.batch, index, tip, passed.check, snapshot.rules)
             tip = await self._repository.commit(each.tree, [tip, passed.batch[index].parent], message)
+            merges.append(tip)
+        await self._repository.store_receipts(merges, self._messages.sign)
         await self._target.move(snapshot, target, tip, *(each.name for each in passed.batch))

@@ -12,10 +12,11 @@ from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import listed, one_line
+from cluster.agents.receipts.evidence import with_evidence
 from cluster.agents.receipts.format import BatchCheck, with_receipt
 from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.text import command_line
-from cluster.agents.receipts.writing import batch_check, receipt_for, uncertified, without_secrets
+from cluster.agents.receipts.writing import batch_check, evidence_of, receipt_for, uncertified, without_secrets
 from swoosh.client import Board
 from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
 
@@ -43,6 +44,7 @@ class Messages:
     def __init__(self, board: Board, warnings: Warnings) -> None:
         self._board, self._warnings = board, warnings
         self._registry = Registry(board.client)
+        self.sign = board.client.sign_statement
         self._uncertified: set[str] = set()
 
     async def evidence(self, landing: Landing, check: Check, target: Target) -> Evidence:
@@ -88,8 +90,9 @@ class Messages:
         text = f"{self._summary(name, task, rules)}\nChecked: {_checked(checked, index + 1)}"
         if carried:
             text += f"\nSubmission: {task.commit}"
+        text = with_evidence(text, evidence_of(task))
         parents = list(dict.fromkeys([parent, batch[index].parent]))
-        return with_receipt(text, receipt, tree, parents, client.sign_statement, submission=task.commit)
+        return with_receipt(text, receipt, tree, parents, self.sign, submission=task.commit)
 
     def _summary(self, name: str, task: BoardTask, rules: TaskRules) -> str:
         """The subject and the trailers. A forge may act on a title only if the user has written it, and merges it."""

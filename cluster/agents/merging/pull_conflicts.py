@@ -63,7 +63,7 @@ class PullConflicts:
         if not await self._repository.has(commit, task_branch(name)):
             return None
         merged = await self._batches.merge(target.tip, commit, snapshot)
-        return Conflict(merged.changelogs) if isinstance(merged, Merged) and merged.changelogs else merged
+        return Conflict(merged.resolved) if isinstance(merged, Merged) and merged.resolved else merged
 
     async def _head(self, number: int, target: Target) -> str | None:
         """The newest commit of a request that is still open for the base branch."""

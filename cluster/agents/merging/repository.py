@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager, suppress
 
 from cluster.agents.git.branches import RECORDED, Branches
 from cluster.agents.git.change_id import change_id
-from cluster.agents.git.command import MERGER, signing_as
+from cluster.agents.git.command import MERGER, GitError, signing_as
 from cluster.agents.git.old_history import refs_with, remote_branches_with
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
@@ -22,6 +22,8 @@ from cluster.agents.merging.history import read_commits, read_edits, read_histor
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged, OnStart
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.target import Change, Commit, FileEdit
+from cluster.agents.receipts.change_format import Sign
+from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.workspace.factory import Workspaces
 from cluster.runtime.clock import Clock
 from swoosh.hashing import digest_hex, is_commit
@@ -176,9 +178,11 @@ class GitMergeRepository:
         """See ``MergeRepository.merge``."""
         return await self.trial_merges.merge(onto, commit, rules)
 
-    async def apply(self, onto: str, change: Change, rules: TaskRules) -> Merged | Conflict:
+    async def apply(self, onto: str, change: Change, rules: TaskRules, *, runs_tools: bool = True) -> Merged | Conflict:
         """See ``MergeRepository.apply``."""
-        return await self.trial_merges.apply(onto, await self._before(change), change.after, rules)
+        return await self.trial_merges.apply(
+            onto, await self._before(change), change.after, rules, runs_tools=runs_tools
+        )
 
     async def copy(self, original: str, tree: str, parent: str, message: str) -> str:
         """See ``MergeRepository.copy``."""
@@ -194,6 +198,14 @@ class GitMergeRepository:
         words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
         variables = signing_as(MERGER, **{"i18n.commitEncoding": "UTF-8"})
         return await self._git("commit-tree", "--no-gpg-sign", *words, tree, send=message, **variables)
+
+    async def store_receipts(self, merges: Sequence[str], sign: Sign) -> None:
+        """See ``MergeRepository.store_receipts``."""
+        store = ReceiptStore(self._home.git_folder)
+        await store.add_merges(merges, sign)
+        if self.is_remote:
+            with suppress(GitError):  # a remote may accept only branches; the next push includes these receipts
+                await store.push(self._home.remote)
 
     async def check(self, commit: str, rules: TaskRules, seconds: float, on_start: OnStart = None) -> CheckResult:
         """See ``MergeRepository.check``."""

@@ -7,19 +7,19 @@ board says, so the command can be repeated. If it is killed, its lease ends and 
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 from enum import StrEnum
 from typing import NamedTuple
 
 import msgspec
 
-from cluster.agents.git.command import GitError, git, signing_as
-from cluster.agents.interfaces import Identity, Refusal, RepositoryError
-from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.git.command import git, signing_as
+from cluster.agents.interfaces import Identity, Refusal
+from cluster.agents.merging.interfaces import Conflict, MergeRepository
+from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy import revert as policy
 from cluster.agents.policy.refusals import why_not
-from cluster.agents.policy.target import TARGET, Commit, began_on, start_branches
+from cluster.agents.policy.target import TARGET, Commit, began_on, position_of, start_branches
 from cluster.agents.policy.text import SHORT, named_files
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
@@ -163,10 +163,10 @@ class Reverter:
     # --- git ----------------------------------------------------------------------------------------------------------
 
     async def _tip(self, name: str, task: BoardTask, rules: TaskRules) -> str:
-        """The target's newest commit, which must have the task's merge."""
+        """The target's newest commit, which must have the task's merge or the user's copy of its work."""
         repository, branch = self._repository, [*start_branches(rules), rules.target][0]
         tip = (await repository.tips(branch)).get(branch)
-        if not tip or not await repository.has(task.merged) or not await repository.contains(tip, task.merged):
+        if not tip or not await repository.has(task.merged) or not await repository.contains(tip, position_of(task)):
             raise ValueError(
                 f"{branch} in {repository.place} lacks {task.merged[:SHORT]}, the merge of {name}. Run this in the "
                 "project's repository, when `swoosh queue` shows that the target is up to date"
@@ -213,26 +213,14 @@ class Reverter:
         Raises:
             _NotClean: later changes are in the way.
         """
-        workspace = await self._workspaces.open_clean("revert", tip, rules, setup=False)
-        try:
-            whole = await workspace.git("commit-tree", f"{changes.after}^{{tree}}", "-p", changes.before, "-m", "Work")
-            try:
-                await workspace.git("revert", "--no-commit", whole)
-            except GitError:
-                files = (await workspace.git("diff", "--name-only", "--diff-filter=U", "-z")).split("\0")[:-1]
-                if files:
-                    raise _NotClean(f"later work has changed the same lines in {named_files(files)}") from None
-                raise
-            tree = await workspace.git("write-tree")
-            if tree == await self._repository.tree(tip):
-                return None
-            commit = await workspace.git("commit-tree", tree, "-p", tip, send=message, **signing_as(author))
-            ref = f"refs/swoosh/adopted/{commit}"
-            await workspace.export(commit, ref)
-            return commit
-        finally:
-            with suppress(RepositoryError):  # what is left is deleted later, like a workspace after a crash
-                await workspace.remove()
+        async with TrialMerges(self._workspaces) as merges:
+            undone = await merges.apply(tip, changes.after, changes.before, rules, runs_tools=True)
+        if isinstance(undone, Conflict):
+            raise _NotClean(f"later work has changed the same lines in {named_files(undone.files)}")
+        if undone.tree == await self._repository.tree(tip):
+            return None
+        words = ("commit-tree", undone.tree, "-p", tip)
+        return await git(self._workspaces.home.git_folder, *words, send=message, **signing_as(author))
 
 
 def _check_merged(name: str, board: Seen) -> None:

@@ -2,7 +2,7 @@
 
 Most merges need no checkout, and take two git processes. A workspace is used only where the repository names a merge
 driver for a file that both sides have changed, where a submodule conflicts, and with git before 2.38. No setup command
-and no check ever runs in that workspace.
+and no check ever runs in that workspace. A conflict that is only in lock files is left to lock_conflicts.py.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from cluster.agents.git.command import MERGER, Git, GitError, signing_as, tempor
 from cluster.agents.git.merge import (
     PLAIN_MERGE,
     Changelogs,
+    Version,
     merge_changelogs,
     merge_into_checkout,
     parse_unmerged,
@@ -25,6 +26,7 @@ from cluster.agents.git.merge import (
     with_attributes,
 )
 from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.merging.lock_conflicts import LOCK_MODE, are_lock_files, choose_sides, regenerate
 from cluster.agents.policy.changelog import is_changelog
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.snapshot import GITLINK
@@ -51,6 +53,8 @@ class TrialMerges:
         self._workspaces, self._git_folder = workspaces, workspaces.home.git_folder
         self._variables = {**signing_as(MERGER, **_SETTINGS), "GIT_ATTR_NOSYSTEM": "1", "GIT_NO_REPLACE_OBJECTS": "1"}
         self._workspace: GitWorkspace | None = None
+        self._regenerated: dict[str, str] = {}
+        """The tree with new lock files, by the trees that were merged. A check counts only while it stays the same."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -64,14 +68,23 @@ class TrialMerges:
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
-        return await self._merge(onto, commit, rules, Changelogs.MERGE)
+        merged = await self._merge(onto, commit, rules, Changelogs.MERGE)
+        return await self._with_new_locks(merged, onto, commit, rules, Changelogs.MERGE)
 
     async def apply(
-        self, onto: str, base: str, commit: str, rules: TaskRules, changelogs: Changelogs = Changelogs.APPLY
+        self,
+        onto: str,
+        base: str,
+        commit: str,
+        rules: TaskRules,
+        changelogs: Changelogs = Changelogs.APPLY,
+        *,
+        runs_tools: bool = False,
     ) -> Merged | Conflict:
         """Apply the change from ``base`` to ``commit``, as a cherry-pick does. The result's only parent is ``onto``.
 
-        The three commits need no common history. To revert a change, swap ``base`` and ``commit``.
+        The three commits need no common history. To revert a change, swap ``base`` and ``commit``. Only with
+        ``runs_tools`` do package managers resolve lock files, which may take long and need the network.
 
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
@@ -83,6 +96,8 @@ class TrialMerges:
         # Before git 2.40, the only way to choose the merge base is to make it the parent of both sides.
         one, other = [(await _commit(git, tree, base)).commit for tree in (ours, after)]
         merged = await self._merge(one, other, rules, changelogs)
+        if runs_tools:
+            merged = await self._with_new_locks(merged, one, other, rules, changelogs)
         if isinstance(merged, Conflict):
             return merged
         return merged._replace(commit=(await _commit(git, merged.tree, onto)).commit)
@@ -129,7 +144,7 @@ class TrialMerges:
                 return None
             await git("read-tree", tree)
             await stage(git, resolved)
-            return (await _commit(git, await git("write-tree"), onto, commit))._replace(changelogs=tuple(resolved))
+            return (await _commit(git, await git("write-tree"), onto, commit))._replace(resolved=tuple(resolved))
         return await _commit(git, tree, onto, commit)
 
     async def _in_workspace(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> Merged | Conflict:
@@ -150,11 +165,50 @@ class TrialMerges:
         git = workspace.sandboxed_git().having(**self._variables)
         if unmerged := await merge_into_checkout(git, commit, "--no-ff", changelogs=how):
             return _conflict(unmerged, "HEAD", commit)
+        return await self._export_index(workspace, git, onto, commit)
+
+    async def _export_index(self, workspace: GitWorkspace, git: Git, onto: str, commit: str) -> Merged:
         merged = await _commit(git, await git("write-tree"), onto, commit)
         ref = f"refs/swoosh/merging/{workspace.folder.name}"
         await workspace.export(merged.commit, ref)
         await Git(self._git_folder)("update-ref", "-d", ref)
         return merged
+
+    async def _with_new_locks(
+        self, merged: Merged | Conflict, onto: str, commit: str, rules: TaskRules, how: Changelogs
+    ) -> Merged | Conflict:
+        """The merge again if only lock files conflict, and their tools can resolve that."""
+        if isinstance(merged, Merged) or not are_lock_files(merged.files):
+            return merged
+        git = Git(self._git_folder).having(**self._variables)
+        sides = (onto, commit, await git("merge-base", onto, commit))
+        trees = await git("rev-parse", *(f"{each}^{{tree}}" for each in sides))
+        tree = self._regenerated.get(trees)
+        if tree is None or not await git.succeeds("cat-file", "-e", tree):
+            tree = await self._regenerate(onto, commit, rules, how)
+        if tree is None:
+            return merged
+        self._regenerated[trees] = tree
+        return (await _commit(git, tree, onto, commit))._replace(resolved=merged.files)
+
+    async def _regenerate(self, onto: str, commit: str, rules: TaskRules, how: Changelogs) -> str | None:
+        workspace = await self._workspaces.open_clean("lock", onto, rules, setup=False)
+        try:
+            git = workspace.sandboxed_git().having(**self._variables)
+            unmerged = await merge_into_checkout(git, commit, "--no-ff", changelogs=how)
+            if (locks := await choose_sides(git, unmerged, commit, only_ours=how is not Changelogs.MERGE)) is None:
+                return None
+            merged = await self._export_index(workspace, git, onto, commit)
+            if (files := await regenerate(workspace, locks)) is None:
+                return None
+        finally:
+            await workspace.discard()
+        with temporary_folder(self._git_folder) as folder:
+            git = Git(self._git_folder).having(**self._variables, GIT_INDEX_FILE=str(folder / "index"))
+            await git("read-tree", merged.tree)
+            for path, text in files.items():
+                await stage(git, {path: Version(LOCK_MODE, await git("hash-object", "-w", "--stdin", send=text))})
+            return await git("write-tree")
 
     async def _close(self) -> None:
         workspace, self._workspace = self._workspace, None

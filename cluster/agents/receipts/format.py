@@ -118,6 +118,7 @@ class Commit(NamedTuple):
     parents: tuple[str, ...]
     committer_email: str
     message: bytes
+    author_email: str = ""
 
     @property
     def has_receipt(self) -> bool:
@@ -177,9 +178,17 @@ def parse_commit(commit_id: str, data: bytes) -> Commit:
         if not line.startswith("parent "):
             break
         parents.append(line.removeprefix("parent ").lower())
-    committer = next((line for line in lines if line.startswith("committer ")), "")
-    email = committer.partition("<")[2].partition(">")[0]
-    return Commit(commit_id, first.removeprefix("tree "), tuple(parents), email, message)
+    committer, author = (
+        next((line for line in lines if line.startswith(role)), "").partition("<")[2].partition(">")[0]
+        for role in ("committer ", "author ")
+    )
+    return Commit(commit_id, first.removeprefix("tree "), tuple(parents), committer, message, author)
+
+
+def receipt_line(message: bytes) -> bytes | None:
+    """The first receipt in a message, wherever it stands."""
+    found = _LINE.search(message)
+    return found[0] if found else None
 
 
 def parse_receipt(commit: Commit) -> Signed:
@@ -212,14 +221,22 @@ def _covered(tree: str, parents: Sequence[str], message: bytes) -> bytes:
     return preimage("receipt", head.encode() + message)
 
 
-def _is_consistent(receipt: Receipt) -> bool:
-    """Whether every index and key is valid, and nobody is listed twice, which would let them count twice."""
-    identities, approvers = receipt.identities, [each.identity for each in receipt.approvals]
+def are_consistent(identities: Sequence[Identity]) -> bool:
+    """Whether there is a signer, every issuer and key is valid, and no key is listed twice."""
     issuers = [certificate.issuer for each in identities for certificate in each.certificates]
     return (
-        max(0, *receipt.authors, *approvers, *issuers, receipt.submission.identity) < len(identities)
+        max(issuers, default=0) < len(identities)
         and all(len(each.key) == KEY_BYTES or not (each.key or principal.key_of(each.name)) for each in identities)
         and len({each.principal for each in identities}) == len(identities)
+    )
+
+
+def _is_consistent(receipt: Receipt) -> bool:
+    """Whether every index is valid, and nobody is listed twice, which would let them count twice."""
+    approvers = [each.identity for each in receipt.approvals]
+    return (
+        are_consistent(receipt.identities)
+        and max(0, *receipt.authors, *approvers, receipt.submission.identity) < len(receipt.identities)
         and len(set(approvers)) == len(approvers)
         and receipt.submission.identity in receipt.authors
         and 1 <= receipt.position <= receipt.check.size

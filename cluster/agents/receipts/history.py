@@ -12,13 +12,13 @@ from cluster.agents.policy.target import TARGET
 from cluster.agents.receipts.audit import History
 from cluster.agents.receipts.format import Commit, parse_commit
 
-_AS_STORED = {"GIT_NO_REPLACE_OBJECTS": "1", "GIT_GRAFT_FILE": os.devnull, "GIT_NO_LAZY_FETCH": "1"}
+AS_STORED = {"GIT_NO_REPLACE_OBJECTS": "1", "GIT_GRAFT_FILE": os.devnull, "GIT_NO_LAZY_FETCH": "1"}
 _COMMITS_AT_ONCE = 20_000
 
 
 async def default_revisions(folder: Path) -> list[str]:
     """HEAD, and the branches ``swoosh/merged`` of this repository and of its remotes, as far as they exist."""
-    git = Git(folder, variables=_AS_STORED)
+    git = Git(folder, variables=AS_STORED)
     patterns = (f"refs/heads/{TARGET}", f"refs/remotes/*/{TARGET}")
     branches = (await git("for-each-ref", "--format=%(refname:short)", *patterns)).split()
     return ["HEAD", *branches] if await git.resolve("HEAD") or not branches else branches
@@ -30,22 +30,28 @@ async def read_history(folder: Path, revisions: Sequence[str]) -> History:
     Raises:
         GitError: a revision does not exist or is ambiguous, or a commit cannot be read.
     """
-    git = Git(folder, variables=_AS_STORED)
+    git = Git(folder, variables=AS_STORED)
     tips, excluded = [], []
     for revision in revisions:
         start, is_range, end = revision.rpartition("..")
         tips.append(await _commit(git, end or "HEAD", revision))
         if is_range:
-            excluded.append("^" + await _commit(git, start or "HEAD", revision))
-    words = ("-c", "core.commitGraph=false", "rev-list", "--topo-order", "--parents", *tips, *excluded, "--")
+            excluded.append(await _commit(git, start or "HEAD", revision))
+    words = ("-c", "core.commitGraph=false", "rev-list", "--topo-order", "--parents", *tips, "--not", *excluded, "--")
     listed = [line.split() for line in (await git(*words)).splitlines()]
-    commits: dict[str, Commit] = {}
-    for first in range(0, len(listed), _COMMITS_AT_ONCE):
-        asked = "".join(f"{each[0]}\n" for each in listed[first : first + _COMMITS_AT_ONCE])
-        printed = await git("cat-file", "--batch", send=asked)
-        commits.update((each.id, each) for each in _commits(printed.encode(errors="surrogateescape")))
+    commits = await read_commits(git, [each[0] for each in listed])
     cut = [commit for commit, *parents in listed if tuple(parents) != commits[commit].parents]
-    return History(tips, commits, cut)
+    return History(tips, commits, cut, excluded)
+
+
+async def read_commits(git: Git, names: Sequence[str]) -> dict[str, Commit]:
+    """These commits by their ids, in the same order. Raises GitError."""
+    commits: dict[str, Commit] = {}
+    for first in range(0, len(names), _COMMITS_AT_ONCE):
+        asked = "".join(f"{each}\n" for each in names[first : first + _COMMITS_AT_ONCE])
+        printed = await git("cat-file", "--batch", send=asked, **AS_STORED)
+        commits.update((each.id, each) for each in _commits(printed.encode(errors="surrogateescape")))
+    return commits
 
 
 async def _commit(git: Git, name: str, revision: str) -> str:

@@ -5,19 +5,20 @@ The types here are also the JSON output of `swoosh audit`.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
 
 import msgspec
 
 from cluster.agents.policy.approvals import LOWERED_HASH
 from cluster.agents.receipts import format as receipts
-from cluster.agents.receipts.format import Commit, Receipt
+from cluster.agents.receipts.evidence import parse_evidence
+from cluster.agents.receipts.format import Commit, Identity, Receipt
 from cluster.agents.receipts.trust import AGENT, MERGING_ROLES, OPERATOR, Trust, invitations_in, proven_roles, reaches
 from swoosh import statements
 from swoosh.errors import Malformed
 from swoosh.hashing import PREFIX
-from swoosh.state import CheckOutcome
+from swoosh.state import CheckOutcome, EvidenceRun, Finding
 
 APPROVE = "approve"
 
@@ -98,6 +99,7 @@ class Merge(msgspec.Struct, frozen=True):
 
     ``checked_at`` is the commit that has the checked tree: this one, or a later one of its batch. It is None if the
     audited history lacks that commit. ``invited`` has the invitation of each invited key in the receipt.
+    ``findings`` and ``runs`` are what the worker has reported with the submission.
     """
 
     commit: str
@@ -116,6 +118,13 @@ class Merge(msgspec.Struct, frozen=True):
     batch_position: int
     checked_at: str | None
     invited: dict[str, str]
+    findings: tuple[Finding, ...] = ()
+    runs: tuple[EvidenceRun, ...] = ()
+
+    @property
+    def work(self) -> tuple[str, str, str]:
+        """What it has in common with every other merge of the same submission."""
+        return self.project, self.task, self.submission
 
     @property
     def parties(self) -> list[Party]:
@@ -127,14 +136,15 @@ def verify(commit: Commit, trust: Trust) -> tuple[Merge | None, list[Fault]]:
     """What a commit's receipt says, and what is wrong with it. A receipt that does not fit its commit says nothing."""
     try:
         receipt, covered, signature, submission = receipts.parse_receipt(commit)
+        findings, runs = parse_evidence(commit.message)
     except Malformed as error:
         return None, [Fault(commit.id, FaultCode.MALFORMED, error.reason)]
     if not statements.verify(receipt.identities[0].principal, covered, signature.hex()):
         reason = "tree, parents or message were changed after the merge, or the receipt was copied from another commit"
         return None, [Fault(commit.id, FaultCode.ALTERED, reason)]
-    merge = _merge(commit, receipt, submission, proven_roles(receipt.identities, trust))
+    merge = _merge(commit, receipt, submission, parties_of(receipt.identities, receipt.project, trust))
     faults = [Fault(commit.id, *each) for each in (*_key_faults(merge), *_step_faults(merge, receipt))]
-    return msgspec.structs.replace(merge, verified=not faults), faults
+    return msgspec.structs.replace(merge, verified=not faults, findings=findings, runs=runs), faults
 
 
 def approval_kind(reason_hash: str, roles: Sequence[str], *, is_author: bool) -> ApprovalKind:
@@ -154,16 +164,29 @@ def are_enough(kinds: Sequence[ApprovalKind], required: int) -> bool:
     return by_operator or kinds.count(ApprovalKind.INDEPENDENT) >= required
 
 
-def _merge(commit: Commit, receipt: Receipt, submission: str, proven: Mapping[int, frozenset[str]]) -> Merge:
-    parties = [
+def parties_of(identities: Sequence[Identity], project: str, trust: Trust) -> list[Party]:
+    """The identities of a receipt with their roles in a project. The first one has signed the receipt."""
+    proven = proven_roles(identities, trust)
+    return [
         Party(
             each.name,
             each.principal,
-            tuple(sorted(proven.get(index, each.roles))) if reaches(each, receipt.project) else (),
+            tuple(sorted(proven.get(index, each.roles))) if reaches(each, project) else (),
             known=index in proven,
         )
-        for index, each in enumerate(receipt.identities)
+        for index, each in enumerate(identities)
     ]
+
+
+def signer_faults(signer: Party, project: str) -> Iterator[tuple[FaultCode, str]]:
+    """Why this key cannot sign receipts of a project."""
+    if not signer.known:
+        yield FaultCode.UNKNOWN_KEY, f"signed by the unknown key {signer.key}, which calls itself {signer.name}"
+    elif not set(signer.roles) & set(MERGING_ROLES):
+        yield FaultCode.NOT_A_MERGER, f"signed by {signer.name}, who may not merge in the project {project}"
+
+
+def _merge(commit: Commit, receipt: Receipt, submission: str, parties: Sequence[Party]) -> Merge:
     approvals = []
     for each in receipt.approvals:
         party, reason_hash = parties[each.identity], PREFIX + each.reason_hash.hex()
@@ -192,19 +215,16 @@ def _merge(commit: Commit, receipt: Receipt, submission: str, proven: Mapping[in
 
 
 def _key_faults(merge: Merge) -> Iterator[tuple[FaultCode, str]]:
-    merger = merge.merger
-    if not merger.known:
-        yield FaultCode.UNKNOWN_KEY, f"signed by the unknown key {merger.key}, which calls itself {merger.name}"
+    yield from signer_faults(merge.merger, merge.project)
+    if not merge.merger.known:
         return
-    if not set(merger.roles) & set(MERGING_ROLES):
-        yield FaultCode.NOT_A_MERGER, f"signed by {merger.name}, who may not merge in the project {merge.project}"
     for party in dict.fromkeys(merge.parties):
         if not party.known:
             yield FaultCode.UNKNOWN_KEY, f"names the unknown key {party.key} as {party.name}"
 
 
 def _step_faults(merge: Merge, receipt: Receipt) -> Iterator[tuple[FaultCode, str]]:
-    about = merge.project, merge.task, merge.submission
+    about = merge.work
     signatures = [("submission", merge.submitter, statements.submission(*about), receipt.submission.signature)]
     for approval, written in zip(merge.approvals, receipt.approvals, strict=True):
         statement = statements.verdict(*about, APPROVE, approval.reason_hash)

@@ -6,14 +6,16 @@ import re
 from collections.abc import Sequence
 
 from cluster.agents.policy.text import scanner
+from cluster.agents.receipts.evidence import Evidence
 from cluster.agents.receipts.format import Approval, BatchCheck, Certificate, Identity, Receipt, Submission
 from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.trust import is_admin, reaches
 from cluster.agents.receipts.verify import APPROVE, ApprovalKind, approval_kind, are_enough
 from swoosh import principal, statements
 from swoosh.hashing import PREFIX, is_hex
-from swoosh.state import BoardTask, Check, TaskRules
+from swoosh.state import BoardTask, Check, Finding, TaskRules
 
+_SUBJECTS_KEPT = 3
 _SECRET_NAME = r"(?:token|secret|passw(?:or)?d|passphrase|credentials?|(?<![a-z])(?:api)?key|(?<![a-z])(?:pass|auth))"
 _VALUE = r"""(?![$`]|"[$`])(?:"[^"]*"|'[^']*'|[^\s;&|)"']+)"""
 _LIKELY_SECRETS = (
@@ -76,6 +78,20 @@ def receipt_for(
         check=check,
         position=position,
     )
+
+
+def evidence_of(task: BoardTask) -> Evidence:
+    """The evidence for a task's receipt. Each finding keeps only its first subjects, so that messages stay short."""
+    findings = []
+    for each in task.findings or ():
+        kept = tuple(map(without_secrets, each.subjects[:_SUBJECTS_KEPT]))
+        findings.append(Finding(each.kind, kept, each.more + len(each.subjects) - len(kept)))
+    return Evidence(tuple(findings), task.runs or ())
+
+
+def certificate_chain(key: str, registry: Registry) -> tuple[Identity, ...]:
+    """The entry for a key, and those of the issuers that lead from it to an admin."""
+    return _identities([key], registry)[1]
 
 
 def uncertified(receipt: Receipt) -> list[str]:

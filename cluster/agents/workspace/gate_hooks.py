@@ -8,7 +8,7 @@ without it, because post-commit hooks must not announce or push commits that are
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -68,13 +68,22 @@ class HookRefused(Exception):
 
 
 class Hooks:
-    """The commit hooks in a clean workspace of the base commit. ``author`` is the name under which they see commits."""
+    """The commit hooks in a clean workspace of the base commit. ``author`` is the name under which they see commits.
+
+    ``identity`` has variables such as GIT_AUTHOR_NAME, which replace that name with a person's.
+    """
 
     def __init__(
-        self, workspace: GitWorkspace, clock: Clock, installed: Installed, author: str, rules: TaskRules
+        self,
+        workspace: GitWorkspace,
+        clock: Clock,
+        installed: Installed,
+        author: str,
+        rules: TaskRules,
+        identity: Mapping[str, str] | None = None,
     ) -> None:
         self._workspace, self._clock, self._files, self._rules = workspace, clock, installed.files, rules
-        self._signed = signing_as(author, **{"core.hooksPath": os.devnull})
+        self._signed = signing_as(author, **{"core.hooksPath": os.devnull}) | dict(identity or {})
         self._folder: Path | None = None
 
     async def present(self) -> list[str]:

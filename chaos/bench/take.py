@@ -1,0 +1,78 @@
+"""``make bench-take``: how the cost of `swoosh take` grows with the number of tasks, which all share one changelog.
+
+Times are CPU seconds, with git. The start of Python and the reading of the board are left out, since their fixed cost
+would flatter the ratio.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import msgspec
+
+from chaos.workload.merges import take, write_night
+from cluster.agents.git.command import Git
+from cluster.agents.taking.taker import Request
+from cluster.chaos.programs import Trouble
+from cluster.chaos.result import Ending
+from swoosh.client.tasks import Seen
+from swoosh.state import TaskRules
+
+FACTOR, RATIO_MAX = 10, 12
+
+
+class Row(msgspec.Struct, frozen=True):
+    """If the user's branch ``has_moved``, each change has to be merged with their new commit."""
+
+    tasks: int
+    has_moved: bool
+    take_seconds: float
+    cherry_pick_seconds: float
+
+
+class Result(msgspec.Struct, frozen=True):
+    """``ratios`` compare the larger number of tasks with the smaller, first on a branch that has not moved."""
+
+    rows: list[Row]
+    ratios: list[float]
+    ending: Ending
+
+
+async def conduct(tasks: int, directory: Path) -> Result:
+    """Take so many tasks, and ten times as many.
+
+    Raises:
+        Trouble: the result is not that of `git cherry-pick`.
+    """
+    rows = [await _measure(count, moved, directory) for moved in (False, True) for count in (tasks, FACTOR * tasks)]
+    ratios = [round(many.take_seconds / few.take_seconds, 1) for few, many in (rows[:2], rows[2:])]
+    return Result(rows, ratios, Ending.HELD if max(ratios) <= RATIO_MAX else Ending.VIOLATED)
+
+
+async def _measure(count: int, has_moved: bool, directory: Path) -> Row:
+    git = Git(directory / f"{count}-{'moved' if has_moved else 'same'}")
+    git.folder.mkdir(parents=True)
+    await git("init", "--quiet", "--initial-branch=main")
+    settings = {"user.name": "Pat", "user.email": "pat@example.org", "commit.gpgSign": "false", "gc.auto": "0"}
+    for setting in settings.items():
+        await git("config", *setting)
+    tasks = write_night(git.folder, count)
+    if has_moved:
+        (git.folder / "mine").write_text("mine\n")
+        await git("add", "mine")
+        await git("commit", "--message", "Mine")
+    began = _cpu_seconds()
+    taken = await take(git.folder, Seen(TaskRules("main"), tasks), Request(), print)
+    seconds = _cpu_seconds() - began
+    await git("switch", "--detach", taken.start)
+    began = _cpu_seconds()
+    await git("cherry-pick", "--mainline=1", *(each.merged for each in tasks.values()))
+    row = Row(count, has_moved, round(seconds, 2), round(_cpu_seconds() - began, 2))
+    if len(taken.commits) != count or await git("diff", "--name-only", "HEAD", "main"):
+        raise Trouble(f"{len(taken.commits)} of {count} tasks were taken, or the files differ from git's")
+    return row
+
+
+def _cpu_seconds() -> float:
+    return sum(os.times()[:4])

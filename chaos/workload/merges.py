@@ -1,0 +1,105 @@
+"""A target with many merged tasks and its board, made without a cluster, for benchmarks and tests.
+
+`git fast-import` writes the history. It is asked for each commit and tree, because the next receipt signs them.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import IO
+
+from chaos.workload import receipts
+from cluster.agents.git.command import AGENTS_AT
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.policy.target import TARGET
+from cluster.agents.receipts.audit import MERGER_EMAIL
+from cluster.agents.taking.taker import Request, Taken, Taker
+from cluster.agents.workspace.factory import Workspaces
+from cluster.runtime.clock import SystemClock
+from swoosh.client.tasks import Seen
+from swoosh.state import BoardTask, MergeQueue, TaskState
+
+BATCH = 8
+Files = Mapping[str, str]
+
+
+def write_merges(repository: Path, first: Files, work: Mapping[str, Files]) -> dict[str, BoardTask]:
+    """Give the branch main one commit with the ``first`` files, and merge each task's files into the target."""
+    command = ["git", "fast-import", "--quiet", "--force"]
+    with subprocess.Popen(command, cwd=repository, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as git:
+        assert git.stdin and git.stdout
+        return _write(_Importer(git.stdin, git.stdout), first, work)
+
+
+def write_night(checkout: Path, count: int) -> dict[str, BoardTask]:
+    """Tasks t1, t2 and so on. Each adds a file, and an entry below one of three headings of the same changelog."""
+    work = {
+        f"t{each}": {f"parts/{each % 32}/t{each}": f"{each}\n", "CHANGELOG.md": _changelog(each)}
+        for each in range(1, count + 1)
+    }
+    tasks = write_merges(checkout, {"CHANGELOG.md": _changelog(0)}, work)
+    subprocess.run(["git", "reset", "--quiet", "--hard"], cwd=checkout, check=True)
+    return tasks
+
+
+async def take(checkout: Path, board: Seen, request: Request, say: Callable[[str], None]) -> Taken:
+    """What `swoosh take` does once it has read the board, with the admin's key."""
+    workspaces = Workspaces(await home_of(checkout), SystemClock(), SandboxMode.OFF)
+    signer, key = (receipts.identity("admin", "admin", None),), receipts.KEYS["admin"]
+    return await Taker(workspaces, board, MergeQueue(), signer, key.sign_statement, request, say).take()
+
+
+def _changelog(count: int) -> str:
+    sections = (
+        f"\n### {heading}\n\n" + "".join(f"- Part t{each}.\n" for each in range(first, count + 1, 3))
+        for first, heading in enumerate(("Added", "Changed", "Fixed")[:count], 1)
+    )
+    return f"# Changelog\n\n## Unreleased\n{''.join(sections)}\n## 1.0\n\n### Added\n\n- The beginning.\n"
+
+
+class _Importer:
+    """A running `git fast-import`."""
+
+    def __init__(self, commands: IO[str], answers: IO[str]) -> None:
+        self._commands, self._answers, self._mark = commands, answers, 0
+        self._marks: dict[str, int] = {}
+
+    def commit(self, branch: str, message: str, parents: list[str], change: str, email: str) -> tuple[str, str]:
+        """Write a commit. Returns its id and its tree."""
+        self._mark += 1
+        links = "".join(
+            f"{word} :{self._marks[each]}\n" for word, each in zip(("from", "merge"), parents, strict=False)
+        )
+        self._commands.write(
+            f"commit refs/heads/{branch}\nmark :{self._mark}\ncommitter somebody <{email}> {self._mark} +0000\n"
+            f'data {len(message)}\n{message}{links}{change}\nget-mark :{self._mark}\nls :{self._mark} ""\n'
+        )
+        self._commands.flush()
+        commit, tree = self._answers.readline().strip(), self._answers.readline().split()[2]
+        self._marks[commit] = self._mark
+        return commit, tree
+
+
+def _write(importer: _Importer, first: Files, work: Mapping[str, Files]) -> dict[str, BoardTask]:
+    tip, _ = importer.commit("main", "Begin\n", [], _commands(first), "pat@example.org")
+    names, tasks = list(work), dict[str, BoardTask]()
+    for start in range(0, len(names), BATCH):
+        batch, last = [], tip
+        for name in names[start : start + BATCH]:
+            last, tree = importer.commit(TARGET, "Write it\n", [last], _commands(work[name]), f"ada{AGENTS_AT}")
+            batch.append((name, last, tree))
+        for position, (name, commit, tree) in enumerate(batch, 1):
+            receipt = receipts.receipt(name, commit, batch[-1][2], position=position, size=len(batch))
+            message = receipts.message(receipt, tree, [tip, commit])
+            tip, _ = importer.commit(TARGET, message, [tip, commit], f'M 040000 {tree} ""\n', MERGER_EMAIL)
+            tasks[name] = BoardTask(
+                f"Add {name}", len(tasks) + 1, f"We need {name}.", state=TaskState.MERGED, commit=commit, merged=tip
+            )
+    return tasks
+
+
+def _commands(files: Files) -> str:
+    return "".join(f"M 100644 inline {path}\ndata <<END\n{text}END\n" for path, text in files.items())

@@ -1,0 +1,67 @@
+"""Writes commits in the user's name, and signs them as `git commit` would.
+
+Git runs in the user's repository, never in a workspace, so no agent or hook comes near the signing key.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Self
+
+from cluster.agents.git.command import Git, GitError
+
+
+class SigningFailed(GitError):
+    """Git could not sign a commit."""
+
+
+@dataclass(frozen=True, slots=True)
+class UserCommits:
+    """Makes commits on no branch. ``identity`` has the variables GIT_AUTHOR_NAME and so on."""
+
+    git: Git
+    identity: dict[str, str]
+    signs: bool
+
+    @classmethod
+    async def read(cls, checkout: Path, *, sign: bool | None = None, may_prompt: bool = False) -> Self:
+        """With the settings of a checkout. ``sign`` overrides ``commit.gpgSign``.
+
+        Only with ``may_prompt`` can the signing program open the terminal to ask for a passphrase.
+
+        Raises:
+            GitError: git does not know the user's name and address.
+        """
+        git, identity = Git(checkout), {}
+        for role in ("AUTHOR", "COMMITTER"):
+            try:
+                name, _, rest = (await git("var", f"GIT_{role}_IDENT")).partition(" <")
+            except GitError:
+                raise GitError(
+                    "git does not know who you are; run `git config user.name NAME` and `git config user.email ADDRESS`"
+                ) from None
+            identity |= {f"GIT_{role}_NAME": name, f"GIT_{role}_EMAIL": rest.partition(">")[0]}
+        if sign is None:
+            sign = await git("config", "--type=bool", "--default=false", "--get", "commit.gpgSign") == "true"
+        return cls(replace(git, keeps_terminal=sign and may_prompt), identity, sign)
+
+    @property
+    def sign_off(self) -> str:
+        """The trailer that `git commit --signoff` adds."""
+        return f"Signed-off-by: {self.identity['GIT_COMMITTER_NAME']} <{self.identity['GIT_COMMITTER_EMAIL']}>"
+
+    async def commit(self, tree: str, parent: str, message: str) -> str:
+        """Write one commit. No hook runs.
+
+        Raises:
+            SigningFailed, GitError: it was not written.
+        """
+        words = ("-c", "i18n.commitEncoding=UTF-8", "commit-tree", "-p", parent, tree)
+        try:
+            return await self.git(*words, "--gpg-sign" if self.signs else "--no-gpg-sign", send=message)
+        except GitError as error:
+            if not self.signs:
+                raise
+            await self.git(*words, "--no-gpg-sign", send=message)  # this raises if the key is not the cause
+            raise SigningFailed(f"git cannot sign with your key: {error}") from None

@@ -1,0 +1,65 @@
+"""The messages that a task's commit could have in the user's history. The first that the hooks accept is used."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Sequence
+
+from cluster.agents.policy.commit_message import commit_body
+from cluster.agents.policy.forge.text import inert
+from cluster.agents.policy.submission import title_message
+from cluster.agents.policy.trailers import ChangeName
+from swoosh.state import BoardTask
+
+_SUBJECT_CHARS = 72
+_CONVENTIONAL = re.compile(r"(?:build|chore|ci|docs|feat|fix|perf|refactor|revert|style|test)(?:\([^()]+\))?!?: \S")
+_TYPES = {
+    "feat": ("add", "allow", "create", "implement", "introduce", "let", "support"),
+    "fix": ("avoid", "correct", "fix", "handle", "prevent", "repair"),
+    "docs": ("describe", "document", "explain"),
+    "refactor": ("extract", "move", "refactor", "rename", "simplify", "split"),
+    "revert": ("revert",),
+    "test": ("cover", "test"),
+}
+"""The types of Conventional Commits, by the first word of a title. Any other title is a `chore`."""
+_KEPT_TRAILER = re.compile(r"^(?:Done-by|Closes): .+$", re.MULTILINE)
+
+
+def are_conventional(subjects: Sequence[str]) -> bool:
+    """Whether most of these subjects follow Conventional Commits."""
+    return 2 * sum(bool(_CONVENTIONAL.match(each)) for each in subjects) > len(subjects)
+
+
+def messages_for(
+    name: ChangeName, task: BoardTask, submitted: str, merged: str, *, conventional: bool, more: Sequence[str] = ()
+) -> list[str]:
+    """The best message first. ``submitted`` and ``merged`` are those of the task's last commit and of its merge.
+
+    ``more`` are further trailers.
+    """
+    trailers = "\n".join([*_KEPT_TRAILER.findall(merged), name.trailer, *more])
+    bodies = dict.fromkeys([commit_body(task.text, task.note).strip(), ""])
+    subjects = _subjects(name.task, task.title, submitted, conventional)
+    return ["\n\n".join(filter(None, (subject, body, trailers))) + "\n" for subject in subjects for body in bodies]
+
+
+def _subjects(task: str, title: str, submitted: str, conventional: bool) -> list[str]:
+    """The gate's commit has the subject that the agent gave for the whole task. Its own may be about one step."""
+    title, last = (
+        title_message(each, task).partition("\n")[0] for each in (title, submitted.partition("\n")[0] or title)
+    )
+    given = [last, title] if f"Task: {task}" in submitted.splitlines() else [title, last]
+    subjects = [*given, _with_type(title)]
+    if conventional:
+        subjects.sort(key=lambda each: not _CONVENTIONAL.match(each))
+    shortened = [textwrap.wrap(each, _SUBJECT_CHARS)[0] for each in subjects]
+    return list(dict.fromkeys(map(inert, [*subjects, *shortened])))
+
+
+def _with_type(title: str) -> str:
+    if _CONVENTIONAL.match(title):
+        return title
+    first, space, rest = title.rstrip(".").partition(" ")
+    kind = next((kind for kind, words in _TYPES.items() if first.lower() in words), "chore")
+    return f"{kind}: {first.lower() if first.istitle() else first}{space}{rest}"

@@ -1,0 +1,91 @@
+"""Asks git what an audit must know beyond the commits: their changes, and whether merges are git's own.
+
+Merges are repeated in a temporary repository that borrows the objects. So the audited one stays as it is, and none of
+its settings or merge drivers can make a merge look clean.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from cluster.agents.git.change_id import Fingerprint, Pair, fingerprints, path_hashes
+from cluster.agents.git.command import Git, GitError
+from cluster.agents.receipts.audit import Comparison, History, outside_submissions
+from cluster.agents.receipts.change_format import StoredReceipt
+from cluster.agents.receipts.changes import Series, Status, series_ending_at
+from cluster.agents.receipts.format import Commit
+from cluster.agents.receipts.history import AS_STORED
+from cluster.agents.receipts.store import ReceiptStore
+
+MERGES_MAX = 500
+"""How many merges are repeated, unless all are asked for. A project's history may have tens of thousands."""
+_NO_SETTINGS = {
+    "GIT_ATTR_NOSYSTEM": "1",
+    "GIT_CONFIG_COUNT": "0",
+    "GIT_CONFIG_GLOBAL": os.devnull,
+    "GIT_CONFIG_NOSYSTEM": "1",
+    "GIT_CONFIG_PARAMETERS": "",
+}
+
+
+async def compare(folder: Path, history: History, *, all_merges: bool) -> Comparison:
+    """Compare the commits outside submissions with the stored receipts, with git's merges and with HEAD.
+
+    Raises:
+        GitError: git failed.
+    """
+    git, outside = Git(folder, variables=AS_STORED), outside_submissions(history) - {*history.cut}
+    commits = {name: each for name, each in history.commits.items() if name in outside}
+    stored = await ReceiptStore(folder).read()
+    merges = [each for each in commits.values() if len(each.parents) > 1 and not each.has_receipt]
+    without = [*history.excluded, *filter(None, [await git.resolve("HEAD")])]
+    return Comparison(
+        stored,
+        await _fingerprints(git, commits, stored) if stored else {},
+        await _repeat_merges(git, merges if all_merges else merges[:MERGES_MAX]) if merges else {},
+        frozenset((await git("rev-list", *history.tips, "--not", *without, "--")).split()),
+    )
+
+
+async def _fingerprints(
+    git: Git, commits: dict[str, Commit], stored: Sequence[StoredReceipt]
+) -> dict[Series, Fingerprint]:
+    def pairs(some: Sequence[Series]) -> list[Pair]:
+        return [(commits[each[0]].parents[0], each[-1]) for each in some]
+
+    known = {change.paths for each in stored for change in each.content.changes}
+    series = [each for commit in commits.values() for each in series_ending_at(commit, commits)]
+    likely = [each for each, paths in zip(series, await path_hashes(git, pairs(series)), strict=True) if paths in known]
+    return dict(zip(likely, await fingerprints(git, pairs(likely)), strict=True))
+
+
+async def _repeat_merges(source: Git, merges: Sequence[Commit]) -> dict[str, Status]:
+    words = ("--show-object-format", "--path-format=absolute", "--git-path", "objects", "--git-path", "shallow")
+    form, objects, shallow = (await source("rev-parse", *words)).split("\n")
+    with TemporaryDirectory() as name:
+        git = Git(Path(name), variables={**_NO_SETTINGS, "XDG_CONFIG_HOME": name})
+        await git("init", "--quiet", "--bare", "--template=", f"--object-format={form}")
+        (git.folder / "objects" / "info" / "alternates").write_bytes(os.fsencode(objects))
+        (git.folder / "info").mkdir(exist_ok=True)
+        if is_shallow := Path(shallow).exists():
+            shutil.copy(shallow, git.folder / "shallow")
+        options = () if is_shallow else ("--allow-unrelated-histories",)
+        return {each.id: await _repeat(git, each, options) for each in merges}
+
+
+async def _repeat(git: Git, merge: Commit, options: Sequence[str]) -> Status:
+    async def is_same(attributes: bytes) -> bool:
+        (git.folder / "info" / "attributes").write_bytes(attributes)
+        return await git.answer("merge-tree", "--write-tree", *options, *merge.parents) == (True, merge.tree)
+
+    try:
+        if await is_same(b""):
+            return Status.CLEAN_MERGE
+        file = await git.resolve(f"{merge.parents[0]}:.gitattributes")  # it may name git's own driver `union`
+        return Status.CLEAN_MERGE if file and await is_same(*await git.blobs([file])) else Status.CHANGED_MERGE
+    except GitError:  # git is older than 2.38, there are more than two parents, or objects are missing
+        return Status.MERGE_NOT_COMPARED

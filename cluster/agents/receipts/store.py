@@ -1,0 +1,115 @@
+"""The git ref with the receipts of changes, and how clones exchange it.
+
+Each receipt is a file that is named after its hash. So two copies of the ref never conflict: their merge has the files
+of both. Nothing is trusted because it is stored here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.change_id import fingerprints
+from cluster.agents.git.command import AGENTS_AT, MERGER, Git, GitError, signing_as
+from cluster.agents.receipts.change_format import Sign, StoredReceipt, parse_stored, signed_receipt
+from cluster.agents.receipts.format import parse_receipt
+from cluster.agents.receipts.history import read_commits
+from swoosh.errors import Malformed
+from swoosh.hashing import digest_bytes
+
+RECEIPTS_REF = "refs/swoosh/receipts"
+_TRIES = 5
+_FILE_BYTES_MAX = 1 << 20
+
+
+class ReceiptStore:
+    """The receipts of one repository. Every method may raise ``GitError``."""
+
+    def __init__(self, repository: Path) -> None:
+        self._repository = repository
+        self._git: Git = Branches(repository).git.having(**signing_as(MERGER))
+
+    async def read(self) -> list[StoredReceipt]:
+        """All receipts. A file that cannot be read is left out, so its change counts as not verified."""
+        tip, found = await self._git.resolve(RECEIPTS_REF), []
+        for data in await self._git.blobs(await self._files(tip)) if tip else ():
+            with suppress(Malformed):
+                found.append(parse_stored(data))
+        return found
+
+    async def add(self, receipts: Sequence[bytes], merged: str | None = None) -> None:
+        """Store these files. ``merged`` is the commit of another clone from which they come."""
+        files = "".join(map(_import_command, receipts))
+        for tries_left in reversed(range(_TRIES)):
+            tip = await self._git.resolve(RECEIPTS_REF)
+            parents = (f"from {tip}\n" if tip else "") + (f"merge {merged}\n" if merged else "")
+            head = (
+                f"commit {RECEIPTS_REF}\ncommitter {MERGER} <{MERGER}{AGENTS_AT}> now\ndata <<END\nAdd receipts\nEND\n"
+            )
+            try:  # git refuses to move the ref if another process has added to it meanwhile
+                await self._git("fast-import", "--quiet", "--date-format=now", send=head + parents + files)
+            except GitError:
+                if not tries_left:
+                    raise
+            else:
+                return
+
+    async def add_merges(self, commits: Sequence[str], sign: Sign) -> None:
+        """Store the changes of a merger's own commits, each as it was submitted and as it was merged."""
+        read = await read_commits(self._git, commits)
+        merges = [each for each in read.values() if each.has_receipt and len(each.parents) > 1]
+        branches, pairs = Branches(self._repository), []
+        for merge in merges:
+            onto, work = merge.parents
+            pairs += [(onto, merge.id), (await branches.fork(onto, work), work)]
+        found = await fingerprints(self._git, pairs)
+        receipts = [
+            signed_receipt(merge, changes, parse_receipt(merge).receipt.identities, sign)
+            for merge, *changes in zip(merges, found[::2], found[1::2], strict=True)
+        ]
+        if receipts:
+            await self.add(receipts)
+
+    async def count(self) -> int:
+        """How many receipts there are."""
+        return len(await self._files(await self._git.resolve(RECEIPTS_REF)))
+
+    async def fetch(self, remote: str) -> None:
+        """Add the receipts of a remote to those here."""
+        rows = map(str.split, (await self._git("ls-remote", "--", remote, RECEIPTS_REF)).splitlines())
+        theirs = next((commit for commit, ref in rows if ref == RECEIPTS_REF), None)
+        ours, branches = await self._git.resolve(RECEIPTS_REF), Branches(self._repository, remote)
+        if theirs is None or (ours and await branches.contains(ours, theirs)):
+            return
+        await branches.fetch(RECEIPTS_REF)
+        own_files, their_files = await self._files(ours), await self._files(theirs)
+        if own_files <= their_files:
+            await self._git("update-ref", RECEIPTS_REF, theirs, ours or "")
+        else:
+            await self.add(await self._git.blobs(their_files - own_files), theirs)
+
+    async def push(self, remote: str) -> None:
+        """Add the receipts here to those of a remote. If it has others, they are fetched first."""
+        for tries_left in reversed(range(_TRIES)):
+            if not (tip := await self._git.resolve(RECEIPTS_REF)):
+                return
+            try:
+                await self._git("push", "--quiet", "--no-verify", "--", remote, f"{tip}:{RECEIPTS_REF}")
+            except GitError:
+                await self.fetch(remote)
+                if not tries_left or await self._git.resolve(RECEIPTS_REF) == tip:
+                    raise
+            else:
+                return
+
+    async def _files(self, commit: str | None) -> set[str]:
+        listed = await self._git.entries("ls-tree", "-r", "-z", "--long", commit) if commit else []
+        rows = (each.partition("\t")[0].split() for each in listed)
+        return {blob for _, _, blob, size in rows if size.isdigit() and int(size) <= _FILE_BYTES_MAX}
+
+
+def _import_command(data: bytes) -> str:
+    name = digest_bytes(data).hex()
+    return f"M 100644 inline {name[:2]}/{name[2:]}\ndata {len(data)}\n{data.decode(errors='surrogateescape')}\n"

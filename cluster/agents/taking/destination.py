@@ -1,0 +1,188 @@
+"""The branch that gets the work, and its checkout. Nothing else in `swoosh take` changes either.
+
+One fast-forward does that, when all commits exist. Git runs in a session of its own, so it finishes also if SWOOSH is
+killed. In case git itself fails or is killed between two files, a journal says which files to restore.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+from cluster.agents.git.command import Git, GitError, temporary_folder, zero_ended
+from cluster.agents.home import Home
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.policy.text import named_files, one_line
+from cluster.runtime.durable import new_file
+
+_HEADS = "refs/heads/"
+_NO_HOOKS = ("-c", f"core.hooksPath={os.devnull}")
+"""A hook such as post-merge would run the agents' files outside the sandbox."""
+_IN_PROGRESS = {
+    "rebase-merge": "rebase",
+    "rebase-apply/applying": "am",
+    "rebase-apply": "rebase",
+    "MERGE_HEAD": "merge",
+    "REVERT_HEAD": "revert",
+    "CHERRY_PICK_HEAD": "cherry-pick",
+    "sequencer": "cherry-pick",
+}
+_OR_BRANCH = "or take the work onto a new branch with --branch NAME"
+
+
+class CheckoutUnfinished(RepositoryError):
+    """Git stopped while it wrote the user's files, and they could not be restored yet."""
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """The ``branch`` that is checked out at the commit ``start``, or a new one that will begin there."""
+
+    home: Home
+    branch: str
+    start: str
+    is_new: bool
+
+    @classmethod
+    async def find(cls, home: Home, new_branch: str | None) -> Self:
+        """The present branch, or a new one.
+
+        Raises:
+            ValueError: the work cannot go there; the text says what to do.
+        """
+        git = Git(home.top)
+        folder = await git.own_folder()
+        for file, command in _IN_PROGRESS.items():
+            if (folder / file).exists():
+                raise ValueError(
+                    f"`git {command}` is in progress; end it with `git {command} --continue` or `git {command} --abort`"
+                )
+        start, branch = await git.resolve("HEAD"), new_branch or await git("branch", "--show-current")
+        if start is None:
+            raise ValueError("your branch has no commit yet; switch to the one on which the agents began")
+        if not branch:
+            raise ValueError(f"you are on no branch; switch to one, {_OR_BRANCH}")
+        if branch.startswith("swoosh/"):
+            raise ValueError(f"{branch} is a name for SWOOSH's own branches; use a branch of yours")
+        if new_branch and ("@{" in branch or not await git.succeeds("check-ref-format", "--branch", branch)):
+            raise ValueError(f"{one_line(branch)} is not a valid name for a branch; choose another")
+        if new_branch and await git.resolve(_HEADS + branch):
+            raise ValueError(f"the branch {branch} exists; choose another name, or switch to it and leave out --branch")
+        return cls(home, branch, start, bool(new_branch))
+
+    @property
+    def undo_command(self) -> str:
+        """What undoes ``move_to``."""
+        if self.is_new:
+            return f"git branch -D {shlex.quote(self.branch)}"
+        return f"git reset {'--keep' if self._has_files else '--soft'} {self.start[:12]}"
+
+    @property
+    def _has_files(self) -> bool:
+        return not self.is_new and self.home.top != self.home.git_folder
+
+    async def require_ready(self, commit: str) -> None:
+        """Raise a ValueError unless the branch can move to ``commit`` without harm to anything of the user's."""
+        if self.is_new:
+            return
+        if await self.find(self.home, None) != self:
+            raise ValueError("you have committed or switched branches meanwhile; run the command again")
+        if not self._has_files:
+            return
+        git = Git(self.home.top)
+        if (lock := await git.own_folder() / "index.lock").exists():
+            raise ValueError(f"another git command is running; wait for it, or if it has crashed, delete {lock}")
+        words = ("status", "--porcelain", "-z", "--no-renames", "--untracked-files=no", "--ignore-submodules=dirty")
+        if changed := [each[3:] for each in await git.entries("--no-optional-locks", *words)]:
+            raise ValueError(
+                f"you have uncommitted changes in {named_files(changed)}; commit or stash them, {_OR_BRANCH}"
+            )
+        added, deleted = [await _paths(git, self.start, commit, kind) for kind in "AD"]
+        emptied = {str(folder) for path in deleted for folder in Path(path).parents}
+        if taken := sorted(path for path in added - emptied if os.path.lexists(self.home.top / path)):
+            raise ValueError(
+                f"the work would overwrite files that git does not track: {named_files(taken)}; move them, {_OR_BRANCH}"
+            )
+
+    async def move_to(self, commit: str) -> None:
+        """Fast-forward the branch with its files, or create it. Once this has begun, Ctrl-C no longer stops it.
+
+        Raises:
+            GitError: it failed, and all is as before.
+            CheckoutUnfinished: it failed, and the next run has to restore files.
+        """
+        moving = asyncio.ensure_future(self._move(commit))
+        while not moving.done():
+            with suppress(asyncio.CancelledError):
+                await asyncio.shield(moving)
+        moving.result()
+
+    async def _move(self, commit: str) -> None:
+        git = Git(self.home.top)
+        if not self._has_files:
+            old = "" if self.is_new else self.start
+            await git(*_NO_HOOKS, "update-ref", "-m", "swoosh take", _HEADS + self.branch, commit, old)
+            return
+        with new_file(await _journal(git)) as draft:
+            draft.write_text(f"{self.start} {commit}\n")
+        options = ("--quiet", "--ff-only", "--no-squash", "--no-autostash", "--no-overwrite-ignore")
+        try:
+            await git(*_NO_HOOKS, "merge", *options, commit, GIT_REFLOG_ACTION="swoosh take")
+        finally:
+            await restore_checkout(self.home)
+
+
+async def restore_checkout(home: Home) -> bool:
+    """Undo a fast-forward that git has not finished. Returns whether there was one.
+
+    Raises:
+        CheckoutUnfinished: that is not possible now.
+    """
+    git = Git(home.top)
+    if not (journal := await _journal(git)).exists():
+        return False
+    start, commit = journal.read_text().split()
+    is_unfinished = await git.resolve("HEAD") == start and await git.resolve(f"{commit}^{{commit}}") is not None
+    if is_unfinished:
+        try:
+            await _restore(home, start, commit)
+        except (GitError, OSError) as error:
+            raise CheckoutUnfinished(
+                f"git stopped while it updated your files, and they cannot be restored yet: {error}\n"
+                "Your branch has not moved. Remove the cause, and run `swoosh take` again: it restores them first"
+            ) from None
+    journal.unlink()
+    return is_unfinished
+
+
+async def _restore(home: Home, start: str, commit: str) -> None:
+    """Only files that are missing, or exactly those of ``commit``, are touched. The user may have edited others."""
+    git = Git(home.top).having(GIT_LITERAL_PATHSPECS="1")
+    added, deleted, modified = [await _paths(git, start, commit, kinds) for kinds in ("A", "D", "MT")]
+    with temporary_folder(home.git_folder) as folder:
+        new = git.having(GIT_INDEX_FILE=str(folder / "index"))
+        await new(*_NO_HOOKS, "read-tree", commit)
+        await new(*_NO_HOOKS, "update-index", "-q", "--refresh")
+        written = (added | modified) - set(await new.entries("diff-files", "-z", "--name-only"))
+    await git(*_NO_HOOKS, "read-tree", "--reset", start)
+    for path in (home.top / each for each in added & written):
+        if path.is_symlink() or path.is_file():
+            path.unlink()
+            with suppress(OSError):  # the folder has other files
+                os.removedirs(path.parent)
+    missing = set(await git.entries("ls-files", "-z", "--deleted"))
+    old = (modified & written) | ((modified | deleted) & missing)
+    await git(*_NO_HOOKS, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(old))
+
+
+async def _journal(git: Git) -> Path:
+    return await git.own_folder() / "SWOOSH_TAKE"
+
+
+async def _paths(git: Git, start: str, commit: str, kinds: str) -> set[str]:
+    return set(await git.entries("diff-tree", "-r", "-z", "--name-only", f"--diff-filter={kinds}", start, commit))

@@ -1,0 +1,58 @@
+"""Lets the repository's hooks choose among the messages for each commit.
+
+As in the gate, they are the hooks of the base, and run in a sandboxed workspace. They see the user's identity and the
+name of the branch, from which many of them make a trailer or a prefix. The files have already passed pre-commit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from cluster.agents.git.command import MERGER
+from cluster.agents.policy.trailers import ChangeName, changes_named
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, installed_hooks
+from swoosh.state import TaskRules
+
+
+async def accepted_messages(
+    workspaces: Workspaces,
+    rules: TaskRules,
+    base: str,
+    branch: str,
+    identity: Mapping[str, str],
+    candidates: Sequence[tuple[ChangeName, Sequence[str]]],
+) -> list[str]:
+    """For each change, the first of its messages that the hooks accept, as they leave it.
+
+    Raises:
+        HookRefused: they accept none for a change.
+        RepositoryError: their workspace cannot be set up.
+    """
+    installed = await installed_hooks(workspaces.home, base)
+    if set(installed.names) <= {"pre-commit"}:
+        return [messages[0] for _, messages in candidates]
+    workspace = await workspaces.open_clean("take", base, rules)
+    try:
+        await workspace.git("update-ref", f"refs/heads/{branch}", base)
+        await workspace.git("symbolic-ref", "HEAD", f"refs/heads/{branch}")
+        for key in ("name", "email"):
+            await workspace.git("config", f"user.{key}", identity[f"GIT_COMMITTER_{key.upper()}"])
+        hooks = Hooks(workspace, workspaces.clock, installed, MERGER, rules, identity)
+        return [await _first_accepted(hooks, *each) for each in candidates]
+    finally:
+        await workspace.discard()
+
+
+async def _first_accepted(hooks: Hooks, name: ChangeName, messages: Sequence[str]) -> str:
+    refusals = []
+    for message in messages:
+        try:
+            accepted = await hooks.ask_about_message(message)
+        except HookRefused as refusal:
+            refusals.append(refusal)
+            if refusal.timed_out:
+                break
+        else:
+            return accepted if name in changes_named(accepted) else f"{accepted.rstrip()}\n\n{name.trailer}\n"
+    raise HookRefused(f"for task {name.task}, with the subject `{messages[0].splitlines()[0]}`, {refusals[0]}")

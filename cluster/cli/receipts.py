@@ -1,0 +1,57 @@
+"""``swoosh receipts``: exchanges the receipts of changes with a git remote. It needs no cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+import click
+
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.receipts.store import ReceiptStore
+from cluster.cli.shared import fail, run, say
+
+
+@click.group()
+def receipts() -> None:
+    """Share the receipts with which `swoosh audit` verifies taken work."""
+
+
+@receipts.command(epilog="Example: swoosh receipts push origin")
+@click.argument("remote", required=False)
+def push(remote: str | None) -> None:
+    """Add your receipts to those of a git remote.
+
+    REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
+    """
+    remote, _, after = _exchange(ReceiptStore.push, remote)
+    say(f"Receipts on {remote}: {after}." if after else "This repository has no receipts to push.")
+
+
+@receipts.command(epilog="Example: swoosh receipts fetch origin")
+@click.argument("remote", required=False)
+def fetch(remote: str | None) -> None:
+    """Add the receipts of a git remote to yours.
+
+    REMOTE is by default the git setting swoosh.remote, or else origin. See docs/receipts.md.
+    """
+    remote, before, after = _exchange(ReceiptStore.fetch, remote)
+    none = f"{remote} has no receipts. Whoever has taken the work sends them with `swoosh receipts push`."
+    say(f"New receipts from {remote}: {after - before}." if after else none)
+
+
+def _exchange(step: Callable[[ReceiptStore, str], Awaitable[None]], remote: str | None) -> tuple[str, int, int]:
+    """Returns the remote, and how many receipts this repository has before and after the step."""
+
+    async def go() -> tuple[str, int, int]:
+        home = await home_of(Path.cwd())
+        store, chosen = ReceiptStore(home.top), remote or home.remote or "origin"
+        before = await store.count()
+        await step(store, chosen)
+        return chosen, before, await store.count()
+
+    try:
+        return run(go())
+    except (RepositoryError, OSError) as error:
+        fail(str(error))

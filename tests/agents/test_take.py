@@ -1,0 +1,168 @@
+"""`swoosh take` with real git, hooks and keys. tests/system/test_take.py has the command and the real merge queue."""
+
+import random
+import re
+import shutil
+import tempfile
+
+import pytest
+
+from chaos.workload import merges
+from cluster.agents.git.command import GitError
+from cluster.agents.taking.destination import CheckoutUnfinished
+from cluster.agents.taking.taker import Request
+from swoosh.client.tasks import Seen
+from swoosh.state import TaskRules
+from tests.agents.test_audit_changes import audited
+from tests.helpers.workspaces import COMMIT, user
+
+__all__ = ["user"]
+
+
+class Night:
+    """Merged tasks that the user has not taken."""
+
+    def __init__(self, user, count=3):
+        self.user, self.tasks, self.said = user, merges.write_night(user.top, count), []
+
+    async def take(self, *tasks, check="", **options):
+        board = Seen(TaskRules("main", check=check), self.tasks)
+        return await merges.take(self.user.top, board, Request(tasks, **options), self.said.append)
+
+    def state(self):
+        return self.user.sh("git show-ref --head --heads; git status --short --ignored; git diff HEAD")
+
+    def hook(self, name, script):
+        file = self.user.top / ".git" / "hooks" / name
+        file.write_text(f"#!/bin/sh -e\n{script}\n")
+        file.chmod(0o755)
+
+    async def is_refused(self, why, *tasks, **options):
+        before = self.state()
+        with pytest.raises((ValueError, GitError), match=why):
+            await self.take(*tasks, **options)
+        assert self.state() == before
+
+
+@pytest.fixture
+def night(user):
+    return Night(user)
+
+
+def names(taken):
+    return [each.task for each in taken.commits]
+
+
+@pytest.mark.extended
+async def test_fifty_tasks_with_one_changelog_and_any_nine_of_them(user):
+    night = Night(user, 50)
+    for seed in range(12):
+        nine = random.Random(seed).sample(list(night.tasks), 9)
+        assert sorted(names(await night.take(*nine, branch=f"b{seed}"))) == sorted(nine), seed
+        text = user.sh(f"git show b{seed}:CHANGELOG.md").partition("## 1.0")[0]
+        for rest, heading in enumerate(("Fixed", "Added", "Changed")):
+            section = text.partition(f"### {heading}\n")[2].partition("#")[0]
+            entries = "".join(f"- Part {each}.\n" for each in night.tasks if each in nine and int(each[1:]) % 3 == rest)
+            assert section == (entries and f"\n{entries}\n"), seed
+        assert len(user.files(f"b{seed}")) == 10 and (await audited(user, f"main..b{seed}", strict=True)).ok
+    assert names(await night.take()) == list(night.tasks)
+    assert user.sh("git diff swoosh/merged; git rev-list --count HEAD; git rev-list --merges HEAD") == "51"
+    user.sh("git switch -q b0")
+    assert len((await night.take()).commits) == 41
+    assert user.sh("sort CHANGELOG.md") == user.sh("git show main:CHANGELOG.md | sort")
+
+
+async def test_a_choice_is_checked_and_the_rest_can_follow(user, night):
+    night.hook("post-merge", "touch ran")
+    before, check = night.state(), "test -e parts/3/t3"
+    planned = await night.take("t3", check=check, dry_run=True)
+    assert (names(planned), planned.check, night.state()) == (["t3"], "due", before)
+    await night.is_refused("--no-check", "t2", check=check)
+    taken = await night.take("t3", check=check)
+    found = await audited(user, strict=True)
+    assert found.ok and (found.changes[0].checked_at, found.changes[0].check_command) == (
+        taken.commits[0].commit,
+        check,
+    )
+    assert user.sh("git log -1 --format='%an %ce %s'") == "Pat pat@example.org Add t3"
+    assert names(await night.take()) == ["t1", "t2"] and not names(await night.take())
+    user.sh(taken.undo)
+    assert night.state() == before
+
+
+@pytest.mark.parametrize(
+    ("script", "why"),
+    [
+        ("echo mine >> CHANGELOG.md", "uncommitted changes in CHANGELOG.md"),
+        ("git rebase -q --root --exec false || true", "git rebase --abort"),
+        ("git switch -q --detach", "on no branch"),
+        ("mkdir -p parts/1; echo mine > parts/1/t1; echo t1 > .gitignore", "does not track: parts/1/t1"),
+        (f"mkdir -p parts/2; echo mine > parts/2/t2; {COMMIT} Mine", "t2 conflicts with your branch in parts/2/t2"),
+        ("git config commit.gpgSign 1; git config gpg.format ssh; git config user.signingKey ~/lost", "cannot sign"),
+        ("rm ~/.gitconfig; git config user.useConfigOnly 1", "git config user.name"),
+    ],
+)
+async def test_an_obstacle_changes_nothing(user, night, script, why):
+    user.sh(script)
+    await night.is_refused(why)
+
+
+@pytest.mark.extended
+async def test_new_branches_and_what_the_user_does_meanwhile(user, night):
+    for name, why in (("main", "exists"), ("a b", "not a valid name"), ("-x", "not a valid"), ("swoosh/x", "own")):
+        await night.is_refused(why, branch=name)
+    with pytest.raises(ValueError, match="meanwhile"):
+        await night.take(check=f"git -C {user.top} commit --allow-empty -m Mine")
+    user.sh("echo mine > parts; echo parts > .gitignore")
+    await night.is_refused("would be overwritten")
+    user.sh("echo mine >> CHANGELOG.md")
+    before = night.state()
+    user.sh((await night.take(branch="night")).undo)
+    assert night.state() == before
+
+
+@pytest.mark.extended
+async def test_a_task_that_builds_on_another_names_it(user, night):
+    work = {"a": {"code": "a\n", "NEWS": "- a\n"}, "b": {"code": "b\n"}, "c": {"NEWS": "- a\n- c\n"}}
+    night.tasks = merges.write_merges(user.top, {"code": "\n"}, work)
+    user.sh("git reset -q --hard")
+    await night.is_refused("`swoosh take b a`", "b")
+    assert names(await night.take("c")) == ["c"] and user.sh("cat NEWS") == "- c"
+
+
+async def test_messages_are_those_that_the_hooks_accept(user, night):
+    night.hook("prepare-commit-msg", 'echo "On: $(git branch --show-current) $(git var GIT_AUTHOR_IDENT)" >> "$1"')
+    night.hook("commit-msg", 'grep -q "^feat: " "$1"; grep -q "^Signed-off-by: $(git config user.name) " "$1"')
+    await night.is_refused("--signoff", "t1")
+    await night.take("t1", signoff=True, branch="topic")
+    assert re.match(
+        r"(?s)feat: add t1\n.*We need t1.*\nDone-by: ada\n.*\nOn: topic Pat <", user.sh("git log -1 --format=%B topic")
+    )
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(not shutil.which("gpg"), reason="gpg is not installed")
+async def test_every_commit_is_signed_with_gpg(user, night, monkeypatch):
+    with tempfile.TemporaryDirectory() as keys:  # the path of the agent's socket must be short
+        monkeypatch.setenv("GNUPGHOME", keys)
+        try:
+            user.sh("gpg --batch --passphrase '' --quick-gen-key 'Pat <pat@example.org>' ed25519")
+            user.sh("git config commit.gpgSign true")
+            await night.take()
+            assert user.sh("git log -3 --format=%G?").split() == ["G"] * 3
+        finally:
+            user.sh("gpgconf --kill gpg-agent")
+
+
+async def test_files_are_restored_if_git_fails_or_is_killed_between_two(user, night):
+    before = night.state()
+    user.sh("echo 't3 filter=x' > .git/info/attributes; git config filter.x.required 1; git config filter.x.clean cat")
+    await night.is_refused("smudge filter")
+    user.sh("git config filter.x.smudge 'kill -9 $PPID'")
+    with pytest.raises(CheckoutUnfinished, match=r"index\.lock"):
+        await night.take()
+    assert night.state() != before
+    user.sh("rm .git/index.lock .git/info/attributes")
+    with pytest.raises(ValueError, match="no task"):
+        await night.take("other")
+    assert night.state() == before

@@ -1,0 +1,72 @@
+"""Which tasks `swoosh take` chooses, and which messages it proposes."""
+
+import pytest
+
+from cluster.agents.policy.take import Offer, choose, has_passed
+from cluster.agents.policy.take_messages import messages_for
+from cluster.agents.policy.trailers import ChangeName, changes_named
+from swoosh.state import BoardTask, Check, MergeQueue, TaskRules
+
+TASKS = {
+    "a": BoardTask("A", state="MERGED"),
+    "empty": BoardTask("Empty", state="MERGED", after=("a",)),
+    "b": BoardTask("B", state="MERGED", after=("empty",)),
+    "c": BoardTask("C", state="MERGED"),
+    "undo": BoardTask("Revert A", state="MERGED", source="revert:a:1"),
+    "open": BoardTask("Open"),
+}
+NAME = ChangeName.of("a", "1" * 40)
+
+
+@pytest.mark.parametrize(
+    ("offered", "named", "positions", "note"),
+    [
+        ("a c b", "b", [0, 2], "depends on them: a."),
+        ("c b", "b a", [1], "without any change: a."),
+        ("a c undo", "a", [0], "revert work that you take: undo."),
+        ("a c undo", "undo", [0, 2], "depends on them: a."),
+        ("a c undo a", "a", [0, 2, 3], "depends on them: undo."),
+        ("a? c b", "", [1], "depend on those: b."),
+        ("a? c b", "b", [2], "because it was removed: a."),
+        ("a? c b", "a b", [0, 2], ""),
+        ("a? a", "a", [1], ""),
+    ],
+)
+def test_the_choice(offered, named, positions, note):
+    offers = [Offer(each.rstrip("?"), "it was removed" if "?" in each else None) for each in offered.split()]
+    choice = choose(offers, TASKS, named.split())
+    assert choice.positions == positions and note in " ".join(choice.notes) and bool(note) == bool(choice.notes)
+
+
+@pytest.mark.parametrize(("name", "error"), [("open", "is OPEN, not merged"), ("x", "there is no task x")])
+def test_only_merged_tasks_can_be_named(name, error):
+    with pytest.raises(ValueError, match=error):
+        choose([], TASKS, [name])
+
+
+def test_a_check_counts_only_for_its_files_and_its_command():
+    rules = TaskRules(check="make")
+    queue = MergeQueue(checks=(Check(1, "batch", "tree", rules.check_hash, "passed", output="sha256-1"),))
+    assert has_passed("tree", rules, queue, {})
+    assert not has_passed("other", rules, queue, {}) and not has_passed("tree", TaskRules(check="tox"), queue, {})
+
+
+@pytest.mark.parametrize(
+    ("submitted", "conventional", "subject"),
+    [
+        ("wip", False, "Fix the parser"),
+        ("parser: accept tabs\n\nTask: a", False, "parser: accept tabs"),
+        ("wip", True, "fix: fix the parser"),
+        ("fix(parser): accept tabs", True, "fix(parser): accept tabs"),
+    ],
+)
+def test_the_subject(submitted, conventional, subject):
+    messages = messages_for(NAME, BoardTask("Fix the parser"), submitted, "", conventional=conventional)
+    assert messages[0].splitlines()[0] == subject
+
+
+@pytest.mark.parametrize("text", ["Fixes #1 [skip ci]", ChangeName.of("b", "2" * 40).trailer, "."])
+def test_an_agents_text_closes_no_issue_and_names_no_other_task(text):
+    for message in messages_for(NAME, BoardTask(text, text=text, note=text), text, "Closes: a/b#2", conventional=False):
+        assert changes_named(message) == [NAME] and "Closes: a/b#2" in message
+        assert "fixes #1" not in message.lower() and "[skip ci]" not in message
