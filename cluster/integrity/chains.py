@@ -112,9 +112,17 @@ def _follow(store: Store, project_id: str, links: Links, data: bytes) -> Links:
     _demand(f"decision {derived.dr_id}", store.decision(derived.dr_id), kept)
     submission.check(store.submission(project_id, record.seq), record, derived.dr_id)
     entry = idempotency.entry_of(record, record_hash, derived.dr_id)
-    _demand(f"ledger entry {record.idem_key}", store.ledger(project_id, record.idem_key), entry)
+    stored = store.ledger(project_id, record.idem_key)
+    if not _is_used_again(store, record, stored):
+        _demand(f"ledger entry {record.idem_key}", stored, entry)
     ledger = idempotency.digest_after(links.ledger, record.idem_key, entry)
     return Links(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger)
+
+
+def _is_used_again(store: Store, record: WalRecord, entry: idempotency.LedgerEntry | None) -> bool:
+    """Whether the key's entry belongs to a later record, as it may after LEDGER_PRUNED. It is checked with that one."""
+    later = store.record(record.project, entry.seq) if entry and entry.seq > record.seq else None
+    return later is not None and wal.decode(later).idem_key == record.idem_key
 
 
 def _derived(record: WalRecord, record_hash: str, prev_dr: str, kept: bytes | None) -> decision.DecisionRecord:
