@@ -84,7 +84,7 @@ test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a
 test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, AGENTS=)
 	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,venv test-tools check check-js test test-system test-extended test-agents sim,'make $(target)') \
-	  'make sim-agents SEEDS=30' 'make sim-agents-mutants'
+	  'make sim-agents SEEDS=30' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
@@ -140,6 +140,18 @@ sim: $(STAMP) ## Simulate whole nodes on virtual time, with faults chosen by a s
 sim-mutants: $(STAMP) ## Check that the simulation finds bugs that were planted on purpose
 	@$(BIN)/python -m chaos.simulation mutants
 
+.PHONY: sim-members
+sim-members: $(STAMP) ## Simulate changes of members under all faults (FROM= SEEDS= NODES=)
+	@$(BIN)/python -m chaos.simulation --members seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
+
+.PHONY: sim-members-mutants
+sim-members-mutants: $(STAMP) ## Check that the directed tests find a planted bug in each rule for changing members
+	@$(BIN)/python -m chaos.simulation --members mutants --seeds 0
+
+.PHONY: model
+model: $(STAMP) ## Model-check the protocol for changing members, with and without each of its rules; needs Spin
+	@$(BIN)/python -m chaos.model.check
+
 .PHONY: sim-agents
 sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report false results (FROM= SEEDS=)
 	@$(BIN)/python -m chaos.simulation --agents seeds --from $(FROM) --seeds $(SEEDS)
@@ -191,6 +203,10 @@ TIMES ?= 10
 .PHONY: failover
 failover: $(STAMP) ## Measure what callers behind HAProxy notice of a failover (FAULT=kill or restart, TIMES=)
 	@$(BIN)/python -m chaos failover --fault $(FAULT) --times $(TIMES)
+
+.PHONY: member-changes
+member-changes: $(STAMP) ## Go from one to three to five to three real nodes behind HAProxy, and measure how long writes pause
+	@$(BIN)/python -m chaos members
 
 CUTS ?= 1000
 

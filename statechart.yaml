@@ -245,7 +245,7 @@ project:
       by: [proposer, operator, node]
       guards: [electorate_valid]
       inputs: DescribedProfiles
-      effect: begin_election
+      effect: begin_election_v2
       aliases: [PROFILES_LOADED]
       why: Begins an election by fixing the roles to fill, the electors, and the number of votes needed.
     COUNCIL_ROLE_CLAIMED:
@@ -1182,8 +1182,46 @@ cluster:
       by: [admin, node]
       guards: [member_may_rejoin]
       inputs: Rejoin
-      effect: rejoin_member
+      effect: rejoin_member_v2
       why: Accepts a node back into the cluster with a new store, after its disk was replaced or wiped.
+    MEMBER_CHANGE_BEGUN:
+      region: members
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      guards: [next_members_sound]
+      inputs: NextMembers
+      logged: [members]
+      effect: begin_member_change
+      why: An admin names the next set of members. Its new nodes begin to catch up, without a vote.
+    MEMBER_CHANGE_CANCELLED:
+      region: members
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      guards: [change_unsealed]
+      inputs: ChangeName
+      effect: cancel_member_change
+      why: An admin gives up a change of members that is not sealed.
+    MEMBER_CHANGE_SEALED:
+      region: members
+      from: [OPEN]
+      to: OPEN
+      also: {identities: OPEN}
+      by: [admin]
+      guards: [change_unsealed, seal_sound]
+      inputs: Seal
+      effect: seal_member_change
+      why: The last step of the old members. The next members take over, new nodes' keys are registered, and removed nodes' keys are revoked.
+    MEMBER_CHANGE_FINISHED:
+      region: members
+      from: [OPEN]
+      to: OPEN
+      by: [admin, node]
+      guards: [change_sealed]
+      inputs: ChangeName
+      effect: finish_member_change
+      why: The new members record that they have taken over. Removed nodes may be stopped.
     CHART_ACTIVATED:
       region: chart
       from: [OPEN]

@@ -25,7 +25,7 @@ import uvloop
 from chaos import replay
 from chaos.bench import agents, audit, core, floods, pages, steady, take, throughput, workspaces
 from chaos.demo import book, dashboards, links
-from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
+from chaos.live import beats, failover, faults, fuzz, growth, member_changes, rehearsal
 from chaos.live.disk import RUN_PREFIX
 from chaos.live.plans import load, names
 from chaos.live.run import RUN, conduct, judged_again
@@ -196,6 +196,7 @@ def _parser() -> argparse.ArgumentParser:
     option("name", nargs="*", help="measure only these lines anew")
     option = add("beats", lambda o, d: beats.conduct(o.beats, beats.SCORE, d), "do nodes keep the windows of a broker?")
     option("--beats", type=at_least_one, default=500)
+    add("members", lambda o, d: member_changes.conduct(d), "how long do writes pause when the members change?")
     option = add("failover", lambda o, d: failover.conduct(o.fault, o.times, d), "what do callers notice?")
     option("--fault", choices=failover.FAULTS, default="kill")
     option("--times", type=at_least_one, default=10)

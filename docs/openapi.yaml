@@ -867,7 +867,7 @@ paths:
   /admin/settings:
     post: {<<: *command, summary: "Change a replicated setting (SETTING_SET)"}
   /admin/members:
-    post: {<<: *command, summary: "Accept the new store of a node (MEMBER_REJOINED)"}
+    post: {<<: *command, summary: "Accept the new store of a node (MEMBER_REJOINED), or take a step of a change of members (MEMBER_CHANGE_…)"}
 
   /admin/facts:
     post:
@@ -2135,6 +2135,26 @@ components:
                   phases: {type: object, additionalProperties: {type: string}}
                 additionalProperties: false
 
+    MemberChange:
+      type: [object, "null"]
+      description: The change of members in progress, as this node sees it (docs/members.md)
+      required: [stage, begun_at, members, adding, removing, waiting_for, ready]
+      properties:
+        stage: {enum: [catching_up, sealed]}
+        begun_at: {type: integer, description: The log index at which it began}
+        members: {type: array, items: {type: string}, description: The whole next set}
+        adding: {type: array, items: {type: string}}
+        removing: {type: array, items: {type: string}}
+        waiting_for: {type: object, additionalProperties: {type: string}, description: Why each of these nodes holds up the seal}
+        ready:
+          type: object
+          description: The store and key of each next member that is ready. MEMBER_CHANGE_SEALED takes this as its input
+          additionalProperties:
+            type: object
+            required: [incarnation, principal]
+            properties: {incarnation: {type: string}, principal: {type: string}}
+      additionalProperties: false
+
     Members:
       type: object
       required: [status, summary, faults_left, node, leader, index, cluster_id, insecure, traffic, checkpoint, halted, members]
@@ -2147,6 +2167,7 @@ components:
         index: {type: integer}
         cluster_id: {type: string}
         insecure: {type: boolean}
+        member_change: {$ref: "#/components/schemas/MemberChange"}
         traffic:
           type: object
           description: Totals of this node since its start
@@ -2654,6 +2675,7 @@ components:
           required: [first_index, last_index]
           properties: {first_index: {type: integer}, last_index: {type: integer}}
           additionalProperties: false
+        member_change: {$ref: "#/components/schemas/MemberChange"}
         installs:
           type: object
           description: Transfers of snapshots between members

@@ -42,12 +42,12 @@ class Registry(NamedTuple):
         return None if identity is None or identity.revoked else identity
 
     def fact(self, kind: str, subject: str) -> Known | None:
-        """The newest fact whose provider is not revoked."""
+        """The newest fact whose provider is not revoked. Facts of a node that has left the cluster still count."""
         known = self.facts.get(kind, subject)
         if known is None:
             return None
         held = self.cluster.identities.entries.get(known.provider)
-        return None if held is not None and held.revoked else known
+        return None if held is not None and held.revoked and not held.retired else known
 
 
 class Context(NamedTuple):

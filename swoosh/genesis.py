@@ -1,8 +1,8 @@
-"""The document a cluster starts from: its members, the registered keys, and the chart.
+"""The document a cluster starts from: its first members, the registered keys, and the chart.
 
 Every node starts from the same genesis. The cluster id is made from its hash, so two clusters never have the same id; a
 random nonce in the document ensures that. ``swoosh init`` writes it once and it never changes. Data that changes later
-(identities, settings) is kept in ``@cluster``.
+(members, identities, settings) is kept in ``@cluster``.
 
 This module uses no clock and no randomness: the caller passes the nonce and the time.
 """
@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from swoosh import canonical, principal, state
+from swoosh import canonical, limits, principal, state
 from swoosh.chart import Chart
 from swoosh.errors import Malformed
 from swoosh.hashing import PREFIX, digest, is_hex
@@ -27,8 +27,6 @@ from swoosh.settings import fault
 from swoosh.state import ClusterRegions, Project, ProjectRegions, Row
 
 NONCE_BYTES = 32
-SIZES = (1, 3, 5)
-"""Allowed numbers of members. An even number would tolerate no more failures than the odd one below it."""
 _CLUSTER_ID_DIGITS = 32
 _LABEL_MAX = 63
 _LABEL = frozenset("abcdefghijklmnopqrstuvwxyz0123456789-")
@@ -170,7 +168,7 @@ def _default_regions(genesis: Genesis, chart: Chart) -> ProjectRegions:
 def _faults(genesis: Genesis) -> Iterator[str]:
     if not is_hex(genesis.nonce, 2 * NONCE_BYTES):
         yield f"nonce: expected {2 * NONCE_BYTES} hex digits"
-    if len(genesis.nodes) not in SIZES:
+    if len(genesis.nodes) not in limits.CLUSTER_SIZES:
         yield f"nodes: expected 1, 3 or 5, found {len(genesis.nodes)}"
     for node in genesis.nodes:
         if not _is_label(node) or genesis.nodes.count(node) > 1:

@@ -84,6 +84,7 @@ HISTORY_KEPT = 64
 # Identities, facts and other data that all projects share.
 IDENTITY_ROLES_MAX = 32
 IDENTITY_PROJECTS_MAX = 256
+CLUSTER_SIZES = (1, 3, 5)  # an even number of members would tolerate no more failures than the odd one below it
 IDENTITIES_MAX = 100_000
 INVITATION_MS_MAX = 30 * 24 * 3600 * 1000  # an invitation is valid for at most 30 days
 INVITED_NAME_CHARS_MAX = 40

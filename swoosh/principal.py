@@ -15,6 +15,8 @@ from swoosh.hashing import is_hex
 
 PREFIX = "hmmm:pubkey:"
 CANONICAL = "hmmm:pubkey:ed25519:"
+NODE_ROLES = ("node", "provider:*", "elector")
+"""The roles that a node's key needs."""
 WHOOSH_CALLER = "whoosh:"
 """Begins the principal of a caller of WHOOSH's routes. It has no key, so a node signs on its behalf."""
 _BASE58 = {c: i for i, c in enumerate("123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz")}

@@ -7,10 +7,11 @@
     mutants [NAME ...] [--seeds 1000]                   does it see the bugs that are planted on purpose?
     hours [--hours 10]                                  does a node hold more and more as time passes?
 
-With `--agents` before the command, workers, reviewers and mergers run on the nodes (not with `hours`).
+With `--agents` before the command, workers, reviewers and mergers run on the nodes. With `--members`, an
+operator changes the members. Neither goes with `hours`.
 
 `seeds` adds its totals to out/simulation.jsonl, `mutants` each planted bug to out/mutants.jsonl. The files of
-`--agents` begin with agent-.
+`--agents` begin with agent-, those of `--members` with member-.
 
 Exit status 0: nothing was found; 1: a promise was broken; 3: the runs put nothing to the test.
 """
@@ -34,7 +35,7 @@ from chaos.simulation.many import run_all
 from chaos.simulation.mutants import VARIABLE, Mutant
 from chaos.simulation.plan import Plan
 from chaos.simulation.shrink import shrink
-from chaos.simulation.subjects import AGENTS, NODES, Subject, plant
+from chaos.simulation.subjects import AGENTS, MEMBERS, NODES, Subject, plant
 
 SEEDS_OF_A_DIRECTED_MUTANT = 8
 """The number of seeds to try before the directed test."""
@@ -44,8 +45,11 @@ REPEATED = 100
 
 def main(arguments: list[str]) -> int:
     """Parse and go."""
-    parser = argparse.ArgumentParser(prog="python -m chaos.simulation")
-    parser.add_argument(AGENTS.flag, dest="subject", action="store_const", const=AGENTS, default=NODES)
+    parser = argparse.ArgumentParser(prog="python -m chaos.simulation", allow_abbrev=False)
+    subjects = parser.add_mutually_exclusive_group()
+    for each in (AGENTS, MEMBERS):
+        subjects.add_argument(each.flag, action="store_true")
+    subject = next((each for each in (AGENTS, MEMBERS) if each.flag in arguments), NODES)
     commands = parser.add_subparsers(dest="command", required=True)
     many = commands.add_parser("seeds")
     many.add_argument("--from", dest="first", type=int, default=0)
@@ -57,12 +61,11 @@ def main(arguments: list[str]) -> int:
         one.add_argument("what")
         one.add_argument("--nodes", type=int, default=3)
     planted = commands.add_parser("mutants")
-    planted.add_argument("names", nargs="*", choices=[[], *(AGENTS if AGENTS.flag in arguments else NODES).mutants])
+    planted.add_argument("names", nargs="*", choices=[[], *subject.mutants])
     planted.add_argument("--seeds", type=int, default=1000)
     planted.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     commands.add_parser("hours").add_argument("--hours", type=float, default=10.0)
     asked = parser.parse_args(arguments)
-    subject: Subject = asked.subject
     match asked.command:
         case "seeds":
             return _seeds(subject, range(asked.first, asked.first + asked.seeds), asked.nodes, asked.jobs)

@@ -114,6 +114,9 @@ class Checks(NodeObserver):
             )
         if name == process.name and known is applied:
             self._first_applied(applied)
+            members = process.node.machine.registry.cluster.members
+            if index in (members.seals or ()):
+                self._context.configurations[index] = tuple(sorted(members.nodes))
             for listener in self.on_entry:
                 listener(process, applied)
         if index > max(1, process.raft.commit_index):
@@ -192,12 +195,13 @@ class Checks(NodeObserver):
         if outcome.get("duplicate"):
             return  # it was safe when it was first acknowledged; a node that held it may have lost its disk since
         self.acknowledged += 1
+        members = self._context.members_at(index)
         holders = [
             host.name
-            for host in self._hosts.values()
+            for host in (self._hosts[name] for name in members)
             if any(_keeps(disk, index, entry) for disk in (host.kv.durable, *host.lost))
         ]
-        if 2 * len(holders) <= len(self._context.names):
+        if 2 * len(holders) <= len(members):
             self.broken(
                 "acknowledged before durable",
                 f"{process.name} acknowledged {key} at {index}, which only {holders} hold",
@@ -214,13 +218,14 @@ class Checks(NodeObserver):
 
     def at_the_end(self, history: list[Event], systems: OutsideSystems) -> None:
         """With every fault over, all nodes are equal, and everything that clients were told is true."""
-        context, hosts = self._context, self._hosts
+        context = self._context
+        hosts = {name: self._hosts[name] for name in context.members}
         nodes = {name: host.process.node for name, host in hosts.items() if host.process is not None}
         hashes = {name: node.machine.cluster_hash for name, node in nodes.items()}
         if len(set(hashes.values())) != 1:
             self.broken("divergence", f"cluster hashes at the end: {hashes}")
         context.log.trace(repr(hashes).encode())
-        first, *others = context.names
+        first, *others = context.members
         for family in layout.REPLICATED:
             rows = list(hosts[first].kv.iterate(family))
             for other in others:

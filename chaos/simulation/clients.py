@@ -22,12 +22,12 @@ from chaos.simulation.plan import Step
 from chaos.workload.solo import next_chart
 from cluster.chaos.checker.history import Attempt, Event, Read, Verdict
 from cluster.runtime.randomness import SeededEntropy
-from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Client
 from swoosh.client.answers import Accepted, Outcome, Refused, Rejected, Unavailable
 from swoosh.client.client import Draft
 from swoosh.client.retry import Policy
 from swoosh.hashing import GENESIS, digest
+from swoosh.principal import NODE_ROLES
 from swoosh.proposal import CLUSTER, inputs_hash
 from swoosh.state import GENESIS_HASH, MergeQueue
 
@@ -76,9 +76,16 @@ class Clients:
 
     async def _call(self, act: Callable[[Client, str, str], Awaitable[None]], step: Step) -> None:
         with suppress(Unavailable, Rejected):  # nothing was proposed
-            await act(self._client(step.to, _ROLES.get(step.do, "operator")), step.to, step.with_["project"])
+            await act(self.client(step.to, _ROLES.get(step.do, "operator")), step.to, step.with_["project"])
 
-    def _client(self, name: str, role: str) -> Client:
+    async def command(self, name: str, transition: str, inputs: dict[str, Any]) -> Outcome:
+        """Propose a step on ``@cluster`` as an admin."""
+        return await self._told(
+            self.client(name, "admin"), name, CLUSTER, transition, inputs, self._key_for(name), None
+        )
+
+    def client(self, name: str, role: str) -> Client:
+        """The SDK's client of one caller in one role."""
         who = f"{name}-{role}"
         if who not in self._clients:
             context = self._context
@@ -209,7 +216,7 @@ class Clients:
     async def _new_keys(self, client: Client, name: str, project: str) -> None:
         """Give one node after the other a new key, and revoke its old one."""
         context = self._context
-        for node, old in list(context.node_keys.items()):
+        for node, old in [(node, context.node_keys[node]) for node in context.members]:
             new = node_key(old.principal)
             inputs = {"name": node, "principal": new.principal, "roles": list(NODE_ROLES)}
             added = await self._told(client, name, CLUSTER, "IDENTITY_ADDED", inputs, self._key_for(name), None)

@@ -15,13 +15,14 @@ from chaos.simulation.plan import Http, Plan
 from chaos.simulation.virtual_time import EPOCH_US, NodeClock, VirtualLoop
 from chaos.workload.solo import next_build, the_chart
 from cluster.cli.init import KEY_ROLES
-from cluster.security.node_key import NODE_ROLES, NodeKey
+from cluster.security.node_key import NodeKey
 from cluster.security.tls import PeerContext
 from swoosh import genesis as genesis_document
 from swoosh.chart import Chart
 from swoosh.client import Key
 from swoosh.genesis import Genesis, Registered
 from swoosh.hashing import digest_bytes
+from swoosh.principal import NODE_ROLES
 
 GRACE_MS = 3_000
 
@@ -47,14 +48,27 @@ class Context:
     """By role: operator, admin, provider."""
     losses: Http
     """What share of HTTP requests is lost or doubled now."""
+    configurations: dict[int, tuple[str, ...]]
+    """Each set of members so far, by the log index after which it came into force."""
+    next_members: tuple[str, ...] = ()
+    """Those that an operator is changing to, until the change has ended."""
     servers: dict[str, Server] = field(default_factory=dict)
     """The process of each node that runs now."""
     peer_context: PeerContext = field(default_factory=lambda: PeerContext(ssl.PROTOCOL_TLS_SERVER))
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The nodes."""
+        """All nodes, whether they are members or not."""
         return self.plan.names
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """The newest set of members that any node has applied."""
+        return self.configurations[max(self.configurations)]
+
+    def members_at(self, index: int) -> tuple[str, ...]:
+        """Those that had to commit this log entry."""
+        return self.configurations[max(seal for seal in self.configurations if seal < index)]
 
 
 def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
@@ -62,11 +76,12 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
     chance = Chance(plan.seed)
     node_keys = {name: node_key(f"{plan.seed}/{name}") for name in plan.names}
     client_keys = {name: Key.from_seed(digest_bytes(name.encode())) for name in KEY_ROLES}
-    nodes = [Registered(name, key.principal, NODE_ROLES) for name, key in node_keys.items()]
+    first = plan.names[: plan.nodes]
+    nodes = [Registered(name, node_keys[name].principal, NODE_ROLES) for name in first]
     clients = [Registered(name, key.principal, KEY_ROLES[name]) for name, key in client_keys.items()]
     genesis = Genesis(
         nonce=f"{plan.seed:0{2 * genesis_document.NONCE_BYTES}x}"[-2 * genesis_document.NONCE_BYTES :],
-        nodes=plan.names,
+        nodes=first,
         identities=(*nodes, *clients),
         settings={"auto_rejoin": True, "license_grace_ms": GRACE_MS},
         chart_hash=the_chart().hash,
@@ -86,6 +101,7 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
         node_keys=node_keys,
         client_keys=client_keys,
         losses=plan.http,
+        configurations={0: first},
     )
 
 

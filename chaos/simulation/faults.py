@@ -153,10 +153,7 @@ class Faults:
         """Set the clocks of a minority wrong. If half of them were off, no node could know the time, and stamps would
         stand still until the true time has passed them."""
         host = self._hosts[name]
-        off = [
-            other for other in self._hosts.values() if other is not host and abs(other.wall_offset_us) > CLOCK_OFF_US
-        ]
-        if 2 * (len(off) + 1) < len(self._hosts):
+        if self._are_few(host, lambda other: abs(other.wall_offset_us) > CLOCK_OFF_US):
             host.set_wall_offset(step.with_["us"])
             self._later(step.seconds, lambda: host.set_wall_offset(0))
 
@@ -187,14 +184,16 @@ class Faults:
     # --- damaged disks ------------------------------------------------------------------------------------------------
 
     def _do_back_up(self, name: str, step: Step) -> None:
-        self._hosts[name].back_up()
+        """Not of a node that is, or believes to be, the only member: nothing could keep its copy from leading."""
+        if (name,) not in self._context.configurations.values():
+            self._hosts[name].back_up()
 
     def _do_put_back(self, name: str, step: Step) -> None:
         """Put an old copy of the disk back, but only while all nodes are connected, and keep them so for a while. Only
         the other nodes know what this one has forgotten: if one of them is out of reach, a promise may be given twice
         and no node can notice."""
         host = self._hosts[name]
-        if host.has_backup() and self._may_damage(host) and self._is_calm():
+        if name in self._context.members and host.has_backup() and self._may_damage(host) and self._is_calm():
             self._calm_until = self._loop.time() + CALM_SECONDS
             host.kill()
             known = [other.process.raft.local_hello().seen for other in self._hosts.values() if other.process]
@@ -222,25 +221,40 @@ class Faults:
 
     def _may_damage(self, host: NodeHost) -> bool:
         """Whether every promise is kept without this disk."""
-        for other in self._hosts.values():
-            if other in self._replaced and self._is_counted(other):
-                self._replaced.remove(other)
-                other.damaged = False
-        damaged = [other for other in self._hosts.values() if other.damaged]
-        return not host.damaged and 2 * (len(damaged) + 1) < len(self._hosts)
+        self.note_accepted_stores()
+        return not host.damaged and not host.is_off and self._are_few(host, lambda other: other.damaged)
+
+    def note_accepted_stores(self) -> None:
+        """A host is no longer damaged once all members rely on its new store."""
+        for host in [host for host in self._replaced if self._is_counted(host)]:
+            self._replaced.remove(host)
+            host.damaged = False
+
+    def _are_few(self, host: NodeHost, is_faulty: Callable[[NodeHost], bool]) -> bool:
+        """Whether this host and the faulty ones are a minority of the members, and during a change of both sets."""
+        context = self._context
+        faulty = {other.name for other in self._hosts.values() if other is host or is_faulty(other)}
+        sets = [context.members]
+        if context.next_members:
+            sets = [*list(context.configurations.values())[-2:], context.next_members]
+        return not host.is_off and all(2 * len(faulty.intersection(each)) < len(each) for each in sets)
 
     def _is_calm(self) -> bool:
-        """Whether every node serves and all are connected."""
-        hosts, names = self._hosts.values(), self._context.names
+        """Whether every member serves, all are connected, and no other node believes that it has a vote."""
+        names = self._context.members
+        hosts = [self._hosts[name] for name in names]
         if any(host.process is None or host.process.frozen for host in hosts) or not are_ready(hosts):
+            return False
+        outside = [host.process for host in self._hosts.values() if host not in hosts and not host.is_off]
+        if self._context.next_members or any(not each or not each.listening or each.raft.is_voter for each in outside):
             return False
         return all(self._network.is_clear(a, b) for a in names for b in names)
 
     def _is_counted(self, host: NodeHost) -> bool:
-        """Whether every other node runs and relies on the store that this one has now."""
-        processes = [other.process for other in self._hosts.values()]
+        """Whether every other member runs and relies on the store that this one has now."""
+        processes = [self._hosts[name].process for name in self._context.members]
         rafts = {each.name: each.raft for each in processes if each is not None and each.listening}
-        if len(rafts) < len(self._hosts) or any(raft.rejoining for raft in rafts.values()):
+        if len(rafts) < len(processes) or host.name not in rafts or any(raft.rejoining for raft in rafts.values()):
             return False
         others = [raft for name, raft in rafts.items() if name != host.name]
         return all(peer.counts for raft in others for peer in raft.peers() if peer.id == host.name)
@@ -276,7 +290,7 @@ class Faults:
     def _do_restore(self, name: str, step: Step) -> None:
         """No fault for the cluster: an operator makes a new one from a copy."""
         host = self._hosts[name]
-        if not host.gone:
+        if not host.gone and not host.is_off:
             self._checks.restore(host, backup=step.with_["backup"])
 
     def _do_hand_over(self, _: str, step: Step) -> None:

@@ -9,7 +9,6 @@ them. A mutant stays in its process until the process ends, so that process does
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import count
@@ -461,9 +460,3 @@ MUTANTS: dict[str, Mutant] = {
         "tests/node/test_forming.py::test_councils_that_never_form_take_turns_and_delay_no_other",
     ),
 }
-
-
-def plant_for_tests() -> None:
-    """Plant what the environment names."""
-    if name := os.environ.get(VARIABLE):
-        MUTANTS[name].plant()

@@ -13,7 +13,7 @@ from chaos.simulation.host import Host
 from chaos.simulation.http_callers import OutsideHttp, PeerHttp
 from chaos.simulation.node_config import node_config
 from chaos.simulation.outside_systems import OutsideSystems
-from chaos.simulation.process import Observer, Process
+from chaos.simulation.process import CURRENT, Observer, Process
 from chaos.workload.solo import the_chart
 from cluster.config import Config, Misconfigured
 from cluster.config.file import Http
@@ -58,6 +58,9 @@ class NodeObserver(Observer):
     def on_answer(self, process: NodeProcess, data: bytes) -> None:
         """A client gets these bytes."""
 
+    def on_outside_call(self, process: NodeProcess) -> None:
+        """A request leaves for an outside system."""
+
 
 class NodeHost(Host["NodeProcess"]):
     """One machine of the simulated cluster."""
@@ -79,7 +82,24 @@ class NodeHost(Host["NodeProcess"]):
         """The damaged row, as it is since."""
         self.forgot = False
         """An old copy of the disk was put back, and other nodes know of newer promises."""
+        self.configured = set(context.genesis.nodes)
+        """The names under `[members]` in its configuration."""
+        self.is_off = name not in context.genesis.nodes
         super().__init__(name, context.chance)
+
+    def start(self) -> None:
+        if not self.is_off:
+            super().start()
+
+    def switch_on(self) -> None:
+        """Start a spare machine as a new node."""
+        self.is_off = False
+        self.start()
+
+    def switch_off(self) -> None:
+        """Stop the machine, so that nothing starts it again."""
+        self.is_off = True
+        self.kill()
 
     def fill(self, incarnation: bytes, *, rejoining: bool) -> None:
         context = self.context
@@ -92,7 +112,7 @@ class NodeHost(Host["NodeProcess"]):
             cluster_id=context.cluster_id,
             node=self.name,
             incarnation=incarnation,
-            rejoining=rejoining,
+            rejoining=rejoining or self.name not in context.genesis.nodes,
         )
 
     def examine(self, store: KeyValue, manifest: Manifest) -> str | None:
@@ -116,6 +136,7 @@ class NodeHost(Host["NodeProcess"]):
             keep=Keep(entries=context.plan.keep_entries),
             install_rate=INSTALL_BYTES_PER_SECOND,
             systems=systems.tables(),
+            members={name: (name, 1) for name in sorted(self.configured)},
         )
 
     # --- faults of the disk -------------------------------------------------------------------------------------------
@@ -149,7 +170,7 @@ class NodeHost(Host["NodeProcess"]):
         """The damage that is still there although the node has read its whole store since, or met all others."""
         process = self.process
         if self.forgot and process is not None and process.listening:
-            return "lost promises" if len(process.raft.hellos()) == len(self.context.names) - 1 else None
+            return "lost promises" if {self.name, *process.raft.hellos()} == set(self.context.members) else None
         if self.flipped is None or process is None or not process.listening or not process.node.scrubber.passes:
             return None
         family, key, damaged = self.flipped
@@ -191,7 +212,7 @@ class NodeProcess(Process):
             place=host.place,
             transport=self.transport,
             peers=PeerHttp(context, self.name, self.clock),
-            send=OutsideHttp(context, host.systems.ask, self.clock, (self.name, host.starts)).send,
+            send=OutsideHttp(context, self._ask_outside, self.clock, (self.name, host.starts)).send,
             free_bytes=lambda: 0 if host.nearly_full else 1 << 40,
             check_snapshot=self._check_snapshot,
         )
@@ -214,6 +235,11 @@ class NodeProcess(Process):
             await self.clock.sleep(KEY_SECONDS)
             with suppress(Misconfigured):  # the node does not know the new key yet
                 self.node.sign_with(context.node_keys[self.name])
+
+    def _ask_outside(self, system: str, raw: bytes) -> asyncio.Future[bytes]:
+        if CURRENT.get() is self:  # and not a copy that the network delivers late
+            self.host.observer.on_outside_call(self)
+        return self.host.systems.ask(system, raw)
 
     async def _check_snapshot(self, *_: object) -> None:
         """Only takes its time. `Checks` replays the log itself."""

@@ -54,6 +54,8 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
 
     seed: int
     nodes: int = 3
+    spares: int = 0
+    """Further machines, which are off until a change of members adds them."""
     seconds: float = SECONDS
     latency: tuple[float, float] = (0.0005, 0.01)
     http: Http = Http()
@@ -71,7 +73,7 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def names(self) -> tuple[str, ...]:
-        return tuple(f"n{number}" for number in range(self.nodes))
+        return tuple(f"n{number}" for number in range(self.nodes + self.spares))
 
     def without(self, steps: set[int]) -> Plan:
         """The same plan with some steps left out."""

@@ -1,5 +1,9 @@
 """A pytest plugin (`-p chaos.simulation.plant_mutant`): plants the mutant that SWOOSH_PLANTED names."""
 
-from chaos.simulation.mutants import plant_for_tests
+import os
 
-plant_for_tests()
+from chaos.simulation.mutants import VARIABLE
+from chaos.simulation.subjects import plant
+
+if name := os.environ.get(VARIABLE):
+    plant(name)

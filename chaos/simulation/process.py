@@ -8,7 +8,7 @@ writes.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from typing import Any, NamedTuple, NoReturn, Protocol
 
@@ -164,6 +164,8 @@ class Process(Endpoint):
         assert isinstance(peer, Process)
         if not (self.transport.started and peer.transport.started) or self.frozen:
             return "not ready"
+        if peer.name not in self.transport.peer_ids or self.name not in peer.transport.peer_ids:
+            return "no peer"
         answer: list[str | None] = ["ended"]
         hello = self._hellos[peer.name] = peer.raft.local_hello()
         self.run(lambda: answer.__setitem__(0, self.raft.on_hello(peer.name, hello)))
@@ -196,6 +198,14 @@ class PeerLinks(Transport):
         super().__init__(None, None, [])
         self._process, self._network = process, process.network
         self.started = False
+        self.peer_ids: Sequence[str] = [name for name in self._network.names if name != process.name]
+
+    def set_peers(self, peer_ids: Sequence[str]) -> None:
+        self.peer_ids = peer_ids
+        if self.started:
+            self._process.step()
+            self._network.leave(self._process)
+            self._network.join(self._process)
 
     async def start(self) -> None:
         self.started = True
@@ -224,7 +234,7 @@ class PeerLinks(Transport):
 
     def peers(self) -> dict[str, PeerLink]:
         process, network = self._process, self._network
-        names = [name for name in network.names if name != process.name]
+        names = self.peer_ids
         return {
             name: PeerLink(network.is_up(process.name, name), process.heard.get(name, float("-inf"))) for name in names
         }

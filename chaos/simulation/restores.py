@@ -12,7 +12,6 @@ from chaos.simulation.context import Context
 from chaos.simulation.node import NodeHost
 from cluster.integrity import restore, stored
 from cluster.runtime import exits
-from cluster.security.node_key import NODE_ROLES
 from cluster.storage import layout
 from cluster.storage.kv import Batch, Family, KeyValue, MemoryKeyValue
 from cluster.storage.store import Store
@@ -23,6 +22,7 @@ from swoosh.errors import Corrupt
 from swoosh.genesis import Genesis, Registered
 from swoosh.hashing import digest_bytes
 from swoosh.machine import Applied
+from swoosh.principal import NODE_ROLES
 from swoosh.snapshot import Manifest
 
 NODES = ("r0", "r1", "r2")

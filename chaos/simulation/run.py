@@ -74,10 +74,10 @@ class Result(msgspec.Struct, frozen=True):
     """The last events, if there is a violation."""
 
 
-def run(plan: Plan) -> Result:
+def run(plan: Plan, kind: type[Simulation] | None = None) -> Result:
     """Go through a plan."""
     began = time.perf_counter()
-    simulation = Simulation(plan)
+    simulation = (kind or Simulation)(plan)
     try:
         violation = simulation.go()
         return simulation.result(violation, time.perf_counter() - began)
@@ -88,7 +88,9 @@ def run(plan: Plan) -> Result:
 class Simulation:
     """One run."""
 
-    def __init__(self, plan: Plan, systems: type[OutsideSystems] = OutsideSystems) -> None:
+    def __init__(
+        self, plan: Plan, systems: type[OutsideSystems] = OutsideSystems, checks: type[Checks] = Checks
+    ) -> None:
         self._loop = loop = VirtualLoop()
         asyncio.set_event_loop(loop)
         loop.set_task_factory(owned_task)
@@ -101,7 +103,7 @@ class Simulation:
         pysyncobj_internals.install(context.clock)
         context.network.on_delivery = self._on_delivery
         self._hosts: dict[str, NodeHost] = {}
-        self._checks = Checks(context, self._hosts)
+        self._checks = checks(context, self._hosts)
         self._clients = Clients(context)
         self._systems = systems(loop, context.clock)
         for name in plan.names:
@@ -126,10 +128,7 @@ class Simulation:
                 host.start()
             self._until(lambda: leader_of(self._hosts.values()) is not None, ELECTION_SECONDS, "no first leader")
             self._log.begin()
-            began = loop.time()
-            for step in plan.steps:
-                loop.call_at(began + step.at, self._perform, step)
-            self._pass(plan.seconds)
+            self._follow(plan)
             self._is_healed, self._context.losses = True, Http()
             loop.run_until_complete(self._mend())
             self._recover()
@@ -137,6 +136,12 @@ class Simulation:
         except Violation as violation:
             return violation
         return self._checks.violation
+
+    def _follow(self, plan: Plan) -> None:
+        began = self._loop.time()
+        for step in plan.steps:
+            self._loop.call_at(began + step.at, self._perform, step)
+        self._pass(plan.seconds)
 
     async def _mend(self) -> None:
         """End every fault. A message that was held back may make a node the leader at once, which needs the loop."""
@@ -148,7 +153,7 @@ class Simulation:
 
     def _recover(self) -> None:
         """Wait until the cluster does everything it should. Raises Violation if that takes too long."""
-        hosts = self._hosts.values()
+        hosts = [self._hosts[name] for name in self._context.members]
         is_whole = not any(host.damaged or host.disk_failed for host in hosts)
         patience = PROMPT_SECONDS if is_whole else RECOVERY_SECONDS
         self._until(lambda: are_ready(hosts), patience, "not ready")
@@ -166,7 +171,7 @@ class Simulation:
 
     def _move_leadership(self) -> None:
         """Have a leader hand over while it waits for its disk, as busy ones do. Raises Violation if it does not."""
-        hosts = self._hosts.values()
+        hosts = [self._hosts[name] for name in self._context.members]
         for host in hosts:
             host.sync_seconds = lambda: SYNC_SECONDS
         for number in range(plans.PROJECTS):

@@ -1,4 +1,4 @@
-"""The two things that can be simulated: nodes with their callers, and agents on those nodes."""
+"""What can be simulated: nodes with their callers, changes of their members, and agents on those nodes."""
 
 from __future__ import annotations
 
@@ -13,6 +13,9 @@ from chaos.simulation.agents.checks import HANDED_OVER
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
+from chaos.simulation.members import mutants as member_mutants
+from chaos.simulation.members import plan as member_plan
+from chaos.simulation.members import run as member_run
 
 
 class Subject(NamedTuple):
@@ -32,8 +35,9 @@ class Subject(NamedTuple):
 NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
 _OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED)
 AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
+MEMBERS = Subject("--members", "member-", member_plan.make, member_run.run, member_mutants.MUTANTS, member_run.EXPECTED)
 
 
 def plant(name: str) -> None:
-    """Put a bug of either kind into this process, for good."""
-    {**NODES.mutants, **AGENTS.mutants}[name].plant()
+    """Put a bug of any kind into this process, for good."""
+    {**NODES.mutants, **AGENTS.mutants, **MEMBERS.mutants}[name].plant()

@@ -19,8 +19,8 @@ from chaos.live.plans import load, names
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import CUTS, LEAVES_DAMAGE, MOUNTED, Do, Step, To
 from cluster.chaos.programs import Unfit, ordered
-from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Key
+from swoosh.principal import NODE_ROLES
 
 NODES = 3
 DEFAULT_RELEASE = "77dc4105"

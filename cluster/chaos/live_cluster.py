@@ -51,6 +51,16 @@ class LiveCluster(Nodes):
         ordered("init", directory, "--nodes", nodes, *ports, *options, cwd=version)
         return cls(directory)
 
+    def add(self, node: str, url: str) -> None:
+        """Take in a node whose directory ``swoosh member change`` makes. Starts nothing."""
+        self.nodes[node], self.commands[node], self.environment[node] = url, [], {}
+        self._configs[node] = self.directory / node / "swoosh.toml"
+
+    def remove(self, node: str) -> None:
+        """Stop a node that is no longer a member, and forget it."""
+        self.stop(node)
+        del self.nodes[node], self._configs[node]
+
     # --- processes ----------------------------------------------------------------------------------------------------
 
     @property

@@ -77,7 +77,7 @@ _GROUPS = {
         "certs": "certs",
         "license": "license",
         "identity": "identity",
-        "member": "identity",
+        "member": "member",
         "clock": "clock",
         "outbox": "outbox",
         "plan-capacity": "capacity",

@@ -1,7 +1,6 @@
-"""``swoosh identity``: manages the keys that may sign. ``swoosh member``: lists the voting nodes, and accepts a new
-store of one.
+"""``swoosh identity``: manages the keys that may sign.
 
-Both changes go through the log, so they take effect at the same position on every node.
+Changes go through the log, so they take effect at the same position on every node.
 """
 
 from __future__ import annotations
@@ -15,16 +14,13 @@ import msgspec
 
 from cluster.agents.receipts.registry import Registry, read_identities, register
 from cluster.agents.receipts.trust import RECEIPT_ROLES
-from cluster.cli.inspect import survey_cluster
 from cluster.cli.propose import Step, report, signs
 from cluster.cli.shared import (
     Connection,
     connected,
     fail,
     key_option,
-    not_offered,
     print_json,
-    run,
     say,
     signer_end,
     state_of,
@@ -202,79 +198,6 @@ def token(connection: Connection, key: Key) -> None:
         print_json({"token": made})
     else:
         click.echo(made)
-
-
-@click.group()
-def member() -> None:
-    """List the cluster's nodes, or accept one back after it lost its data.
-
-    The set of members is fixed when a cluster is created.
-    """
-
-
-for _action in ("add", "remove"):
-    not_offered(
-        member,
-        _action,
-        "Not offered in this version.",
-        f"501: member {_action} is not offered: the size of a cluster is fixed when it is made, because a group that "
-        "is resized by hand can end up with two leaders. Make a new cluster of the size you need with `swoosh init`.",
-    )
-
-
-@member.command(name="list", epilog="Example: swoosh member list")
-@connected
-def list_members(connection: Connection) -> None:
-    """List the members, and new stores that await approval.
-
-    A store is a node's data on disk. For a member whose store was replaced, it shows the accepted store and the number
-    of replacements.
-    """
-    nodes = connection.ask(lambda client: state_of(client, CLUSTER, "Members")).projection["Members"]["Nodes"]
-    waiting = run(_waiting(connection))
-    document = {name: {**each, "Waiting": sorted(waiting.get(name, ()))} for name, each in nodes.items()}
-    rows = [
-        (name, each["Incarnation"] or None, each["Rejoined"], ", ".join(sorted(waiting.get(name, ()))) or None)
-        for name, each in nodes.items()
-    ]
-    connection.show(document, ("NODE", "INCARNATION", "REPLACED", "WAITING"), rows)
-
-
-@signs(member, "An admin's key", epilog="Example: swoosh member replace node-2 --key admin.pem")
-@click.argument("node")
-@yes_option
-def replace(connection: Connection, node: str, yes: bool) -> Step:
-    """Accept NODE back into the cluster with a new store.
-
-    Run this after a node has lost its data, and you have started it with `swoosh serve --rejoin`. The node can then
-    vote again.
-    """
-    found = run(_waiting(connection)).get(node, set())
-    if not found:
-        fail(
-            f"no node that answered sees a new store of {node} waiting for approval. Start it with "
-            "`swoosh serve --rejoin`; `swoosh member list` shows the waiting stores."
-        )
-    if len(found) > 1:
-        fail(
-            f"{len(found)} new stores of {node} are waiting: {', '.join(sorted(found))}. Stop all but one, and "
-            "ask again."
-        )
-    (incarnation,) = found
-    if not yes:
-        say(f"The old store of {node} must never run again, on any machine.")
-        click.confirm(f"Accept store {incarnation} in its place?", abort=True, err=True)
-    return Step("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
-
-
-async def _waiting(connection: Connection) -> dict[str, set[str]]:
-    """{node: incarnations of its stores that wait for approval}, according to the nodes that answer."""
-    found: dict[str, set[str]] = {}
-    for answered in (await survey_cluster(connection)).reports.values():
-        for peer in answered["consensus"]["peers"]:
-            if peer["rejoining"]:
-                found.setdefault(peer["id"], set()).add(peer["incarnation"])
-    return found
 
 
 async def identities(client: Client) -> dict[str, Any]:

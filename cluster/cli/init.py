@@ -23,7 +23,7 @@ store may have forgotten votes, and must return with ``serve --rejoin``.
 from __future__ import annotations
 
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -49,13 +49,14 @@ from cluster.runtime.clock import Clock, SystemClock, within
 from cluster.runtime.durable import new_file, sync_tree
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, secret_files
-from cluster.security.node_key import NODE_ROLES
 from cluster.security.secret_files import write_private
 from cluster.security.tls import PeerName
 from swoosh import canonical
 from swoosh import genesis as genesis_document
 from swoosh.client import Key
 from swoosh.genesis import Genesis, Registered
+from swoosh.limits import CLUSTER_SIZES
+from swoosh.principal import NODE_ROLES
 from swoosh.settings import tidal_schedule
 
 PEER_PORT_OFFSET = 100
@@ -120,10 +121,10 @@ class Plan:
 @click.argument("directory", type=click.Path(file_okay=False, path_type=Path))
 @click.option(
     "--nodes",
-    type=click.Choice([str(size) for size in genesis_document.SIZES]),
+    type=click.Choice([str(size) for size in CLUSTER_SIZES]),
     default="3",
     show_default=True,
-    help="How many nodes the cluster has. This cannot be changed later.",
+    help="How many nodes the cluster has. `swoosh member change` changes that later.",
 )
 @click.option(
     "--base-port",
@@ -292,7 +293,7 @@ def _create(directory: Path, plan: Plan, clock: Clock, entropy: Entropy, source:
             store_files.create(settings, genesis, chart, entropy)
     else:
         restore.create(homes, earlier, genesis, chart, entropy, clock.wall_us())
-    cluster = _summary(cluster_id, addresses)
+    cluster = summary(cluster_id, addresses)
     if earlier is not None:
         origin = earlier.origin
         cluster["origin"] = {
@@ -321,6 +322,11 @@ def _make_first_store(home: Path, beginning: Path, node: str) -> None:
             fail("this cluster was restored: bring the node's whole directory here, with the store that init made")
         if genesis_document.encode(genesis) != beginning.read_bytes():
             fail(f"{beginning} is not the genesis that {home / 'swoosh.toml'} names")
+        if set(settings.members) != set(genesis.nodes):
+            fail(
+                f"members: {sorted(settings.members)}, but the genesis names {sorted(genesis.nodes)}. If the members "
+                "have changed, make the store with swoosh serve --rejoin"
+            )
         run(_check_nothing_began(settings, SystemClock()))
         store_files.create(settings, genesis, chart, SystemEntropy())
     except (config.Misconfigured, OSError) as error:
@@ -383,7 +389,7 @@ def _write_nodes(directory: Path, cluster_id: str, plan: Plan, node_keys: Mappin
         name = PeerName(node, cluster_id)
         certificate = certificates.make_node(authority, name, not_before=begin, not_after=now + CERTIFICATE_LIFE)
         credentials = certificates.write_node(home, authority.certificate, certificate)
-        _write_secrets(home, offline, {config.TLS_KEY: credentials.key, "node.pem.age": node_keys[node].pem()})
+        write_secrets(home, [offline], {config.TLS_KEY: credentials.key, "node.pem.age": node_keys[node].pem()})
         text = config.render(
             node=node,
             cluster_id=cluster_id,
@@ -397,16 +403,17 @@ def _write_nodes(directory: Path, cluster_id: str, plan: Plan, node_keys: Mappin
         _write(home / "swoosh.toml", text.encode())
 
 
-def _write_secrets(home: Path, offline: str, plain: Mapping[str, bytes]) -> None:
-    """Create the node's identity, and encrypt its secrets for it and for the offline identity."""
+def write_secrets(home: Path, offline: Sequence[str], plain: Mapping[str, bytes]) -> None:
+    """Create the node's identity, and encrypt its secrets for it and for the offline recipients."""
     identity, recipient = secret_files.new_identity()
     write_private(home / "age.key", identity)
-    _write(home / "recipients.txt", f"# this node\n{recipient}\n# offline\n{offline}\n".encode())
+    _write(home / "recipients.txt", "\n".join(["# this node", recipient, "# offline", *offline, ""]).encode())
     for name, content in plain.items():
-        write_private(home / name, secret_files.seal(content, [recipient, offline]))
+        write_private(home / name, secret_files.seal(content, [recipient, *offline]))
 
 
-def _summary(cluster_id: str, addresses: Mapping[str, tuple[Address, Address]]) -> dict[str, Any]:
+def summary(cluster_id: str, addresses: Mapping[str, tuple[Address, Address]]) -> dict[str, Any]:
+    """The content of ``cluster.json``."""
     nodes = [
         {
             "id": node,
@@ -428,8 +435,8 @@ def places_of(at: tuple[str, ...]) -> tuple[Address, ...]:
     places = tuple(config.parse_address(text) for text in at if config.is_address(text))
     if len(places) < len(at) or any(not 0 < port <= PORT_MAX - PEER_PORT_OFFSET for _, port in places):
         raise click.BadParameter(f"--at: expected HOST:PORT with a port up to {PORT_MAX - PEER_PORT_OFFSET}; got {at}")
-    if at and len(at) not in genesis_document.SIZES:
-        raise click.BadParameter(f"--at: {len(at)} nodes; a cluster has {', '.join(map(str, genesis_document.SIZES))}")
+    if at and len(at) not in CLUSTER_SIZES:
+        raise click.BadParameter(f"--at: {len(at)} nodes; a cluster has {', '.join(map(str, CLUSTER_SIZES))}")
     if len({(host, port + offset) for host, port in places for offset in (0, PEER_PORT_OFFSET)}) < 2 * len(at):
         raise click.BadParameter(f"--at: two nodes need the same port; each takes PORT and PORT + {PEER_PORT_OFFSET}")
     return places

@@ -12,7 +12,7 @@ import asyncio
 import shutil
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import ModuleType
@@ -37,6 +37,7 @@ from cluster.integrity.background import check_in_background, examine_in_backgro
 from cluster.network.outbound import PeerHttp
 from cluster.network.peer_port import PeerPort
 from cluster.node import integrations_setup, reload
+from cluster.node.address_book import AddressBook
 from cluster.node.identity import members_of
 from cluster.node.node import Node, installer
 from cluster.node.parts import Parts
@@ -168,7 +169,7 @@ def check_start(settings: Config, clock: Clock) -> None:
 
 def replace_store(settings: Config, genesis: Genesis, chart: Chart, *, confirmed: bool) -> None:
     """Replace a store that cannot be used with a new one. A store that is already rejoining is left alone."""
-    if len(genesis.nodes) == 1:
+    if len(settings.members) == 1:
         reason = "a single node has no cluster to rejoin; make a new one from its store or a backup"
         exits.fatal(ExitCode.MISCONFIGURED, reason, next="docs/backup.md#a-majority-is-lost")
     found = store_files.examine(settings)
@@ -219,16 +220,19 @@ async def run(
         stack.callback(witness.close)
         syncer = ThreadSyncer()
         stack.callback(syncer.close)
-        peers = PeerHttp(credentials, settings.cluster_id, settings.members)
+        addresses = AddressBook(settings)
+        peers = PeerHttp(credentials, settings.cluster_id, addresses)
         stack.push_async_callback(peers.close)
         if kv.get(Family.META, layout.DIVERGED) is not None:
             journal = Journal.examine(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
             aside = [str(path) for path in store_files.set_snapshots_aside(settings)]
             _log.warning("this node's state contradicts the majority's; a peer's snapshot takes its place", aside=aside)
-            await installer(settings, genesis, place, peers, clock).recover(journal.first_index)
+            with suppress(Corrupt):
+                addresses.follow(members_of(Store(kv)))
+            await installer(settings, addresses.others, place, peers, clock).recover(journal.first_index)
         sockets = integrations_setup.sockets(settings)
         stack.push_async_callback(sockets.close)
-        transport = _transport(settings, credentials, clock, entropy)
+        transport = _transport(settings, addresses, credentials, clock, entropy)
         parts = Parts(
             clock=clock,
             entropy=entropy,
@@ -244,11 +248,12 @@ async def run(
             free_bytes=partial(free_bytes, settings.data_dir),
             check_snapshot=partial(check_in_background, history=settings.history_path, limits=settings.history),
             history=_history(settings),
+            addresses=addresses,
             certificate=_renewal(settings, credentials, clock),
         )
         node = Node(settings, genesis, chart, parts)
         _log_without_secrets(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
-        _check_members(settings, node.store)
+        _check_members(settings, node)
         if path is not None:
             node.follow(reload.watch(path, lambda: node.config, node.reconfigure, clock))
         node.follow(_signing_key(settings, node, clock))
@@ -262,7 +267,7 @@ async def run(
         await node.start()
         stack.push_async_callback(node.stop)
         stopped = stop_signal()
-        await stack.enter_async_context(_peer_port(settings, accepting, genesis, node, transport, member_reports))
+        await stack.enter_async_context(_peer_port(settings, accepting, node, transport, member_reports))
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
         await stopped
@@ -338,10 +343,12 @@ def _open_store(settings: Config, place: DirectoryPlace) -> tuple[RocksKeyValue,
         )
 
 
-def _transport(settings: Config, credentials: Credentials, clock: Clock, entropy: Entropy) -> PeerTransport:
+def _transport(
+    settings: Config, addresses: AddressBook, credentials: Credentials, clock: Clock, entropy: Entropy
+) -> PeerTransport:
     return PeerTransport(
         me=PeerName(settings.node_id, settings.cluster_id),
-        peers={peer: address for peer, address in settings.members.items() if peer != settings.node_id},
+        peers=addresses,
         context=tls.client_context(credentials, tls.RAFT_PROTOCOL),
         clock=clock,
         entropy=entropy,
@@ -360,14 +367,19 @@ def _signing_key(settings: Config, node: Node, clock: Clock) -> FileWatch:
     )
 
 
-def _check_members(settings: Config, store: Store) -> None:
-    """The members in the configuration must match the store: resizing a cluster by editing files could create two
-    leaders.
+def _check_members(settings: Config, node: Node) -> None:
+    """Refuse a configuration that lacks a member's address, or that tries to resize the cluster.
+
+    A new store knows only the members of the genesis, and around a change the file may list more or fewer nodes.
     """
-    held = sorted(members_of(store).nodes)
-    if held != sorted(settings.members):
-        reason = "the members in the configuration differ from those in the store; a cluster cannot be resized"
-        exits.fatal(ExitCode.MISCONFIGURED, reason, store=held, configured=sorted(settings.members), next=RUNBOOK)
+    members = node.machine.registry.cluster.members
+    if node.raft.rejoining or node.greetings.is_removed:
+        return
+    known = {*members.nodes, *(members.retired or ()), *(members.change.adding if members.change else ())}
+    if settings.members.keys() - known or set(node.raft.peer_ids) - node.addresses.keys():
+        reason = "the members in the configuration differ from those in the store; use `swoosh member change` to resize"
+        facts = {"store": sorted(members.nodes), "configured": sorted(settings.members)}
+        exits.fatal(ExitCode.MISCONFIGURED, reason, **facts, next=RUNBOOK)
 
 
 @asynccontextmanager
@@ -388,7 +400,6 @@ async def _public_port(
 async def _peer_port(
     settings: Config,
     context: tls.PeerContext,
-    genesis: Genesis,
     node: Node,
     transport: PeerTransport,
     member_reports: MemberReports,
@@ -399,7 +410,7 @@ async def _peer_port(
     port = PeerPort(
         context=context,
         cluster_id=settings.cluster_id,
-        members=genesis.nodes,
+        members=node.addresses.names,
         protocols={tls.RAFT_PROTOCOL: transport.accept, tls.HTTP_PROTOCOL: handlers(runner, access_log=None)},
     )
     await _bind(port.start(*settings.peer), settings.peer)

@@ -16,7 +16,6 @@ import shutil
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from shlex import quote
 
 from cluster import config
 from cluster.cli.init import WINDOWS, Plan, create, window_settings
@@ -68,7 +67,7 @@ def _notices(asked: SingleNode, home: Path, found: Config, *, made_now: bool) ->
     made = "made now" if made_now else "as it was made"
     yield (
         f"a cluster of one node, {made} in {home}: its data is only on this disk; keys are in {home / 'keys'}; "
-        f"for three nodes, stop it and use swoosh init --from-store {quote(str(home / _NODE))}"
+        "for three nodes, see docs/members.md#grow-a-single-node"
     )
     if asked.insecure and not found.genesis().insecure:
         yield "SWOOSH_INSECURE_SIGNERS=1 is ignored: this cluster was made without it, and takes signed proposals only"

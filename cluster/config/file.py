@@ -174,11 +174,11 @@ class File(Section, frozen=True, kw_only=True):
     """The whole file, and its keys outside of any table."""
 
     node: str
-    """Name of this node, exactly as in `members` and in the genesis."""
+    """Name of this node, exactly as in `members`."""
     cluster_id: str
     """Id of the cluster; it must match the genesis."""
     genesis: str
-    """The file `genesis.json`, which `swoosh init` wrote. It defines the cluster's nodes and first identities."""
+    """The file `genesis.json`, which `swoosh init` wrote. It defines the cluster's first nodes and identities."""
     license: str
     """The license file. If `[kaching]` names a license authority, the file is not read and need not exist."""
     key: str = "node.pem.age"

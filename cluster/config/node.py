@@ -133,7 +133,7 @@ class Config:
         """The genesis document.
 
         Raises:
-            Misconfigured: it cannot be read, or does not match ``cluster_id`` or ``members``.
+            Misconfigured: it cannot be read, or does not match ``cluster_id``.
         """
         try:
             found = genesis_document.decode(self.genesis_path.read_bytes())
@@ -144,8 +144,6 @@ class Config:
                 f"cluster_id: {self.cluster_id}, but {self.genesis_path} is the genesis of "
                 f"{genesis_document.cluster_id(found)}"
             )
-        if set(found.nodes) != set(self.members):
-            raise Misconfigured(f"members: {sorted(self.members)}, but the genesis names {sorted(found.nodes)}")
         return found
 
 

@@ -21,7 +21,7 @@ listen = "{http}"
 [peer]
 listen = "{peer}"
 
-# The addresses of the members. The genesis says which members there are; this table cannot add or remove one.
+# The addresses of the members. This table cannot add or remove one; `swoosh member change` does that.
 [members]
 {members}
 """

@@ -29,6 +29,7 @@ from swoosh.guards import holds
 from swoosh.hlc import HLC
 from swoosh.outcome import Code, Refused
 from swoosh.proposal import CLUSTER
+from swoosh.regions.members import BEGUN, CANCELLED, FINISHED, SEALED
 
 routes = web.RouteTableDef()
 
@@ -36,7 +37,7 @@ COMMANDS = {
     "/admin/identities": frozenset({"IDENTITY_ADDED", "IDENTITY_REVOKED"}),
     "/admin/flags": frozenset({"FLAG_SET"}),
     "/admin/settings": frozenset({"SETTING_SET"}),
-    "/admin/members": frozenset({"MEMBER_REJOINED"}),
+    "/admin/members": frozenset({"MEMBER_REJOINED", BEGUN, CANCELLED, SEALED, FINISHED}),
 }
 ORDER_FRESH_MS = 30_000
 """How far the time of a signed order may be from this node's clock. This limits how long a copied order can be

@@ -196,6 +196,7 @@ async def document(app: web.Application) -> dict[str, Any]:
         "insecure": node.insecure,
         "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS].traffic)},
         **node.checkpoints.document(),
+        "member_change": node.member_change.document(),
         "members": rows(node, reports, member_reports.faults),
     }
 
@@ -206,6 +207,8 @@ def summary(node: Node, status: str, faults_left: int) -> str:
     missing = f"{' and '.join(away)} cannot be reached" if away else ""
     if status == "diverged":
         return f"Nothing is accepted: {node.checkpoints.halted}"
+    if node.greetings.is_removed:
+        return f"This node was {node.health.reason}"
     if status == "cold":
         return f"This node is catching up: {node.health.reason}"
     if status == "no_leader":

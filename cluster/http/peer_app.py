@@ -19,7 +19,9 @@ from cluster.http.request import LIMITS, NODE, Limits, read_body
 from cluster.network.peer_calls import PeerCall
 from cluster.network.peer_port import peer_id
 from cluster.node import forwarder
+from cluster.node.catch_up import FETCH, Fetched
 from cluster.node.forwarder import Ballot, Group
+from cluster.node.greetings import GREET, Greeting
 from cluster.node.node import Node
 from cluster.providers.hmmm_votes import Polled
 from cluster.raft import install
@@ -77,6 +79,16 @@ async def log(request: web.Request, peer: str, question: str) -> int:
     return request.app[NODE].raft.last_index
 
 
+async def greet(request: web.Request, peer: str, greeting: Greeting) -> Greeting:
+    """Hear how far another node is, and say how far this one is."""
+    return request.app[NODE].greetings.on_greeting(peer, greeting)
+
+
+async def entries(request: web.Request, peer: str, applied: int) -> Fetched:
+    """Hand out applied entries to a node that catches up."""
+    return request.app[NODE].catch_up.hand_out(peer, applied)
+
+
 CALLS: tuple[tuple[PeerCall[Any, Any], Handler], ...] = (
     (forwarder.SUBMIT, submit),
     (forwarder.VOTES, votes),
@@ -84,6 +96,8 @@ CALLS: tuple[tuple[PeerCall[Any, Any], Handler], ...] = (
     (install.OFFER, offer),
     (install.PIECE, piece),
     (LOG, log),
+    (GREET, greet),
+    (FETCH, entries),
     (members.REPORT, members.report_here),
     (records.REJECTIONS, records.rejections_here),
 )
@@ -101,7 +115,7 @@ def peer_app(node: Node, member_reports: members.MemberReports | None = None) ->
 
 async def _answer(call: PeerCall[Any, Any], handler: Handler, request: web.Request) -> web.Response:
     peer = peer_id(request)
-    if peer is None:
+    if peer is None or not _may_ask(request.app[NODE], peer, call):
         return responses.refuse(Code.NOT_AUTHORISED, "only members are served here")
     try:
         question: Any = request.rel_url.raw_query_string
@@ -114,6 +128,11 @@ async def _answer(call: PeerCall[Any, Any], handler: Handler, request: web.Reque
         return responses.peer_answers(encode(await handler(request, peer, question)))
     except Malformed as error:
         return responses.refuse(error.code, error.reason)
+
+
+def _may_ask(node: Node, peer: str, call: PeerCall[Any, Any]) -> bool:
+    """A removed node still has a certificate, and perhaps an open connection. It may only learn of its removal."""
+    return call is GREET or call is FETCH or peer not in (node.machine.registry.cluster.members.retired or {})
 
 
 async def _close_when_stopping(request: web.Request, response: web.StreamResponse) -> None:

@@ -22,7 +22,7 @@ Hashes are only compared, never repaired: a stopped node returns with the state 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import structlog
@@ -68,7 +68,6 @@ class Checkpoints:
     """One node's part in the comparison, as follower and as leader. Call ``tick`` a few times a second.
 
     Args:
-        members: all members, including this node.
         every: the number of entries between two checkpoints; the same on every node.
         patience: how many seconds a leader with a wrong state waits for its successor.
     """
@@ -76,7 +75,6 @@ class Checkpoints:
     def __init__(
         self,
         raft: Raft,
-        members: Sequence[str],
         machine: Machine,
         store: Store,
         proposals: Proposals,
@@ -85,7 +83,7 @@ class Checkpoints:
         every: int,
         patience: float,
     ) -> None:
-        self._raft, self._members = raft, tuple(members)
+        self._raft = raft
         raft.listen("checkpoint", self.on_report)
         self._machine, self._store, self._proposals, self._clock = machine, store, proposals, clock
         self._every, self._patience = every, patience
@@ -171,6 +169,10 @@ class Checkpoints:
             age_s = (self._clock.wall_us() - found.stamp_us) / 1e6
             last = {"index": found.at, "cluster_hash": found.cluster_hash, "nodes": found.nodes, "age_s": age_s}
         return {"checkpoint": last, "halted": self.halted}
+
+    @property
+    def _members(self) -> Collection[str]:
+        return self._machine.registry.cluster.members.nodes
 
     @property
     def _settled_at(self) -> int:

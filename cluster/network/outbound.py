@@ -63,9 +63,9 @@ class PeerHttp:
     """Pooled connections to the other members' peer ports."""
 
     def __init__(self, credentials: Credentials, cluster_id: str, addresses: Mapping[str, tuple[str, int]]) -> None:
-        """Needs a running loop. `addresses` are the peer ports by member id."""
+        """Needs a running loop. `addresses` are the peer ports by member id, and may change."""
         self._cluster_id = cluster_id
-        self._addresses = dict(addresses)
+        self._addresses = addresses
         connector = aiohttp.TCPConnector(
             ssl=client_context(credentials, HTTP_PROTOCOL),
             resolver=resolver(),

@@ -40,10 +40,10 @@ class PeerPort:
         protocols: Mapping[str, ProtocolFactory],
     ) -> None:
         """`protocols` maps an ALPN name to the factory that serves it, for example an aiohttp
-        `web.AppRunner.server`."""
+        `web.AppRunner.server`. `members` may change while the port is open."""
         self._context = context
         self._cluster_id = cluster_id
-        self._members = frozenset(members)
+        self._members = members
         self._protocols = dict(protocols)
         self._server: asyncio.Server | None = None
 

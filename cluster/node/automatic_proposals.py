@@ -30,6 +30,7 @@ from swoosh.outlook import holds
 from swoosh.proposal import DEFAULT_PROJECT, STEWARD_KEY
 from swoosh.reducer import Place
 from swoosh.regions.license import is_active
+from swoosh.regions.members import FINISHED
 from swoosh.state import SERVED, AttemptCause, AttemptOutcome, BoardTask, Project, ProjectRegions, Task
 
 PACE_SECONDS = 0.05
@@ -192,6 +193,8 @@ class AutomaticProposals:
         if project is None:
             return
         if not isinstance(project.regions, ProjectRegions):
+            if (change := project.regions.members.change) and change.sealed_at:
+                yield from self._if_accepted(project, FINISHED, {"begun_at": change.begun_at})
             for node, incarnation in sorted(self._waiting().items()):
                 yield from self._if_accepted(project, "MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
             return
@@ -263,14 +266,15 @@ class AutomaticProposals:
         return {"outcome": AttemptOutcome.INTERRUPTED.value, "cause": AttemptCause.LEASE.value}
 
     def _elections_of_lost_nodes(self, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
-        """A new election where the electors are nodes and too few of them still exist, as after a restore."""
+        """A new election where the electors are nodes and too few of them still exist, as after a restore. After a
+        change of members, the present nodes take the place of removed ones."""
         council, registry = regions.council, self._machine.registry
         if council.phase != "ELECT" or council.formation is None:
             return
         known = registry.cluster.identities.entries
         nodes = [known[elector] for elector in council.electorate if "node" in known[elector].roles]
         left = sum(not node.revoked for node in nodes)
-        if len(nodes) == len(council.electorate) and left < council.threshold:
+        if len(nodes) == len(council.electorate) and (left < council.threshold or any(node.retired for node in nodes)):
             yield profiles(registry, council.planned_roles, council.formation)
 
     def _claims_of_lost_agents(self, regions: ProjectRegions) -> Iterator[tuple[str, str]]:

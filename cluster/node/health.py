@@ -18,6 +18,8 @@ from cluster.runtime.clock import Clock
 CHECK_SECONDS = 0.5
 """How often the node calls `Health.check`."""
 CATCH_UP_SECONDS = 5.0
+ADMISSION_SECONDS = 0.1
+"""How often a node without a vote looks whether it has got one."""
 
 _log = structlog.get_logger(__name__)
 
@@ -37,6 +39,8 @@ class Health:
         self._trouble_log = TroubleLog(clock)
         self.stopping = False
         """Whether the node was told to stop and is shutting down."""
+        self.is_removed: Callable[[], bool] = lambda: False
+        """Returns whether the node has left the cluster for good."""
         self.recovery_s: float | None = None
         """Seconds from the start until the node was ready; None before that."""
         self.warnings: list[Callable[[], str | None]] = []
@@ -48,8 +52,8 @@ class Health:
         ``started_at`` is when the node started, in monotonic seconds.
         """
         while not self._caught_up:
-            if self._raft.rejoining:
-                await self._clock.sleep(CHECK_SECONDS)
+            if self._raft.rejoining or not self._raft.is_voter:
+                await self._clock.sleep(ADMISSION_SECONDS)
                 continue
             asked_at = self._uptime()
             try:
@@ -69,6 +73,10 @@ class Health:
     @property
     def missing(self) -> list[str]:
         """What keeps this node from serving; empty when it is ready."""
+        if self.is_removed():
+            return ["removed from the cluster; stop it once `swoosh member change` has finished"]
+        if not self._raft.is_voter:
+            return ["not a member yet; it catches up until `swoosh member change` seals the change"]
         reasons = []
         if self.stopping:
             reasons.append("shutting down")
@@ -94,7 +102,7 @@ class Health:
     @property
     def caught_up(self) -> bool:
         """Whether the node has caught up with the leader once since its start, and still applies entries."""
-        return self._caught_up and self._raft.suspended is None
+        return self._caught_up and self._raft.suspended is None and not self.is_removed()
 
     @property
     def reason(self) -> str | None:

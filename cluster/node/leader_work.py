@@ -64,6 +64,11 @@ class LeaderWork:
             task.cancel()
         self._tasks, self._leadership = [], None
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the work has begun and not ended."""
+        return self._leadership is not None
+
     def listeners(self) -> Iterator[Callable[[Applied], None]]:
         """Those that want to know of each applied entry now."""
         yield from () if self._leadership is None else self._leadership.on_applied

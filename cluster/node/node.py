@@ -19,9 +19,13 @@ from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Outbound, OutboundRules
 from cluster.network.peer_calls import Peers
 from cluster.node import integrations_setup
+from cluster.node.address_book import AddressBook
 from cluster.node.automatic_votes import AutomaticVotes
 from cluster.node.background import BackgroundTasks
+from cluster.node.catch_up import CatchUp
+from cluster.node.change_readiness import ChangeReadiness
 from cluster.node.forwarder import Forwarder
+from cluster.node.greetings import Greetings
 from cluster.node.health import CHECK_SECONDS, Health
 from cluster.node.identity import identity_of
 from cluster.node.leader_work import LeaderWork
@@ -66,7 +70,6 @@ from swoosh.entry import Item
 from swoosh.genesis import Genesis
 from swoosh.machine import Applied, Machine
 from swoosh.outcome import Code
-from swoosh.state import Members
 
 COMPACT_SECONDS = 1.0
 
@@ -75,9 +78,8 @@ MakeProviders = Callable[[OutboundRules, Store], Iterable[Provider]]
 _log = structlog.get_logger(__name__)
 
 
-def installer(config: Config, genesis: Genesis, place: Place, peers: Peers, clock: Clock) -> Installer:
-    """Fetches snapshots from the other members."""
-    others = [node for node in genesis.nodes if node != config.node_id]
+def installer(config: Config, others: Sequence[str], place: Place, peers: Peers, clock: Clock) -> Installer:
+    """Fetches snapshots from the other nodes."""
     return Installer(others, place, peers, clock, bytes_per_second=round(config.file.install.mib_per_second * MIB))
 
 
@@ -124,16 +126,18 @@ class Node:
         self.signer = NodeSigner(machine, clock, parts.key, scanner=scanner)
 
         quota = self._quota = ProjectQuota(chart, store.first_records(), config.file.projects_per_signer)
-        self.installer = installer(config, genesis, parts.place, parts.peers, clock)
+        self._genesis, self._members = genesis, machine.registry.cluster.members
+        self.addresses = AddressBook(config) if parts.addresses is None else parts.addresses
+        self.installer = installer(config, (), parts.place, parts.peers, clock)
         self._forwarder = Forwarder(parts.peers, clock)
         self.raft = self._consensus(genesis, chart, quota, pace)
         self.checkpoints = Checkpoints(
-            *(self.raft, genesis.nodes, machine, store, self._proposals, clock),
+            *(self.raft, machine, store, self._proposals, clock),
             every=pace.checkpoint_entries,
             patience=2 * config.timing.election_max,
         )
         self.donor = Donor(config.node_id, parts.shelf, clock)
-        self.snapshots = self._snapshots(genesis, chart, pace)
+        self.snapshots = self._snapshots(chart, pace)
         self.scrubber = Scrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
         self.look_back = None
         if parts.history is not None:
@@ -145,6 +149,7 @@ class Node:
             patience=config.timing.election_min,
         )
         self.refusals = RefusalLog(store.reject, clock, lambda: self.raft.stalled_s is None)
+        self._add_member_changes()
         self.health = self._health(gate)
         self.reader = Reader(self.raft, self.checkpoints, self.disk)
         self.submitter, self.batch_limit = self._submitter(), BatchLimit(clock)
@@ -183,14 +188,13 @@ class Node:
             may_lead=lambda hello: chart_support.supports(hello, machine.registry.cluster.chart.chart_hash),
         )
 
-    def _snapshots(self, genesis: Genesis, chart: Chart, pace: Pace) -> Snapshots:
-        members = sorted(genesis.nodes)
+    def _snapshots(self, chart: Chart, pace: Pace) -> Snapshots:
         return Snapshots(
             self.store,
             self._parts.shelf,
             chart,
             self.clock,
-            turns=SnapshotTurns(members.index(self.config.node_id), len(members), pace.snapshot_entries),
+            turns=SnapshotTurns(section=pace.snapshot_entries),
             min_interval=pace.snapshot_seconds,
             first_after=pace.first_snapshot_seconds,
             apart=pace.snapshots_apart_seconds,
@@ -200,8 +204,22 @@ class Node:
             may_write=lambda: self.raft.stalled_s is None,
         )
 
+    def _add_member_changes(self) -> None:
+        """Build the parts that talk to nodes outside of this node's Raft group."""
+        raft, machine, peers, clock = self.raft, self.machine, self._parts.peers, self.clock
+        self.greetings = Greetings(
+            *(raft, machine, self.installer, self.addresses, peers, clock),
+            spawn=self.spawn,
+            principal=lambda: self._key.principal,
+            trouble=lambda: raft.suspended or self.disk.trouble,
+        )
+        self.catch_up = CatchUp(raft, machine, self.greetings, self.installer, peers, clock)
+        skew_max_us = self.config.timing.skew_max_us
+        self.member_change = ChangeReadiness(machine, self.greetings.answer_of, self._builds, skew_max_us)
+
     def _health(self, gate: LicenseGate) -> Health:
         health = Health(self.raft, self.disk, self.installer, self.clock, election_max=self.config.timing.election_max)
+        health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
             lambda: self.raft.clock_trouble or gate.trouble(),  # a wrong clock lets every license look expired
             lambda: None if self.certificate is None else self.certificate.trouble(),
@@ -238,9 +256,8 @@ class Node:
             *(self.snapshots.on_applied, quota.on_applied, gate.on_applied, self._automatic_votes.on_applied)
         ]
         self._providers = self._providers_for(config)
-        self._members = Members()
         self._check_support()
-        self._note_members()
+        self._use_members()
 
     @property
     def chart(self) -> Chart:
@@ -258,6 +275,8 @@ class Node:
             self.health.catch_up(started_at),
             self.snapshots.run(self.machine),
             self._compact(),
+            self.greetings.run(),
+            self.catch_up.run(),
             self.installer.run(lambda: self.raft.applied_index),
             self.scrubber.run(),
             self._automatic_votes.run(),
@@ -319,6 +338,8 @@ class Node:
         """
         self.health.stopping = True
         self._proposals.refuse_queued("this node is shutting down")
+        if not self.raft.is_voter:
+            return
         led = self.raft.role is Role.LEADER
         deadline = self.clock.monotonic() + 2 * self.config.timing.election_max
         if await self.raft.transfer_leadership(None) or not led:
@@ -381,17 +402,37 @@ class Node:
         exits.failpoint("applied")
         self.checkpoints.on_applied(applied)
         self._check_support()
-        self._note_members()
         for listener in (*self.on_applied, *self._work.listeners()):
             listener(applied)
+        self._note_members()
+        if payload is None and not self._work.is_running:
+            self._begin_work()
         return applied
 
     def _note_members(self) -> None:
-        """Tell consensus whose stores count, as of the last applied entry."""
-        members = self.machine.registry.cluster.members
-        if members is not self._members:
-            self._members = members
-            self.raft.accept({node: member.incarnation for node, member in members.nodes.items()})
+        """React if the last applied entry has changed anything about the members."""
+        before, members = self._members, self.machine.registry.cluster.members
+        if members is before:
+            return
+        self._members = members
+        if members.config_epoch != before.config_epoch:
+            self.raft.seal(identity_of(self._genesis, self.machine.build, self.store), tuple(sorted(members.nodes)))
+        self._use_members()
+        if members.change and members.change != before.change:
+            if not members.change.sealed_at:
+                self.raft.sync()  # after a crash, the new nodes may be the only ones left to ask
+            self.greetings.on_members()
+
+    def _use_members(self) -> None:
+        """Tell the parts who the members are, where they are, and whose stores count."""
+        members, me = self._members, self.config.node_id
+        self.addresses.follow(members)
+        self.installer.others = self.addresses.others
+        names = sorted({me, *members.nodes})
+        self.snapshots.turns = self.snapshots.turns._replace(place=names.index(me), members=len(names))
+        self.raft.accept({node: member.incarnation for node, member in members.nodes.items()})
+        if self.greetings.is_removed:
+            self.submitter.stop_holding()
 
     def on_role(self, role: Role, term: int, leader: str | None) -> None:
         """React to a new role, term or leader: pending state is uncertain, and callers that wait for a leader may go
@@ -411,6 +452,8 @@ class Node:
         old or wrong."""
         if self.raft.role is not Role.LEADER or self.raft.suspended is not None:
             return
+        if self._members.change and self.machine.position.term != self.raft.term:
+            return  # its log may hold a seal; `apply` begins the work once it is known that it does not
         leadership = Leadership(
             *(self.raft.term, self.machine, self.clock, self._key, self.submitter.submit_as_leader),
             take_note=self._proposals.note,
@@ -424,7 +467,7 @@ class Node:
             self.raft.suspend(reason)
 
     def _objection(self, item: Item) -> Objection | None:
-        lacking = chart_support.objection(item, self.machine, self._builds)
+        lacking = chart_support.objection(item, self.machine, self._builds) or self.member_change.objection(item)
         return lacking or next(filter(None, (plugin.objection(item) for plugin in self.plugins)), None)
 
     def _builds(self) -> dict[str, Hello | None]:

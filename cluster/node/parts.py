@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from cluster.network.outbound import Send
 from cluster.network.peer_calls import Peers
+from cluster.node.address_book import AddressBook
 from cluster.raft.driver import Links
 from cluster.raft.journal import MEMORY_ENTRIES
 from cluster.runtime.clock import Clock
@@ -44,6 +45,7 @@ class Parts:
         check_snapshot: examines each new snapshot; None skips that.
         history: what was proposed, to show earlier states; None if this node keeps none.
         certificate: what this node shows to the other members; None if it has none.
+        addresses: where ``transport`` and ``peers`` find the other nodes; None if they need no addresses.
     """
 
     clock: Clock
@@ -61,6 +63,7 @@ class Parts:
     check_snapshot: Check | None = None
     history: History | None = None
     certificate: Renewal | None = None
+    addresses: AddressBook | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

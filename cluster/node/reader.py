@@ -31,7 +31,7 @@ class Reader:
         halted = self._checkpoints.halted
         if consistency == "linearizable" and halted is not None:
             return not_admitted(Code.HALTED, f"{halted}; consistency=local answers what this node has")
-        code = Code.NO_QUORUM
+        code, reads = Code.NO_QUORUM, self._raft.reads
         try:
             if consistency == "linearizable":
                 with self._reads.taken():
@@ -43,6 +43,8 @@ class Reader:
         except TooManyWaiting as error:
             return not_admitted(Code.OVERLOADED, str(error))
         except NotLeader as error:
+            if self._raft.reads is not reads and self._raft.is_voter:  # the members have changed: ask the new ones
+                return await self.read(consistency, deadline, min_index=min_index)
             return not_admitted(Code.NO_LEADER, str(error))
         except NoQuorum as error:
             if self._disk.is_stalled:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from shlex import quote
 
 from cluster.config import Config
-from cluster.security.node_key import NODE_ROLES
 from swoosh.catalog import Registry
+from swoosh.principal import NODE_ROLES
 
 
 def key_trouble(principal: str, registry: Registry, config: Config) -> str | None:

@@ -12,7 +12,7 @@ This module cannot detect a build that applies other rules under the same chart:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from cluster.raft.wire import NAME_MAX, Hello
 from swoosh.chart import Chart, lost_phases
@@ -64,7 +64,10 @@ def objection(item: Item, machine: Machine, builds: Callable[[], Mapping[str, He
 
     ``builds`` returns what each member reported about its build, or None for a member that is out of reach.
     """
-    for named in _charts_named(item, machine.chart):
+    for transition, inputs in commands_in(item, machine.chart):
+        if transition != ACTIVATION:
+            continue
+        named = str(inputs.get("chart_hash"))
         without = sorted(node for node, hello in builds().items() if hello is None or not supports(hello, named))
         if without:
             return Objection(
@@ -96,16 +99,17 @@ def objected(judged: Sequence[ItemOutcome], objection: Objection) -> tuple[ItemO
     )
 
 
-def _charts_named(item: Item, chart: Chart) -> Iterator[str]:
-    """The charts that an item would activate. Sent bytes are canonical, so a search finds the project in them."""
+def commands_in(item: Item, chart: Chart) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Transition and inputs of an item's proposals on ``@cluster``. Sent bytes are canonical, so a search finds the
+    project in them."""
     match item:
         case ProposalItem(sent=sent) if CLUSTER.encode() in sent:
             proposal = decode(sent)
-            transition = chart.of(proposal.project).resolve(proposal.transition)
-            if transition is not None and transition.name == ACTIVATION:
-                yield str((proposal.inputs or {}).get("chart_hash"))
+            transition = chart.cluster.resolve(proposal.transition)
+            if transition is not None and proposal.project == CLUSTER:
+                yield transition.name, proposal.inputs or {}
         case BatchItem(proposals=proposals):
             for member in proposals:
-                yield from _charts_named(member, chart)
+                yield from commands_in(member, chart)
         case _:
             pass

@@ -6,8 +6,8 @@ refuse. So the limit may differ between nodes or change at any time, and all has
 
 The count is derived, never stored. The signer of a project's first WAL record counts as its creator, or the principal
 that the signer acted for. The count is read from the store at the start, also after a snapshot was installed, and
-updated as entries are applied. ``default`` has no creator. Nodes that create projects for themselves have no limit: the
-number of nodes is fixed.
+updated as entries are applied. ``default`` has no creator. Nodes that create projects for themselves have no limit:
+only an admin can add nodes.
 """
 
 from __future__ import annotations

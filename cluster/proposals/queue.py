@@ -352,7 +352,8 @@ class Proposals:
         in_flight = Counter(self._quota.of(step.record for step in self._machine.pending.steps()))
         size = 0
         turn, busy_max = self._ranks.turn, self._busy_entry_max()
-        while self._queue:
+        epoch = self._machine.registry.cluster.members.config_epoch
+        while self._queue and layer.registry.cluster.members.config_epoch == epoch:  # nothing follows a seal
             rank, _, ticket = self._queue[0]
             most = busy_max if rank >= turn else JUDGED_MAX
             if (size and size + ticket.size > most) or (weight and weight + ticket.weight > limits.ENTRY_BYTES_MAX):

@@ -13,6 +13,10 @@ A tick runs after every read that delivered messages, after each `kick`, and on 
 node is stalled, that is, while its barrier takes long (slow_disk.py). An exception inside a tick ends the process: the
 core may be half-way through a handler, and only a restart from disk is known to be consistent.
 
+Each set of members is a Raft group of its own. When a node has applied the seal that ends one, the driver builds the
+core and all that counts majorities anew (docs/decisions/0040-a-seal-ends-a-configuration.md). A node that is not among
+the members has no links and no ticks, and gets its entries through `take_committed`.
+
 The driver never retries a proposal and never guesses its fate: if it cannot know, it reports `Fate.UNKNOWN`.
 """
 
@@ -20,7 +24,7 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import cast
 
@@ -29,7 +33,7 @@ from pysyncobj.config import FAIL_REASON
 from pysyncobj.transport import Transport
 
 from cluster.raft.interfaces import Done, Fate, Identity, Links, LogTime, Machine, PeerLink, PeerStatus, Queue
-from cluster.raft.journal import Journal
+from cluster.raft.journal import Entry, Journal
 from cluster.raft.message_filter import Guard, Refused
 from cluster.raft.reads import NoQuorum, NotLeader, Reads, Unavailable
 from cluster.raft.replica import Replica, Role, Timing, payload_of
@@ -65,6 +69,7 @@ REPLAY_ENTRIES = 64
 EARLY_SECONDS = 0.001
 """An event loop that counts milliseconds may call back this much too early."""
 WITNESS_SYNC_SECONDS = 60.0
+MEMBERS_CHANGE = "the members of the cluster are changing"
 WITHOUT_CORE = frozenset({"clock", "clock_ok"})
 """Messages that a stalled node handles at once."""
 
@@ -113,14 +118,36 @@ class Raft:
             install: as `Retention` wants it.
             may_lead: whether a peer may take over leadership, by what it reported when its link came up.
         """
-        self.me, self.peer_ids = me, tuple(sorted(set(members) - {me}))
+        self.me = me
         self._journal, self._transport, self._machine = journal, transport, machine
-        self._clock, self._timing, self._identity = clock, timing, identity
-        self._applied_at_start, self._may_lead = applied, may_lead
+        self._clock, self._entropy, self._timing, self._log_time = clock, entropy, timing, log_time
+        self._identity, self._voters = identity, members
+        self._applied_at_start, self._may_lead, self._keep, self._install = applied, may_lead, keep, install
         self._seen: tuple[Role, int, str | None] = (Role.FOLLOWER, journal.getCurrentTerm(), None)
         if not journal.reaches(applied):
             log = (journal.first_index, journal.last_index)
             exits.fatal(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
+        journal.on_written = self._on_written
+        self._queue = make_queue(self)
+        self._handlers: dict[str, Callable[[str, Message], None]] = {}
+        self._build_group()
+        self.suspended: str | None = None
+        """Why this node applies nothing any more; None while it does."""
+        self._accepted: dict[str, str] = {}  # {member: incarnation}, as the applied state names them
+        self._hellos: dict[str, Hello] = {}
+        self.refused: Counter[str] = Counter()
+        """Messages for which a peer lost its link, by type."""
+        self._proposals: dict[int, Done] = {}
+        self._ids = itertools.count(1)
+        self._timer: Handle | None = None
+        self._timer_at, self._kicked, self._is_running = 0.0, False, False
+        self._probed_at = self._witnessed_at = clock.monotonic()
+
+    def _build_group(self) -> None:
+        """Build every part that depends on who the members are."""
+        me, journal, transport = self.me, self._journal, self._transport
+        clock, entropy, timing, log_time = self._clock, self._entropy, self._timing, self._log_time
+        self.peer_ids = tuple(sorted(set(self._voters) - {me}))
         self._core = Replica(
             me=me, peers=self.peer_ids, journal=journal, transport=cast(Transport, transport), clock=clock,
             entropy=entropy, timing=timing, apply=self._apply, on_elected=self._observe,
@@ -128,10 +155,8 @@ class Raft:
         )  # fmt: skip
         self._skew = Skew(peers=self.peer_ids, raw=transport.raw, clock=clock, limit_us=timing.skew_max_us)
         self._stall = Stall(journal, clock=clock, raw=transport.raw, reset=transport.reset)
-        journal.on_written = self._on_written
         self._members = Members.decode(self.peer_ids, journal.kept(DOCUMENT))
         journal.keep(DOCUMENT, self._members.encode)
-        self._queue = make_queue(self)
         self._stamps = Stamps(self._core, journal, self._skew, log_time, self._queue, self._members, clock, timing)
         self._guard = Guard(
             self._core, journal, me=me, peers=self.peer_ids, members=self._members, raw=transport.raw,
@@ -145,25 +170,18 @@ class Raft:
         self._transfer = Transfer(
             self._core, journal, successors=self.successors, kick=self.kick, clock=clock, timing=timing
         )
-        self.retention = Retention(self._core, journal, raw=transport.raw, clock=clock, keep=keep, install=install)
-        self._handlers: dict[str, Callable[[str, Message], None]] = {
+        self.retention = Retention(
+            self._core, journal, raw=transport.raw, clock=clock, keep=self._keep, install=self._install
+        )
+        self._handlers |= {
             "clock": self._skew.on_probe,
             "clock_ok": self._skew.on_answer,
             "behind": self.retention.on_behind,
             "installing": self.retention.on_installing,
-        } | self.reads.handlers
+            **self.reads.handlers,
+        }
         transport.receiver, transport.guard = self, self._guard
-        self.suspended: str | None = None
-        """Why this node applies nothing any more; None while it does."""
-        self._accepted: dict[str, str] = {}  # {member: incarnation}, as the applied state names them
-        self._hellos: dict[str, Hello] = {}
-        self.refused: Counter[str] = Counter()
-        """Messages for which a peer lost its link, by type."""
-        self._proposals: dict[int, Done] = {}
-        self._ids = itertools.count(1)
-        self._timer: Handle | None = None
-        self._timer_at, self._kicked, self._is_running = 0.0, False, False
-        self._probed_at = self._witnessed_at = clock.monotonic()
+        transport.set_peers(self.peer_ids if self.is_voter else ())
 
     # --- start and stop -----------------------------------------------------------------------------------------------
 
@@ -184,27 +202,40 @@ class Raft:
             self._timer.cancel()
         await self._transport.stop()
         self._journal.close()
+        self._give_up(f"{self.me} is stopping")
+
+    def _give_up(self, reason: str) -> None:
+        """End everything that waits for this group."""
         self._transfer.end()
-        self.reads.close()
-        for done in list(self._proposals.values()):
+        self.reads.close(reason)
+        proposals, self._proposals = self._proposals, {}
+        for done in proposals.values():
             done(Fate.UNKNOWN, None)
-        self._proposals.clear()
 
     async def _replay(self) -> None:
         """Apply old entries in slices. The core would apply all of them in one tick and miss its heartbeats."""
         journal, commit = self._journal, max(self._journal.getRaftCommitIndex(), self._applied_at_start)
-        applied = self._applied_at_start
-        for index in range(applied + 1, commit + 1):
-            if self.suspended is not None:
-                break
-            command, _, term = journal.entry(index)
-            self._apply(index, term, payload_of(command))
-            applied = index
-            if index % REPLAY_ENTRIES == 0:
+        applied, epoch = self._applied_at_start, self._identity.config_epoch
+        while applied < commit and self._may_apply():
+            applied = self._apply_stored(applied, min(commit, applied + REPLAY_ENTRIES - applied % REPLAY_ENTRIES))
+            if applied % REPLAY_ENTRIES == 0:
                 await self._clock.sleep(0)
-        self._core.resume(applied)
-        if applied == commit:  # else an entry that is not applied may name newer stores
+        if self._is_sealed or self._identity.config_epoch != epoch:
+            self._restart_group(applied)
+        else:
+            self._core.resume(applied)
+        if applied >= journal.getRaftCommitIndex():  # else an entry that is not applied may name newer stores
             self._use_accepted()
+
+    def _may_apply(self) -> bool:
+        return self.suspended is None and not self._is_sealed
+
+    def _apply_stored(self, applied: int, last: int) -> int:
+        """Apply committed entries without the core, up to `last` or a seal. Returns the last index applied."""
+        while applied < last and self._may_apply():
+            command, applied, term = self._journal.entry(applied + 1)
+            self._apply(applied, term, payload_of(command))
+        return applied
 
     def _apply(self, index: int, term: int, payload: bytes | None) -> object:
         try:
@@ -243,7 +274,7 @@ class Raft:
 
     def _tick(self) -> None:
         self._kicked = False
-        if not self._is_running:
+        if not self._is_running or not self.is_voter:
             return
         try:
             self._watch_clocks()
@@ -292,6 +323,9 @@ class Raft:
         self._observe()
         self._guard.elections.before_tick()
         self._core.doTick(0.0)
+        if self._is_sealed:
+            self._restart_group(self.applied_index)
+            return
         self._observe()
         self._retire()
         self._transfer.tick()
@@ -355,6 +389,69 @@ class Raft:
 
         return report
 
+    # --- changes of members -------------------------------------------------------------------------------------------
+
+    @property
+    def is_voter(self) -> bool:
+        """Whether this node is a member of the newest configuration that it knows, and durably holds its seal."""
+        return self.me in self._voters and self._identity.config_epoch == self._journal.epoch
+
+    @property
+    def _is_sealed(self) -> bool:
+        """Whether a seal is applied, and the log has not entered the next configuration yet."""
+        return self._identity.config_epoch > self._journal.epoch
+
+    def seal(self, identity: Identity, members: tuple[str, ...]) -> None:
+        """The entry that is being applied names other members. The present ones apply and answer nothing more."""
+        self._identity, self._voters = identity, members
+        self._core.suspend()
+        self.reads.close(MEMBERS_CHANGE)
+
+    def _restart_group(self, applied: int) -> None:
+        """Go on from the journal as a new process would, with the members that the applied state names."""
+        if self._is_sealed:
+            exits.failpoint("members.sealed")
+            self._journal.enter(self._identity.config_epoch, applied)
+            exits.failpoint("members.entered")
+            _log.info("members changed", members=self._voters, epoch=self._journal.epoch, index=applied)
+        self._give_up(MEMBERS_CHANGE)
+        self._hellos.clear()
+        self._build_group()
+        self._core.resume(applied)
+        if self.suspended is not None:
+            self._core.suspend()
+        if self._is_running:
+            self._use_accepted()
+            self._core.set_election_deadline(0.0)  # there is no leader to wait for; if there is one, pre-vote fails
+            self._observe()
+            self.kick()
+
+    def committed(self, first: int, last: int) -> list[Entry]:
+        """Some of the applied entries from `first` to `last`, for a node outside the group. Empty if the log does not
+        hold the first one."""
+        start, end = self._journal.first_index, min(last, self.applied_index) + 1
+        return self._journal[first - start : end - start] if start <= first < end else []
+
+    def take_committed(self, entries: Sequence[Entry]) -> None:
+        """Store and apply what `committed` has returned on another node. The first entry is the last that is applied
+        here, and none comes after a seal."""
+        was_voter = self.is_voter
+        self._journal.add_committed(entries)
+        applied = self._apply_stored(self.applied_index, entries[-1][1])
+        if was_voter or self._is_sealed:  # a core that takes part must not find its log changed
+            self._restart_group(applied)
+        else:
+            self._core.resume(applied)
+            self.reads.tick()
+
+    def sync(self) -> None:
+        """Make the applied state durable, so that a restart needs no leader to reach it again."""
+        self._journal.sync()
+
+    def hears_leader(self) -> bool:
+        """Whether this node leads, or has heard a leader within the shortest election timeout."""
+        return self.role is Role.LEADER or self._guard.elections.hears_leader()
+
     # --- cutting the log ----------------------------------------------------------------------------------------------
 
     def _on_lagging(self, peer: str) -> None:
@@ -392,6 +489,8 @@ class Raft:
         """
         if peer_id not in self.peer_ids or hello.node != peer_id:
             return f"{hello.node} (by certificate {peer_id}) is not a peer of {self.me}"
+        if hello.config_epoch > self._identity.config_epoch:  # this store may be a copy from before a seal
+            self._journal.must_hold(*hello.seen.get(self.me, ("", 0)))
         for name in ("cluster_id", "genesis_hash", "config_epoch", "member_set_hash"):
             theirs, ours = getattr(hello, name), getattr(self._identity, name)
             if theirs != ours:
@@ -477,7 +576,7 @@ class Raft:
         since the state may be older than the stores.
         """
         self._accepted |= {node: incarnation for node, incarnation in incarnations.items() if incarnation}
-        if self._is_running:
+        if self._is_running and not self._is_sealed:
             self._use_accepted()
 
     def _use_accepted(self) -> None:

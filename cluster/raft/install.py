@@ -85,7 +85,9 @@ class Installer:
         *,
         bytes_per_second: int = BYTES_PER_SECOND,
     ) -> None:
-        self._others, self._place, self._peers, self._clock = tuple(sorted(others)), place, peers, clock
+        self.others = others
+        """The nodes that may have a snapshot."""
+        self._place, self._peers, self._clock = place, peers, clock
         self._bytes_per_second = bytes_per_second
         self._wanted: tuple[str, int] | None = None
         self._asked = Bell()
@@ -171,7 +173,7 @@ class Installer:
             offer = await self._offered(half.donor, half.manifest.last_applied_index)
             if offer == half:
                 return offer
-        found = [(peer, await self._newest(peer)) for peer in self._others]
+        found = [(peer, await self._newest(peer)) for peer in sorted(self.others)]
         usable = [(peer not in self._unsound, peer != leader, index, peer) for peer, index in found if index >= least]
         for *_, index, peer in sorted(usable, reverse=True):
             offer = await self._offered(peer, index)

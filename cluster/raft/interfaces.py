@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, NamedTuple, Protocol
@@ -93,6 +93,7 @@ class Links(Protocol):
 
     def raw(self, peer_id: str, message: Message, /) -> bool: ...
     def reset(self, peer_id: str, /) -> None: ...
+    def set_peers(self, peer_ids: Sequence[str], /) -> None: ...
     def peers(self) -> dict[str, PeerLink]: ...
     async def start(self) -> None: ...
     async def stop(self) -> None: ...
@@ -102,7 +103,7 @@ class Links(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The constant fields of this node's hello."""
+    """The fields of this node's hello that change only with the members."""
 
     cluster_id: str
     genesis_hash: str

@@ -27,7 +27,7 @@ from __future__ import annotations
 import struct
 import zlib
 from array import array
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import accumulate, takewhile
 from typing import NamedTuple, overload
 
@@ -49,6 +49,9 @@ SLICE_BYTES = 256 << 10
 SLICE_ENTRIES = 1024
 MEMORY_BYTES = 64 << 20
 MEMORY_ENTRIES = 1 << 14
+TERM_GAP = 1_000
+"""Terms left out at a seal. Old members that have not heard of it may hold a few more elections, and a term should name
+one leader in logs and on pages. Safety does not depend on the gap."""
 
 REJOIN = "swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
 
@@ -117,6 +120,8 @@ class Journal(pysyncobj.journal.Journal):
         self._load()
         self._durable = self.last_index
         self._kept: dict[bytes, Callable[[], bytes]] = {}
+        self.epoch = _epoch_in(kv)
+        """The configuration to which the end of the log belongs."""
 
     # --- start and stop -----------------------------------------------------------------------------------------------
 
@@ -209,7 +214,9 @@ class Journal(pysyncobj.journal.Journal):
         entries = [_decode_entry(*row) for row in kv.iterate(Family.LOG, _KEY.pack(first), _KEY.pack(index + 1))]
         if [at for _, at, _ in entries] != list(range(first, index + 1)) or entries[-1][2] != term:
             raise Corrupt(f"the checkpoint does not hold entry {index} of term {term}")
-        ours = self.term_at(index)
+        epoch, least_term, ours = _epoch_in(kv), term, self.term_at(index)
+        if epoch > self.epoch:  # our configuration is sealed, so what our log has beyond the checkpoint is void
+            least_term, ours = decode_meta(kv.get(Family.META, META_KEY)).term, None
         if ours is not None and ours != term and index <= self._commit:
             exits.fatal(ExitCode.DIVERGED, "a checkpoint contradicts a committed entry", at=(index, term), ours=ours)
         if ours == term:
@@ -220,12 +227,14 @@ class Journal(pysyncobj.journal.Journal):
         for entry in entries:
             _put_entry(batch, entry)
         _replace_node_meta(batch, self._kv, kv)
-        batch.put(Family.META, META_KEY, _encode_meta(self._meta_after(index, term, entries[-1][1])))
+        if epoch > self.epoch:
+            _put_epoch(batch, epoch)
+        batch.put(Family.META, META_KEY, _encode_meta(self._meta_after(index, least_term, entries[-1][1])))
         kv.write(batch, sync=True)
 
     def _meta_after(self, index: int, term: int, last: int) -> Meta:
-        """This node's promises, on a store whose state is that of (`index`, `term`). If the log shows a newer term,
-        this node has not voted in it."""
+        """This node's promises, on a store whose state is that of `index`. If `term` is newer than its own, this node
+        has not voted in it."""
         return msgspec.structs.replace(
             self._meta,
             term=max(self._term, term),
@@ -496,6 +505,42 @@ class Journal(pysyncobj.journal.Journal):
         """Number of the last synced batch with a promise."""
         return self._meta.sequence
 
+    # --- changes of members -------------------------------------------------------------------------------------------
+
+    def add_committed(self, entries: Sequence[Entry]) -> None:
+        """Store entries that another node has applied, in place of any that conflict. Durable when this returns."""
+        self.barrier()
+        for command, index, term in entries:
+            if self.term_at(index) == term:
+                continue
+            self._drop_after(index - 1)
+            self.add(command, index, term)
+        self._commit = max(self._commit, entries[-1][1])
+        self._sync_from_term(self.last_term)
+
+    def enter(self, epoch: int, seal: int) -> None:
+        """Begin the configuration that the entry at `seal` names, in one synced batch.
+
+        What the old members appended after the seal is dropped, even if they committed it: no node has applied it.
+        """
+        self.barrier()
+        self.epoch, self._commit = epoch, seal
+        self._drop_after(seal)
+        _put_epoch(self._batch, epoch)
+        self._sync_from_term(self.last_term + TERM_GAP)
+
+    def _drop_after(self, index: int) -> None:
+        if index < self.last_index:
+            self.deleteEntriesFrom(index + 1 - self.first_index)
+
+    def _sync_from_term(self, term: int) -> None:
+        """Sync, with at least this term. The batch is no promise to a peer and gets no number: a store that was rolled
+        back must not reach its lost number by catching up."""
+        if term > self._term:
+            self._term, self._vote = term, None
+        self._promises = False
+        self.sync()
+
     # --- replaced stores ----------------------------------------------------------------------------------------------
 
     @property
@@ -612,6 +657,15 @@ def _replace_node_meta(batch: Batch, ours: KeyValue, theirs: KeyValue) -> None:
     for key, value in ours.iterate(Family.META):
         if key not in layout.SHARED_META and key != layout.DIVERGED:
             batch.put(Family.META, key, value)
+
+
+def _epoch_in(kv: KeyValue) -> int:
+    raw = kv.get(Family.META, layout.EPOCH)
+    return 1 if raw is None else layout.number_of(_without_checksum(raw, "the epoch"))
+
+
+def _put_epoch(batch: Batch, epoch: int) -> None:
+    batch.put(Family.META, layout.EPOCH, _with_checksum(layout.number(epoch)))
 
 
 def _put_entry(batch: Batch, entry: Entry) -> None:

@@ -109,7 +109,8 @@ class Reads:
         """On a follower: the open questions by number, each with the leader that was asked and the reads that wait."""
         self._unapplied: list[tuple[int, int, asyncio.Future[None]]] = []
         self._ids = itertools.count(1)
-        self._closed = False
+        self._closed: str | None = None
+        """Why every read is refused, if it is."""
         self.handlers: dict[str, Callable[[str, Message], None]] = {
             "ri": self._on_question,
             "ri_ok": self._on_answer,
@@ -153,7 +154,7 @@ class Reads:
         """Ask for the index of a linearizable read, on any node. `answer` gets it, or a refusal after which `catch_up`
         may still succeed. Until that index is applied here, the state is too old."""
         if self._closed:
-            answer(NotLeader(f"{self._me} is stopping"))
+            answer(NotLeader(self._closed))
         elif self._core.is_leader():
             self._wait_for_round(answer, deadline)
             self._kick()
@@ -161,7 +162,9 @@ class Reads:
             self._wait_for_question(answer, deadline)
 
     async def wait_applied(self, index: int, deadline: float) -> None:
-        """Return once `index` is applied here. Raises NoQuorum at `deadline` (monotonic seconds)."""
+        """Return once `index` is applied here. Raises NoQuorum at `deadline` (monotonic seconds), NotLeader."""
+        if self._closed:
+            raise NotLeader(self._closed)
         if self._core.raftLastApplied >= index:
             return
         applied: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -193,10 +196,10 @@ class Reads:
         while self._unapplied and self._unapplied[0][0] <= self._core.raftLastApplied:
             _set(heapq.heappop(self._unapplied)[2], None)
 
-    def close(self) -> None:
-        """Refuse every read, now and later: the node stops."""
-        self._closed = True
-        refusal = NotLeader("this node stops")
+    def close(self, reason: str) -> None:
+        """Refuse every read, now and later."""
+        self._closed = reason
+        refusal = NotLeader(reason)
         self._refuse_own(refusal)
         for _, _, applied in self._unapplied:
             _set(applied, refusal)

@@ -133,11 +133,14 @@ class Retention:
 
     def on_installing(self, peer: str, message: Message) -> None:
         """On the leader: a peer installs the snapshot at `index`."""
-        if message["t"] != self._core.raftCurrentTerm or not self._core.is_leader():
-            return
-        if message["index"] < self._journal.first_index:
+        if message["t"] == self._core.raftCurrentTerm and self._core.is_leader():
+            self.lease(peer, message["index"])
+
+    def lease(self, peer: str, index: int) -> None:
+        """Keep the log for a node that installs the snapshot at `index`."""
+        if index < self._journal.first_index:
             return  # its lease has ended, and the entries after that snapshot are gone
         known = self._leases.get(peer)
-        if known is None or known.index != message["index"]:
-            _log.info("a peer installs a snapshot", peer=peer, index=message["index"])
-            self._leases[peer] = Lease(message["index"], self._clock.monotonic() + LEASE_SECONDS)
+        if known is None or known.index != index:
+            _log.info("a peer installs a snapshot", peer=peer, index=index)
+            self._leases[peer] = Lease(index, self._clock.monotonic() + LEASE_SECONDS)

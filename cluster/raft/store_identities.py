@@ -52,7 +52,7 @@ class Members:
 
     def __init__(self, peers: Sequence[str], known: Mapping[str, Known] | None = None) -> None:
         self._peers = frozenset(peers)
-        self._known = dict(known or {})
+        self._known = {peer: store for peer, store in (known or {}).items() if peer in self._peers}
         self._linked: dict[str, Linked] = {}
 
     @classmethod

@@ -21,7 +21,7 @@ import math
 import socket
 import ssl
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum, StrEnum, auto
 from functools import partial
@@ -114,12 +114,13 @@ class PeerTransport(Transport):
         clock: Clock,
         entropy: Entropy,
     ) -> None:
-        """`peers` maps every other member to its peer address; `context` is a client context for the Raft protocol."""
+        """`peers` has the other nodes' addresses, and may change. All of them are peers until `set_peers` says
+        otherwise. `context` is a client context for the Raft protocol."""
         super().__init__(None, None, ())
         self.me = me
         self.clock = clock
         self.refused: Counter[Refusal] = Counter()
-        self._peers = dict(peers)
+        self._addresses, self._peers = peers, tuple(peers)
         self._context = context
         self._entropy = entropy
         self._running = False
@@ -133,6 +134,19 @@ class PeerTransport(Transport):
     async def start(self) -> None:
         """Dial every peer with a smaller id, and from now on accept those with a greater one."""
         self._running = True
+        self._begin_dialling()
+
+    def set_peers(self, peer_ids: Sequence[str]) -> None:
+        """End all links, also those that are still greeting, and link to these nodes. The receiver is not told."""
+        self._peers, self._heard = tuple(peer_ids), dict.fromkeys(peer_ids, -math.inf)
+        self._announced.clear()
+        for link in list(self._open):
+            link.close("the members change")
+        self._dials = [dial for dial in self._dials if dial.cancel()]  # `stop` waits for those that have not ended
+        if self._running:
+            self._begin_dialling()
+
+    def _begin_dialling(self) -> None:
         for peer in sorted(self._peers):
             if peer < self.me.node:
                 dial = asyncio.create_task(self._keep_dialling(peer), name=f"dial {peer}")
@@ -205,8 +219,10 @@ class PeerTransport(Transport):
 
     async def _connect(self, peer: str, link: "Link") -> str | None:
         """Complete TCP and TLS for `link`. Returns None on success, else what went wrong."""
-        host, port = self._peers[peer]
-        attempt = asyncio.create_task(self._dial(peer, link))
+        if peer not in self._addresses:
+            return "its address is not known; add it to [members] in swoosh.toml"
+        host, port = self._addresses[peer]
+        attempt = asyncio.create_task(self._dial(peer, host, port, link))
         try:  # a host that is gone never answers, and the kernel would wait for minutes
             await done_by(self.clock, self.clock.monotonic() + CONNECT_SECONDS, attempt)
         finally:
@@ -223,9 +239,8 @@ class PeerTransport(Transport):
             return f"{host}:{port}: {error}"
         return None
 
-    async def _dial(self, peer: str, link: "Link") -> None:
+    async def _dial(self, peer: str, host: str, port: int, link: "Link") -> None:
         """Connect to the first address that answers."""
-        host, port = self._peers[peer]
         connect = partial(
             asyncio.get_running_loop().create_connection,
             lambda: link,

@@ -7,9 +7,6 @@ from typing import Any, NamedTuple
 from swoosh.principal import name_of
 from swoosh.signing import Signer
 
-NODE_ROLES = ("node", "provider:*", "elector")
-"""The roles that a node's key needs."""
-
 
 class NodeKey(NamedTuple):
     """The private key and the principal it signs as."""

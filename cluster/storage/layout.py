@@ -9,6 +9,7 @@
 | META       | `diverged`                               | where this node's state contradicted the majority's          |
 | META       | `raft`                                   | term, vote, incarnation (cluster/raft/journal.py)            |
 | META       | `members`                                | last seen stores (cluster/raft/store_identities.py)          |
+| META       | `epoch`                                  | the log's configuration, once members have changed           |
 | LOG        | index                                    | an entry (cluster/raft/journal.py)                           |
 | HEAD       | project                                  | the head row of a project: hashes of state and chains        |
 | PROJECT    | project `NUL` region                     | a region, its collections left out                           |
@@ -26,7 +27,7 @@
 
 Integers in keys are 8 bytes, big-endian, so that keys sort as numbers do. `NUL` is in no project id, region, kind or
 idempotency key, and sorts before all other characters. So the rows of a project are next to each other, and projects
-are in the order of their ids. `Store` writes all of this, except LOG and META's `raft` and `members`.
+are in the order of their ids. `Store` writes all of this, except LOG and META's `raft`, `members` and `epoch`.
 
 This module must never read or write data: it only converts names to keys and back.
 """
@@ -45,7 +46,8 @@ HALT = b"halt"
 DIVERGED = b"diverged"
 RAFT = b"raft"
 MEMBERS = b"members"
-JOURNALED = frozenset((RAFT, MEMBERS))
+EPOCH = b"epoch"
+JOURNALED = frozenset((RAFT, MEMBERS, EPOCH))
 """The documents in META that the journal writes, in its own format."""
 SHARED_META = frozenset((APPLIED, GENESIS, CHECKPOINT, HALT))
 """The documents in META that are the same on every node at the same entry. The others belong to one node."""

@@ -98,7 +98,7 @@ class Snapshots:
         may_write: Callable[[], bool] = lambda: True,
     ) -> None:
         self._store, self._shelf, self._clock = store, shelf, clock
-        self._turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
+        self.turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
         self._on_contradiction, self._may_write = on_contradiction, may_write
         self._reverb_transitions = frozenset(_reverb_transitions(chart))
         self._kept = shelf.manifests()
@@ -143,7 +143,7 @@ class Snapshots:
             self._scheduled = self._clock.call_later(self._seconds_until_turn(index), self.request)
 
     def _seconds_until_turn(self, index: int) -> float:
-        return self._apart * self._turns.order(index)
+        return self._apart * self.turns.order(index)
 
     def request(self) -> None:
         """Ask for a snapshot. It is taken when the one before is checked and the minimum interval has passed."""
@@ -188,7 +188,7 @@ class Snapshots:
         self._needed, self._check_began = (base, target), self._clock.monotonic()
         if self._check is not None:
             earlier = self._shelf.path(base) if base else None
-            contradiction = await self._check(earlier, self._shelf.path(target), self._turns.replays(base, target))
+            contradiction = await self._check(earlier, self._shelf.path(target), self.turns.replays(base, target))
             if contradiction is not None and self._on_contradiction is not None:
                 await self._on_contradiction(contradiction)
         self._needed, self._check_began, self.verified = (target,), None, target
@@ -198,7 +198,7 @@ class Snapshots:
 
         ``machine`` must be the one that commits to the store.
         """
-        self._due = self._turns.next_section(machine.position.index)
+        self._due = self.turns.next_section(machine.position.index)
         if self._scheduled is not None:
             self._scheduled.cancel()
             self._scheduled = None

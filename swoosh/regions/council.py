@@ -282,6 +282,18 @@ def begin_election(c: Context) -> Mapping[str, Any]:
 
 
 @effect
+def begin_election_v2(c: Context) -> Mapping[str, Any]:
+    """As `begin_election`. But if a node only replaces electors that have left the cluster, the election goes on with
+    its claims."""
+    held, new, known = c.regions.council, begin_election(c)["council"], c.registry.cluster.identities.entries
+    by_itself = c.signer == c.principal and "node" in c.roles
+    is_same = (held.phase, held.planned_roles, held.formation) == ("ELECT", new.planned_roles, new.formation)
+    if by_itself and is_same and any(known[elector].retired for elector in held.electorate):
+        return {"council": replace(held, electorate=new.electorate, threshold=new.threshold)}
+    return {"council": new}
+
+
+@effect
 def claim_role(c: Context) -> Mapping[str, Any]:
     """Record the claim. It holds until the council is certified or the role is released."""
     claims = {**c.regions.council.claims, c.inputs.role: Claim(c.inputs.agent, c.principal)}

@@ -347,6 +347,14 @@ def rejoin_member(c: Context) -> Mapping[str, Any]:
 
 
 @effect
+def rejoin_member_v2(c: Context) -> Mapping[str, Any]:
+    """Record the incarnation that peers accept from now on. The member keeps its address."""
+    held, node = _cluster(c).members, c.inputs.node
+    member = replace(held.nodes[node], incarnation=c.inputs.incarnation, rejoined=held.nodes[node].rejoined + 1)
+    return {"members": replace(held, nodes={**held.nodes, node: member})}
+
+
+@effect
 def activate_chart(c: Context) -> Mapping[str, Any]:
     """Record the chart that applies from the next entry on."""
     held = _cluster(c).chart

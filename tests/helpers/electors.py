@@ -9,10 +9,9 @@ import msgspec
 
 from chaos.workload.solo import Solo, key_of
 from cluster.providers.hmmm_votes import VOTE
-from cluster.security.node_key import NODE_ROLES
 from swoosh.machine import Machine
 from swoosh.outcome import Accepted, FactAccepted
-from swoosh.principal import name_of
+from swoosh.principal import NODE_ROLES, name_of
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.quorum import APPROVE, Vote
 from swoosh.regions.council import Poll, poll

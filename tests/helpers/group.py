@@ -30,7 +30,7 @@ from cluster.raft import install
 from cluster.raft.retention import KEEP, Keep
 from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
-from cluster.security.node_key import NODE_ROLES, NodeKey
+from cluster.security.node_key import NodeKey
 from cluster.storage.kv import KeyValue
 from cluster.storage.store import ORIGIN
 from cluster.storage.store import Store as StateStore
@@ -39,6 +39,7 @@ from swoosh.chart import Chart
 from swoosh.entry import Item, ProposalItem
 from swoosh.errors import Corrupt
 from swoosh.outcome import Accepted, Answer
+from swoosh.principal import NODE_ROLES
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.snapshot import Manifest
 from tests.helpers.raft_group import Hosts, OurHost, RaftProcess

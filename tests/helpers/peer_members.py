@@ -155,7 +155,7 @@ class Member:
 
     def knows(self, *others: "Member") -> None:
         for other in others:
-            self.transport._peers[other.notes.node] = ("127.0.0.1", other.port.port)
+            self.transport._addresses[other.notes.node] = ("127.0.0.1", other.port.port)
 
     async def stop(self) -> None:
         self.port.stop()

@@ -56,13 +56,6 @@ def test_examining_a_store_does_not_change_it(home: Path) -> None:
     kv.close()
 
 
-def test_files_that_name_other_members_are_refused(home: Path) -> None:
-    file = home / "swoosh.toml"
-    file.write_text(file.read_text() + 'node-4 = "127.0.0.1:9"\nnode-5 = "127.0.0.1:10"\n')
-    with pytest.raises(config.Misconfigured, match=r"members: .*'node-5'.*, but the genesis names"):
-        settings(home).genesis()
-
-
 def test_damage_in_a_store_that_can_be_opened_is_found(home: Path) -> None:
     found, (kv, _) = settings(home), opened(home)
     kv.flush()

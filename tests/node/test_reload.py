@@ -15,8 +15,9 @@ from cluster.node import reload
 from cluster.providers.issue_settings import Issues
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.file_watch import FileWatch
-from cluster.security.node_key import NODE_ROLES, NodeKey
+from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import Secret
+from swoosh.principal import NODE_ROLES
 from tests.cli.test_policy import POLICY
 from tests.helpers.group import Group, accepted
 from tests.helpers.terminal import swoosh

@@ -89,7 +89,7 @@ async def test_a_hello_refused_by_one_side_makes_no_link_on_either(arrive: Arriv
 
 async def test_a_dialled_node_must_have_the_certificate_of_the_expected_node(arrive: Arrive) -> None:
     n2, n3 = await arrive("n2"), await arrive("n3")
-    n3.transport._peers["n1"] = ("127.0.0.1", n2.port.port)  # n2 answers where n1 should live
+    n3.transport._addresses["n1"] = ("127.0.0.1", n2.port.port)  # n2 answers where n1 should live
     problem = await n3.transport._connect("n1", Link(n3.transport, dialled="n1"))
     assert problem is not None
     assert "is not n1: Hostname mismatch" in problem
@@ -98,7 +98,7 @@ async def test_a_dialled_node_must_have_the_certificate_of_the_expected_node(arr
 
 async def test_a_peer_whose_name_cannot_be_looked_up_is_only_out_of_reach(arrive: Arrive) -> None:
     n3 = await arrive("n3")
-    n3.transport._peers["n1"] = (".cluster.local", 7001)
+    n3.transport._addresses["n1"] = (".cluster.local", 7001)
     problem = await n3.transport._connect("n1", Link(n3.transport, dialled="n1"))
     assert problem is not None and problem.startswith(".cluster.local:7001: ")
 
@@ -107,7 +107,7 @@ async def test_a_connection_attempt_without_an_answer_is_aborted(arrive: Arrive)
     clock = ManualClock()
     n3 = await arrive("n3", clock=clock)
     with socket.create_server(("127.0.0.1", 0)) as mute:  # accepts in the kernel, and never shakes hands
-        n3.transport._peers["n1"] = mute.getsockname()
+        n3.transport._addresses["n1"] = mute.getsockname()
         attempt = asyncio.create_task(n3.transport._connect("n1", Link(n3.transport, dialled="n1")))
         await asyncio.sleep(0)  # the attempt is under way
         clock.advance(transport.CONNECT_SECONDS)
@@ -315,7 +315,7 @@ async def test_a_member_whose_name_is_not_resolved_yet_is_tried_again(
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
     n1, n2 = await arrive("n1"), await arrive("n2")
-    n2.transport._peers["n1"] = ("n1.example", n1.port.port)
+    n2.transport._addresses["n1"] = ("n1.example", n1.port.port)
     await n1.transport.start()
     await n2.transport.start()
     await n2.notes.until_seen("connected", "n1")
@@ -335,7 +335,7 @@ async def test_disk_work_does_not_wait_for_the_name_of_a_member(
         raise socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    n2.transport._peers["n1"] = ("n1.example", 1)
+    n2.transport._addresses["n1"] = ("n1.example", 1)
     await n2.transport.start()
     async with asyncio.timeout(10):
         while not asked.is_set():

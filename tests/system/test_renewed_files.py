@@ -10,8 +10,8 @@ from aiohttp import web
 
 from chaos.live import LiveCluster
 from cluster.chaos.programs import ordered
-from cluster.security.node_key import NODE_ROLES
 from swoosh.client import Key
+from swoosh.principal import NODE_ROLES
 from tests.cli.test_policy import POLICY
 from tests.helpers.sealed import seal_for
 from tests.helpers.web import served

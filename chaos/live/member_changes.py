@@ -1,0 +1,176 @@
+"""What do callers behind a load balancer notice when the members change?
+
+One real node grows to three and to five, and then the first two are removed while the first leads. Callers work through
+HAProxy meanwhile, and the history checker judges what they were told. The pause of a change is the longest time without
+an acknowledged write, from the start of `swoosh member change` until the removed nodes have stopped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Mapping
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import msgspec
+
+from chaos.live.outside import Haproxy
+from chaos.live.run import dumped
+from chaos.live.tools import require
+from chaos.whoosh_traffic.api import Api, encode
+from cluster.chaos.checker.agreement import check
+from cluster.chaos.checker.history import Attempt, Verdict, tally
+from cluster.chaos.checker.recording import Journal
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.nodes import Nodes
+from cluster.chaos.plan import Plan
+from cluster.chaos.programs import LOOPBACK, Trouble, free_base_port, ordered
+from cluster.chaos.result import Ending, unanswered
+from cluster.chaos.traffic import Traffic, project_names
+from swoosh.client.tasks import Board
+
+CHANGES = ((1, 2, 3), (1, 2, 3, 4, 5), (3, 4, 5))
+CALLERS = Plan(steps=(), callers=8, pause=0.05, answered=True)
+CALM_SECONDS = 2.0
+PAUSE_SECONDS_MAX = 5.0
+COUNCILS = ("formed", "forming")
+
+
+class Result(msgspec.Struct, frozen=True):
+    """``pauses`` has the seconds of each change, and ``told`` counts the callers' outcomes."""
+
+    pauses: tuple[float, ...]
+    told: dict[str, int]
+    violations: tuple[str, ...]
+
+    @property
+    def ending(self) -> Ending:
+        """Nothing was lost, and no pause was too long."""
+        return Ending.VIOLATED if self.violations or max(self.pauses) > PAUSE_SECONDS_MAX else Ending.HELD
+
+
+async def change(cluster: LiveCluster, wanted: Mapping[str, str]) -> str:
+    """Change to these members, {name: base URL}, as the manual says. Returns what the command has said."""
+    new = [name for name in wanted if name not in cluster.nodes]
+    words = [f"{name}={url.removeprefix('http://')}" if name in new else name for name, url in wanted.items()]
+    command = asyncio.create_task(
+        asyncio.to_thread(cluster.swoosh, "member", "change", cluster.directory, *words, "--wait", 50)
+    )
+    for name in new:
+        cluster.add(name, wanted[name])
+    await cluster.wait_for("the new directories", lambda: command.done() or all(cluster.home(n).exists() for n in new))
+    for name in new:
+        cluster.start(name)
+    done = await command
+    if done.returncode:
+        raise Trouble(f"swoosh member change has failed: {done.stderr}{cluster.logs()}")
+    for name in sorted(cluster.nodes.keys() - wanted.keys()):
+        await asyncio.to_thread(cluster.remove, name)
+    await cluster.ready()
+    return done.stderr
+
+
+async def conduct(directory: Path) -> Result:
+    """Run once in an empty directory.
+
+    Raises:
+        Unfit: haproxy is not installed.
+    """
+    require("haproxy")
+    base, home = free_base_port(5), directory / "cluster"
+    urls = {number: f"http://{LOOPBACK}:{base + number}" for number in range(1, 6)}
+    ordered("init", home, "--nodes", 1, "--base-port", base, "--windows", "always_open", "--insecure-signers")
+    cluster, balancer = LiveCluster(home), Haproxy.of_nodes(directory, list(urls.values()))
+    journal = Journal(directory / "history.jsonl")
+    try:
+        cluster.start()
+        await cluster.ready()
+        balancer.start()
+        async with aiohttp.ClientSession(balancer.url) as session:
+            await _begin_work(cluster, Api(session))
+            spans = await _change_under_load(cluster, urls, balancer.url, journal)
+            lost = [each async for each in _lost_work(cluster, Api(session))]
+        projects = project_names(CALLERS, "")
+        dumps = {node: {name: dump[name] for name in projects} for node, dump in (await dumped(cluster)).items()}
+    finally:
+        journal.close()
+        balancer.close()
+        cluster.close()
+    ordered("verify", cluster.home("node-5"), "--replay")
+    events = journal.events
+    written = sorted(each.end for each in events if isinstance(each, Attempt) and each.verdict is Verdict.ACCEPTED)
+    pauses = [
+        max(b - a for a, b in pairwise([*written, spans[-1][1]]) if a < end and b > start) for start, end in spans
+    ]
+    return Result(
+        pauses=tuple(round(pause, 2) for pause in pauses),
+        told={str(name): count for name, count in tally(events).items()},
+        violations=(*map(str, check(events, dumps, converged=True).violations), *unanswered(events), *lost),
+    )
+
+
+async def _change_under_load(
+    cluster: LiveCluster, urls: Mapping[int, str], balancer: str, journal: Journal
+) -> list[tuple[float, float]]:
+    """Returns when each change began and ended."""
+    done, spans = asyncio.Event(), []
+    traffic = Traffic(Nodes(cluster.cluster_id, {"haproxy": balancer}), cluster.key("operator"), journal, CALLERS)
+    working = asyncio.create_task(traffic.run(done))
+    try:
+        for numbers in CHANGES:
+            if await cluster.ready() != "node-1":
+                await asyncio.to_thread(ordered, "leader", "transfer", "--to", "node-1", *cluster.addressed("admin"))
+            await asyncio.sleep(CALM_SECONDS)
+            began = time.monotonic()
+            await change(cluster, {f"node-{number}": urls[number] for number in numbers})
+            await asyncio.sleep(CALM_SECONDS)
+            spans.append((began, time.monotonic()))
+    finally:
+        done.set()
+        await working
+    return spans
+
+
+async def _begin_work(cluster: LiveCluster, api: Api) -> None:
+    """Make what only the first node's key vouches for: a formed council, and one that lacks an agent. Claim a task."""
+    roles = [{"role_name": "architect"}, {"role_name": "developer"}]
+    for name in COUNCILS:
+        await _ask(api, "opportunities/council", council_id=name, project_brief="A parser.", core_roles=roles)
+        await _ask(api, f"councils/{name}/claims", agent_id="ada", role_name="architect")
+    await _complete(cluster, api, "formed")
+    async with cluster.client("operator") as operator, cluster.client("agent-1") as agent:
+        await Board(operator, "formed").add([{"id": "parser", "title": "Write it"}])
+        await Board(agent, "formed").claim("parser", agent="agent-1", seconds=900)
+
+
+async def _lost_work(cluster: LiveCluster, api: Api) -> AsyncIterator[str]:
+    await _complete(cluster, api, "forming")
+    async with cluster.client("agent-1") as client:
+        for name in COUNCILS:
+            council = await _ask(api, f"councils/{name}")
+            if (council["election"], [each["agent_id"] for each in council["members"]]) != (1, ["ada", "bob"]):
+                yield f"the council {name} did not survive: {council}"
+            async for record in client.wal(name):
+                if record["transition_name"] in ("LICENSE_GRACE", "LICENSE_EXPIRED"):
+                    yield f"{name} has lost its license at index {record['index']}"
+        state = await client.state("formed", projection=["Tasks"])
+        if state is None or state.projection["Tasks"]["Entries"]["parser"]["State"] != "CLAIMED":
+            yield "the claim of a task did not survive"
+
+
+async def _complete(cluster: LiveCluster, api: Api, council: str) -> None:
+    async def is_seated() -> bool:
+        return bool((await _ask(api, f"councils/{council}"))["members"])
+
+    await _ask(api, f"councils/{council}/claims", agent_id="bob", role_name="developer")
+    await cluster.wait_for(f"the council {council} to be seated", is_seated)
+
+
+async def _ask(api: Api, path: str, **body: Any) -> dict[str, Any]:
+    response = await api.call(path, f"/api/v1/{path}", {}, encode(body) if body else None)
+    if not response.ok:
+        raise Trouble(f"{path}: {response.status} {response.body}")
+    return response.body

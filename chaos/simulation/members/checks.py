@@ -1,0 +1,80 @@
+"""What must hold around a seal, besides everything that must hold in any run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from chaos.simulation.checks import Checks
+from chaos.simulation.context import Context
+from chaos.simulation.network import Message
+from chaos.simulation.node import NodeHost, NodeProcess
+from chaos.simulation.process import Process
+from cluster.raft.driver import Role
+from cluster.storage import layout
+from cluster.storage.kv import Family, Tables
+from swoosh.machine import Applied
+from swoosh.regions.members import CANCELLED, SEALED
+
+
+class MemberChecks(Checks):
+    """The checks of a run in which members change."""
+
+    def __init__(self, context: Context, hosts: Mapping[str, NodeHost]) -> None:
+        super().__init__(context, hosts)
+        self._epochs_of_terms: dict[int, int] = {}
+        self._epoch, self._seal_term, self._is_sealed = 1, 0, False
+        self.on_entry.append(self._check_entry)
+
+    def _on_role(self, process: NodeProcess, role: Role, term: int) -> None:
+        super()._on_role(process, role, term)
+        if role is Role.LEADER:
+            members = process.node.machine.registry.cluster.members
+            self._epochs_of_terms[term] = members.config_epoch
+            if process.name not in members.nodes:
+                self.broken("vote of a stranger", f"{process.name} leads {sorted(members.nodes)}")
+
+    def on_send(self, process: Process, message: Message) -> None:
+        super().on_send(process, message)
+        if message["type"] in ("request_vote", "response_vote"):
+            assert isinstance(process, NodeProcess)
+            members = process.node.machine.registry.cluster.members
+            holders = [
+                name
+                for name in members.nodes
+                if max(map(_epoch_on, (self._hosts[name].kv.durable, *self._hosts[name].lost))) >= members.config_epoch
+            ]
+            if process.name not in holders or 2 * len(holders) <= len(members.nodes):
+                self.broken("vote before the seal", f"{process.name} votes, and only {holders} hold the seal")
+
+    def on_outside_call(self, process: NodeProcess) -> None:
+        if not process.raft.is_voter:
+            self.broken("call after the seal", f"{process.name} calls an outside system, and is no member")
+
+    def _check_entry(self, process: NodeProcess, applied: Applied) -> None:
+        at, members = applied.position, process.node.machine.registry.cluster.members
+        steps = [record.transition_name for record, _ in applied.records]
+        if self._epochs_of_terms.get(at.term, 1) != self._epoch or SEALED in steps[:-1]:
+            self.broken("applied after the seal", f"{process.name} applied {at}, which old members have written")
+        if self._epoch > 1 and at.term <= self._seal_term:
+            self.broken("term ran back", f"{at} follows a seal of term {self._seal_term}")
+        if CANCELLED in steps and self._is_sealed:
+            self.broken("cancelled after the seal", f"at {at}")
+        if again := {*members.nodes, *(members.change.members if members.change else ())} & set(members.retired or ()):
+            self.broken("name used again", f"{sorted(again)} at {at}")
+        self._is_sealed = bool(members.change and members.change.sealed_at)
+        if SEALED in steps:
+            self._epoch, self._seal_term = members.config_epoch, at.term
+            self._check_keys(process)
+
+    def _check_keys(self, process: NodeProcess) -> None:
+        registry = process.node.machine.registry
+        change, keys = registry.cluster.members.change, self._context.node_keys
+        assert change
+        for name in (*change.adding, *change.removing):
+            if (registry.identity(keys[name].principal) is not None) != (name in change.adding):
+                self.broken("keys", f"the seal has not changed the rights of {name}")
+
+
+def _epoch_on(disk: Tables) -> int:
+    stored = disk.get(Family.META, layout.EPOCH)
+    return 1 if stored is None else layout.number_of(stored[-8:])

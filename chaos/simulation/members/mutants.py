@@ -1,0 +1,150 @@
+"""A planted bug for each rule of a change of members (docs/decisions/0040-a-seal-ends-a-configuration.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from chaos.simulation.mutants import Mutant, wrap
+from cluster.http import peer_app
+from cluster.node.address_book import AddressBook
+from cluster.node.catch_up import CatchUp, Fetched
+from cluster.node.change_readiness import ChangeReadiness
+from cluster.node.leader_work import LeaderWork
+from cluster.raft import journal
+from cluster.raft.driver import Raft
+from cluster.raft.elections import Elections
+from cluster.raft.journal import Journal
+from cluster.raft.reads import Reads
+from cluster.raft.replica import Replica
+from swoosh.catalog import GUARDS, Context, passed
+from swoosh.regions import members
+from swoosh.state import Members
+
+_TESTS = "tests/simulation/test_members.py::test_"
+MISSED = f"{_TESTS}a_member_that_missed_the_seal_gets_it_from_the_new_nodes"
+OLD_LEADER = f"{_TESTS}a_leader_of_the_old_members_applies_and_answers_nothing_after_the_seal"
+UNCOMMITTED = f"{_TESTS}a_seal_that_was_not_committed_starts_nobody"
+RETURNS = f"{_TESTS}a_removed_node_that_returns_learns_only_of_its_removal"
+HANDS_OUT = f"{_TESTS}a_removed_node_hands_out_the_seal_until_a_majority_of_the_new_ones_has_it"
+NEVER_READY = f"{_TESTS}a_node_that_never_catches_up_prevents_only_the_seal"
+STORY = "tests/core/test_scenarios.py::test_story[member_change]"
+
+
+def _instead(owner: Any, name: str, replacement: Any) -> Callable[[], None]:
+    return partial(setattr, owner, name, replacement)
+
+
+def _nothing(*_: object) -> None: ...
+
+
+def _hand_out_uncommitted(raft: Raft, first: int, last: int) -> list[journal.Entry]:
+    return raft._journal[first - raft.first_index :] if first >= raft.first_index else []
+
+
+def _answer_reads(reads: Reads, reason: str) -> None:
+    for read in reads._waiting:
+        read.settle(reads._core.raftLastApplied)
+
+
+def _vote_alone() -> None:
+    def make(before_tick: Any) -> Any:
+        def campaign(elections: Elections) -> None:
+            if elections._journal.epoch == 1:
+                before_tick(elections)
+            else:
+                elections._core.may_campaign = True
+
+        return campaign
+
+    wrap(Elections, "before_tick", make)
+    wrap(Replica, "_SyncObj__connectedToAnyone", lambda _: lambda core: core.may_campaign)
+
+
+def _begin_terms_anew() -> None:
+    def make(enter: Any) -> Any:
+        def forgetful(log: Journal, epoch: int, seal: int) -> None:
+            enter(log, epoch, seal)
+            log.setCurrentTerm(log.last_term - 1, None)
+
+        return forgetful
+
+    wrap(Journal, "enter", make)
+
+
+def _keep_the_seal() -> None:
+    def make(hand_out: Any) -> Any:
+        return lambda self, *asked: Fetched([], 0) if self._greetings.is_removed else hand_out(self, *asked)
+
+    wrap(CatchUp, "hand_out", make)
+
+
+def _reuse_names() -> None:
+    sound = GUARDS["next_members_sound"]
+
+    def forgetful(c: Context) -> Any:
+        cluster = replace(c.registry.cluster, members=replace(c.registry.cluster.members, retired=UNSET))
+        return sound(c._replace(registry=c.registry._replace(cluster=cluster)))
+
+    GUARDS["next_members_sound"] = forgetful
+
+
+def _skip_keys(revoked: bool) -> None:
+    wrap(members, "_keys", lambda keys: lambda *given: (each for each in keys(*given) if each[1].revoked != revoked))
+
+
+MUTANTS = {
+    "seal-before-catching-up": Mutant(
+        "a change is sealed although a next member is not ready",
+        _instead(ChangeReadiness, "objection", _nothing),
+        NEVER_READY,
+    ),
+    "vote-while-catching-up": Mutant(
+        "a node that is no member takes part in Raft", _instead(Raft, "is_voter", True), MISSED
+    ),
+    "hand-out-uncommitted": Mutant(
+        "new nodes act on a seal that is not committed", _instead(Raft, "committed", _hand_out_uncommitted), UNCOMMITTED
+    ),
+    "apply-after-the-seal": Mutant(
+        "old members apply what follows the seal", _instead(Replica, "suspend", _nothing), OLD_LEADER
+    ),
+    "keep-entries-after-the-seal": Mutant(
+        "what old members appended after the seal stays in the log",
+        _instead(Journal, "_drop_after", _nothing),
+        OLD_LEADER,
+    ),
+    "read-after-the-seal": Mutant(
+        "old members answer the reads that wait at the seal", _instead(Reads, "close", _answer_reads), OLD_LEADER
+    ),
+    "call-after-the-seal": Mutant(
+        "a removed leader goes on calling outside systems", _instead(LeaderWork, "end", _nothing), HANDS_OUT
+    ),
+    "forget-the-epoch": Mutant(
+        "a node votes without having stored its new configuration", _instead(journal, "_put_epoch", _nothing), HANDS_OUT
+    ),
+    "vote-alone": Mutant("a new member votes before a majority holds the seal", _vote_alone, HANDS_OUT),
+    "begin-terms-anew": Mutant("the new members use a term of the old ones", _begin_terms_anew, HANDS_OUT),
+    "keep-the-seal": Mutant("a removed node does not hand out the seal", _keep_the_seal, HANDS_OUT),
+    "cancel-after-the-seal": Mutant(
+        "a sealed change can be cancelled",
+        partial(GUARDS.update, change_unsealed=lambda c: passed("the change is not sealed")),
+        STORY,
+    ),
+    "members-from-the-file": Mutant(
+        "a node knows only the nodes in its configuration",
+        partial(wrap, AddressBook, "follow", lambda follow: lambda book, _: follow(book, Members())),
+        MISSED,
+    ),
+    "reuse-names": Mutant("the name of a removed node can be used again", _reuse_names, RETURNS),
+    "keep-removed-keys": Mutant("a removed node's key stays valid", partial(_skip_keys, revoked=True), RETURNS),
+    "forget-new-keys": Mutant("a new node's key is not registered", partial(_skip_keys, revoked=False), RETURNS),
+    "serve-removed-nodes": Mutant(
+        "a removed node may forward proposals and fetch snapshots",
+        _instead(peer_app, "_may_ask", lambda *_: True),
+        RETURNS,
+    ),
+}

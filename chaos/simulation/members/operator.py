@@ -1,0 +1,92 @@
+"""The operator of a simulated cluster, who does what `swoosh member change` does, through the same routes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+
+from chaos.simulation.clients import Clients
+from chaos.simulation.context import Context
+from chaos.simulation.members.plan import Stage
+from chaos.simulation.node import NodeHost
+from swoosh.client.answers import Outcome, Rejected, Unavailable
+from swoosh.proposal import CLUSTER
+from swoosh.regions.members import BEGUN, CANCELLED, SEALED
+from swoosh.state import Members
+
+CLIENT = "c0"
+LOOK_SECONDS = 0.3
+
+
+class Operator:
+    """Makes one change after the other. ``on_stage`` is told before each of its proposals."""
+
+    def __init__(
+        self, context: Context, hosts: Mapping[str, NodeHost], clients: Clients, on_stage: Callable[[Stage], None]
+    ) -> None:
+        self._context, self._hosts, self._clients, self._on_stage = context, hosts, clients, on_stage
+        self._client = clients.client(CLIENT, "admin")
+        self._turn = asyncio.Lock()
+
+    async def change(self, wanted: Sequence[str], *, cancels: bool = False, stops: bool = False) -> None:
+        """Bring a change to its end, whatever happens meanwhile.
+
+        Args:
+            cancels: somebody cancels the change just when it is sealed. Either may win.
+            stops: switch the removed nodes off for good afterwards. Otherwise they are forgotten, and run on.
+        """
+        async with self._turn:
+            before = await self.members()
+            if set(wanted) == set(before.nodes) or set(wanted) & set(before.retired or ()):
+                return  # an earlier change was sealed although the plan expected it to be cancelled
+            while 2 * sum(self._hosts[name].damaged for name in wanted) > len(wanted):
+                await self._context.clock.sleep(LOOK_SECONDS)
+            self._context.next_members = tuple(wanted)
+            while not (members := await self.members()).change:
+                self._on_stage(Stage.BEGINNING)
+                await self.begin(wanted, members)
+            while (members := await self.members()).change:
+                if (seal := await self.seal_inputs()) is not None:
+                    self._on_stage(Stage.SEALING)
+                    steps = [(CANCELLED, {"begun_at": seal["begun_at"]})] * cancels + [(SEALED, seal)]
+                    await asyncio.gather(*(self.propose(*step) for step in steps))
+            self._context.next_members = ()
+            for name in sorted(members.retired or ()) if stops else ():
+                self._hosts[name].switch_off()
+
+    async def begin(self, wanted: Sequence[str], members: Members) -> Outcome | None:
+        """Start the new nodes, and propose the next members."""
+        keys, new = self._context.node_keys, [name for name in wanted if name not in members.nodes]
+        for name in wanted:
+            self._hosts[name].configured |= {*members.nodes, *wanted}
+        for name in new:
+            self._hosts[name].switch_on()
+        adding = {name: {"host": name, "port": 1, "principal": keys[name].principal} for name in new}
+        return await self.propose(BEGUN, {"members": list(wanted), "adding": adding})
+
+    async def members(self) -> Members:
+        """The members after a short pause, by a linearizable read."""
+        while True:
+            await self._context.clock.sleep(LOOK_SECONDS)
+            with suppress(Unavailable, Rejected):
+                state = await self._client.state(CLUSTER, projection=("Members",))
+                assert state is not None
+                return msgspec.convert(state.projection["Members"], Members)
+
+    async def seal_inputs(self) -> dict[str, Any] | None:
+        """The inputs of the seal, if a node says that it is due."""
+        with suppress(Unavailable, Rejected):
+            change = (await self._client.health())["member_change"]
+            if change and change["stage"] == "catching_up" and not change["waiting_for"]:
+                return {"begun_at": change["begun_at"], "ready": change["ready"]}
+        return None
+
+    async def propose(self, transition: str, inputs: dict[str, Any]) -> Outcome | None:
+        """The outcome of a step on ``@cluster``; None if it could not be proposed."""
+        with suppress(Unavailable, Rejected):
+            return await self._clients.command(CLIENT, transition, inputs)
+        return None

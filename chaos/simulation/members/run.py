@@ -1,0 +1,80 @@
+"""``run(plan)`` for plans with changes of members. After the faults, every change must come to its end."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from contextvars import Context as Variables
+
+from msgspec.structs import replace
+
+from chaos.simulation import run as runs
+from chaos.simulation.checks import Violation
+from chaos.simulation.members.checks import MemberChecks
+from chaos.simulation.members.operator import Operator
+from chaos.simulation.members.plan import Stage
+from chaos.simulation.node import NodeProcess
+from chaos.simulation.plan import Plan, Step
+from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
+from cluster.storage.snapshot_server import LOAN_SECONDS
+from swoosh.machine import Applied
+from swoosh.regions.members import CANCELLED, FINISHED, SEALED
+
+SEALED_UNDER_FAULTS = "sealed while faults went on"
+EXPECTED = (SEALED_UNDER_FAULTS, FINISHED, CANCELLED)
+
+
+def run(plan: Plan) -> Result:
+    """Go through a plan."""
+    return runs.run(plan, MemberSimulation)
+
+
+class MemberSimulation(Simulation):
+    """One run."""
+
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan, checks=MemberChecks)
+        self.operator = Operator(self._context, self._hosts, self._clients, self._on_stage)
+        self._changes: list[asyncio.Task[None]] = []
+        self._aimed: defaultdict[Stage, list[Step]] = defaultdict(list)
+        self._happened: Counter[str] = Counter()
+        self._checks.on_entry.append(self._on_entry)
+
+    def _perform(self, step: Step) -> None:
+        if step.do == "change":
+            how = dict(step.with_)
+            self._changes.append(self._loop.create_task(self.operator.change(how.pop("members"), **how)))
+        elif "on" in step.with_:
+            self._aimed[Stage(step.with_["on"])].append(step)
+        else:
+            super()._perform(step)
+
+    def _on_stage(self, stage: Stage) -> None:
+        for step in () if self._is_healed else self._aimed.pop(stage, ()):
+            self._faults.perform(step)
+
+    def _on_entry(self, process: NodeProcess, applied: Applied) -> None:
+        steps = [record.transition_name for record, _ in applied.records]
+        self._happened.update(step for step in steps if step in EXPECTED)
+        if SEALED in steps:
+            self._happened[SEALED_UNDER_FAULTS] += not self._is_healed
+            self._loop.call_soon(self._on_stage, Stage.SEALED, context=Variables())
+
+    def _pass(self, seconds: float) -> None:
+        super()._pass(seconds)
+        self._faults.note_accepted_stores()
+
+    def _recover(self) -> None:
+        for change in self._changes:
+            self._until(change.done, RECOVERY_SECONDS + LOAN_SECONDS, "a change of members did not end")
+            change.result()
+        super()._recover()
+
+    def result(self, violation: Violation | None, took: float) -> Result:
+        found = super().result(violation, took)
+        return replace(found, told=found.told | self._happened)
+
+    def close(self) -> None:
+        for change in self._changes:
+            change.cancel()
+        super().close()

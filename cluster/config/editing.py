@@ -1,0 +1,39 @@
+"""Changes single keys in the text of a `swoosh.toml`, and keeps its comments and layout."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+
+from cluster.config.values import Misconfigured
+from swoosh.text import parse_toml
+
+_HEADER = re.compile(r"^[ \t]*\[", re.MULTILINE)
+
+
+def with_keys(text: str, table: str, values: Mapping[str, str | None]) -> str:
+    """The text with these keys of a table set, or removed if the value is None. The table "" is the top of the file.
+
+    Raises:
+        Misconfigured: the table is written in a way that cannot be changed line by line.
+    """
+    expected = parse_toml(text)
+    held = expected.setdefault(table, {}) if table else expected
+    header = re.search(rf"^[ \t]*\[[ \t]*{table}[ \t]*\].*\n", text, re.MULTILINE)
+    start = header.end() if header else 0
+    end = following.start() if (following := _HEADER.search(text, start)) else len(text)
+    body = text[start:end]
+    for key, value in values.items():
+        held.pop(key, None)
+        held.update({} if value is None else {key: value})
+        line = "" if value is None else f"{key} = {json.dumps(value)}\n"
+        old = re.search(rf"""^[ \t]*["']?{re.escape(key)}["']?[ \t]*=.*\n?""", body, re.MULTILINE)
+        body = body[: old.start()] + line + body[old.end() :] if old else line + body
+    changed = text[:start] + body + text[end:]
+    with suppress(ValueError):
+        if parse_toml(changed) == expected:
+            return changed
+    place = f"below a line [{table}]" if table else "at the top"
+    raise Misconfigured(f"swoosh.toml cannot be changed; write each of {', '.join(values)} on one line {place}")

@@ -1,0 +1,67 @@
+"""The files and arguments of `swoosh member change`. tests/system/test_member_change.py runs it on real nodes."""
+
+import pytest
+from click.testing import CliRunner
+
+from cluster import config
+from cluster.cli.cluster_directory import ClusterDirectory
+from cluster.cli.init import Plan, create
+from cluster.cli.member_change import change
+from cluster.config.editing import with_keys
+from cluster.integrity import store_files
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.randomness import SystemEntropy
+from cluster.security import secret_files
+from swoosh.client import Key
+
+HTTP = ("new.example", 8080)
+MEMBERS = {"node-1": ("old.example", 8180), "new": ("new.example", 8180)}
+
+
+@pytest.fixture
+def files(tmp_path):
+    create(tmp_path / "c", Plan(1), SystemClock(), SystemEntropy())
+    return ClusterDirectory(tmp_path / "c")
+
+
+def test_a_new_node_shares_the_secrets_of_a_member_but_no_key(files):
+    old, key = files.path / "node-1", Key.generate()
+    (old / "tokens.age").write_bytes(secret_files.seal(b"reader", secret_files.recipients_in(old / "recipients.txt")))
+    file = files.config_of("node-1")
+    file.write_text(with_keys(file.read_text(), "http", {"read_tokens": "tokens.age"}))
+    files.make_node("new", HTTP, key, like="node-1", members=MEMBERS)
+    made = config.load(files.config_of("new"), {})
+    assert (made.read_tokens, made.members, made.file.http.listen) == (("reader",), MEMBERS, ":8080")
+    assert store_files.examine(made).rejoining and files.principal_of("new", HTTP) == key.principal
+    assert files.shared_secrets("new") == ["http.read_tokens"]
+    assert secret_files.Vault(files.path / "offline.key").open(made.key_path) == key.pem()
+    with pytest.raises(secret_files.SecretError):
+        secret_files.Vault(old / "age.key").open(made.key_path)
+
+
+def test_a_node_that_cannot_be_made_leaves_nothing(files):
+    (files.path / "ca.key").unlink()
+    with pytest.raises(config.Misconfigured, match="needs a certificate"):
+        files.make_node("new", HTTP, Key.generate(), like="node-1", members=MEMBERS)
+    assert not list(files.path.glob("*new*"))
+
+
+def test_an_inline_table_is_not_edited_wrongly():
+    with pytest.raises(config.Misconfigured, match=r"below a line \[http\]"):
+        with_keys('http = {listen = ":1"}\n', "http", {"listen": ":2"})
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("", "name the next members"),
+        ("a b", "1, 3 or 5"),
+        ("a a b", "named twice"),
+        ("../a=host:1", "with a name of"),
+        ("a=host:65500", "valid ports"),
+        ("a", "no valid cluster.json"),
+    ],
+)
+def test_wrong_arguments_are_refused_before_any_node_is_asked(tmp_path, words, said):
+    result = CliRunner().invoke(change, [str(tmp_path), *words.split()])
+    assert result.exit_code and said in result.output

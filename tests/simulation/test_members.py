@@ -1,0 +1,278 @@
+"""Changes of members in schedules that random faults rarely produce. Every check of the simulation applies to each."""
+
+from contextlib import closing
+from itertools import product
+
+import pytest
+from msgspec.structs import replace
+
+from chaos.simulation.cluster_state import are_ready, leader_of
+from chaos.simulation.http_callers import PeerHttp
+from chaos.simulation.members import plan as member_plan
+from chaos.simulation.members.run import MemberSimulation, run
+from chaos.simulation.plan import Plan
+from cluster.network.peer_calls import Misunderstood
+from cluster.node.catch_up import FETCH
+from cluster.node.forwarder import SUBMIT
+from cluster.raft.driver import Role
+from cluster.raft.install import NEWEST
+from cluster.runtime.exits import ExitCode
+from swoosh.client import Accepted, Refused
+from swoosh.outcome import Unavailable
+from swoosh.regions.members import CANCELLED, SEALED
+
+PLAN = Plan(seed=1, nodes=3, spares=3, heartbeat=0.15, snapshot_every=5)
+NEW = ["n3", "n4", "n5"]
+
+
+class Directed(MemberSimulation):
+    """A run whose steps come from a function."""
+
+    def __init__(self, steps, plan):
+        super().__init__(plan)
+        self._steps, self.hosts, self.context = steps, self._hosts, self._context
+
+    def _follow(self, plan):
+        self.until(lambda: self.are_ready(self.context.members))
+        self.leader = leader_of(self.hosts.values()).name
+        self.followers = [name for name in self.context.members if name != self.leader]
+        self._steps(self)
+
+    def node(self, name):
+        return self.hosts[name].process.node
+
+    def are_ready(self, names):
+        return are_ready(self.hosts[name] for name in names)
+
+    def until(self, condition):
+        self._until(condition, 30, "what the test waits for did not happen")
+
+    def rest(self, seconds):
+        self._pass(seconds)
+
+    def spawn(self, work):
+        return self._loop.create_task(work)
+
+    def wait(self, work):
+        task = self.spawn(work)
+        self.until(task.done)
+        return task.result()
+
+    def begin(self, wanted):
+        return self.wait(self.operator.begin(wanted, self.wait(self.operator.members())))
+
+    def prepare(self, wanted):
+        """Begin a change, and return the inputs of its seal when that is due."""
+        assert isinstance(self.begin(wanted), Accepted)
+        document = self.node(self.leader).member_change.document
+        self.until(lambda: not document()["waiting_for"])
+        return {name: document()[name] for name in ("begun_at", "ready")}
+
+    def propose(self, transition, inputs):
+        return self.wait(self.operator.propose(transition, inputs))
+
+    def write(self):
+        step = ("SETTING_SET", {"name": "project_quota_units", "value": 7})
+        self.until(lambda: isinstance(self.propose(*step), Accepted))
+
+    def at_the_seal(self, act):
+        """Act when the first node has applied the seal, before it can tell another."""
+        self._checks.on_entry.append(
+            lambda _, applied: any(record.transition_name == SEALED for record, _ in applied.records) and act()
+        )
+
+    def isolate(self, *names):
+        for name, other in product(names, self.hosts):
+            self.context.network.block(name, other)
+            self.context.network.block(other, name)
+
+    def reconnect(self, *names):
+        async def unblock():
+            for lane in product(names, names):
+                while not self.context.network.passes(*lane):
+                    self.context.network.unblock(*lane)
+
+        self.wait(unblock())
+
+
+def simulate(steps, **plan):
+    with closing(Directed(steps, replace(PLAN, **plan))) as simulation:
+        violation = simulation.go()
+        assert violation is None, "\n".join([*simulation.result(violation, 0).events[-30:], str(violation)])
+
+
+@pytest.mark.parametrize("keep_entries", [10_000, 2], ids=["from the log", "from a snapshot"])
+def test_a_member_that_missed_the_seal_gets_it_from_the_new_nodes(keep_entries):
+    def steps(s):
+        late, leaving = s.followers
+        seal = s.prepare([late, "n3", "n4"])
+        s.hosts[late].kill()
+        s.propose(SEALED, seal)
+        for _ in range(12):
+            s.write()
+        s.rest(3)
+        s.hosts[s.leader].switch_off()
+        s.hosts[leaving].switch_off()
+        s.hosts[late].configured = set(s.context.genesis.nodes)
+        s.hosts[late].start()
+        s.until(lambda: s.are_ready([late]))
+        assert s.node(late).raft.peer_ids == ("n3", "n4")
+        assert s.hosts[late].starts == (3 if keep_entries == 2 else 2)
+
+    simulate(steps, keep_entries=keep_entries)
+
+
+def test_a_leader_of_the_old_members_applies_and_answers_nothing_after_the_seal():
+    """Two old members hold the seal without knowing that it is committed. They elect a leader, which appends."""
+
+    def steps(s):
+        a, b = s.followers
+        seal = s.prepare([a, "n3", "n4"])
+        s.at_the_seal(lambda: s.isolate(a, b))
+        s.propose(SEALED, seal)
+        s.write()
+        s.rest(2)
+        sealed_at, nodes = max(s.context.configurations), [s.node(a), s.node(b)]
+        s.context.network.slow_down(a, b, 0.1)
+        s.reconnect(a, b)
+        s.until(lambda: any(node.raft.role is Role.LEADER for node in nodes))
+        [leader] = [node for node in nodes if node.raft.role is Role.LEADER]
+        assert leader.raft.last_index > sealed_at > leader.raft.applied_index
+        deadline = leader.clock.monotonic() + 3
+        fact = leader.signer.fact("capacity", "east", {"units_free": 1}, lives_ms=60_000)
+        write = s.spawn(leader.submitter.submit([fact], deadline))
+        assert isinstance(s.wait(leader.reader.read("linearizable", deadline)), Unavailable)
+        s.until(write.done)
+        assert isinstance(write.result()[0], Unavailable)
+        s.rest(3)
+        assert {index for node in nodes for index in (node.raft.applied_index, node.raft.last_index)} == {sealed_at}
+
+    simulate(steps)
+
+
+def test_a_seal_that_was_not_committed_starts_nobody():
+    def steps(s):
+        seal, raft = s.prepare(NEW), s.node(s.leader).raft
+        for follower in s.followers:
+            s.context.network.slow_down(s.leader, follower, 0.1)
+        s.spawn(s.operator.propose(SEALED, seal))
+        s.until(lambda: any(SEALED.encode() in (data or b"") for *_, data in raft.logged(raft.last_index)))
+        s.isolate(*s.followers)
+        s.rest(12)  # the operator has given up by then
+        assert not any(s.node(name).raft.is_voter for name in NEW)
+        s.hosts[s.leader].kill()
+        s.reconnect(*s.hosts)
+        assert isinstance(s.propose(CANCELLED, {"begun_at": seal["begun_at"]}), Accepted)
+        s.until(lambda: all(s.node(name).greetings.is_removed for name in NEW))
+
+    simulate(steps)
+
+
+def test_a_removed_node_that_returns_learns_only_of_its_removal():
+    def steps(s):
+        gone, staying = s.followers
+        s.hosts[gone].kill()
+        s.wait(s.operator.change([s.leader, staying, "n3"]))
+        s.write()
+        term, sealed_at = s.node(staying).raft.term, max(s.context.configurations)
+        s.hosts[gone].start()
+        s.rest(4)
+        assert "removed from the cluster" in s.node(gone).health.ready
+        assert (s.node(gone).raft.last_index, s.node(staying).raft.term) == (sealed_at, term)
+        peers = PeerHttp(s.context, gone, s.context.clock)
+        assert [index for _, index, _ in s.wait(FETCH.ask(peers, "n3", sealed_at)).entries] == [sealed_at]
+        for call, question in ((SUBMIT, []), (NEWEST, None)):
+            with pytest.raises(Misunderstood, match="only members"):
+                s.wait(call.ask(peers, "n3", question))
+        assert "used before" in str(s.begin([gone]))
+
+    simulate(steps)
+
+
+def test_a_removed_node_hands_out_the_seal_until_a_majority_of_the_new_ones_has_it():
+    def steps(s):
+        seal = s.prepare(["n1", "n2", "n3"])
+        s.isolate("n1", "n2", "n3")
+        assert isinstance(s.propose(SEALED, seal), Accepted)
+        s.rest(6)
+        s.hosts["n0"].kill()
+        s.hosts["n0"].start()
+        s.reconnect("n0", "n1")
+        s.until(lambda: s.node("n1").raft.is_voter)
+        term = s.node("n1").raft.term
+        s.rest(2)
+        assert leader_of(s.hosts.values()) is None and s.node("n1").raft.term == term
+        s.reconnect("n0", "n1", "n2")
+        s.write()
+
+    simulate(steps, nodes=1)
+
+
+def test_a_node_that_never_catches_up_prevents_only_the_seal():
+    def steps(s):
+        seal = s.prepare(["n0", "n1", "n2"])
+        s.context.network.block("n1", "n2")
+        s.rest(4)
+        assert "n1 reports that n2 cannot be reached" in str(s.propose(SEALED, seal))
+        s.hosts["n2"].kill()
+        s.hosts["n2"].new_store(rejoining=True)
+        s.hosts["n2"].start()
+        s.reconnect("n1", "n2")
+        s.rest(3)
+        assert "other stores or keys" in str(s.propose(SEALED, seal))
+        s.hosts["n2"].switch_off()
+        s.rest(1)
+        assert isinstance(s.propose(SEALED, seal), Refused)
+        s.write()
+        assert isinstance(s.propose(CANCELLED, {"begun_at": seal["begun_at"]}), Accepted)
+
+    simulate(steps, nodes=1)
+
+
+def test_a_copy_of_a_store_from_before_the_seal_does_not_vote():
+    """As when an operator copies a new node's directory to its machine a second time."""
+
+    def steps(s):
+        host = s.hosts["n1"]
+        host.back_up()
+        s.wait(s.operator.change(["n0", "n1", "n2"]))
+        s.until(lambda: s.are_ready(["n1"]))
+        s.write()
+        host.kill()
+        host.put_back()
+        host.damaged = True
+        host.start()
+        s.until(lambda: host.stopped)
+        assert host.stopped.code is ExitCode.ROLLED_BACK
+
+    simulate(steps, nodes=1)
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("victim", ["leader", "staying", "new"])
+def test_a_crash_at_every_write_and_message_from_the_seal_to_the_finish(victim):
+    crashes = [True]
+
+    def steps(s):
+        wanted = [s.followers[0], "n3", "n4"]
+        seal = s.prepare(wanted)
+        host = s.hosts[{"leader": s.leader, "staying": wanted[0], "new": "n3"}[victim]]
+        host.kill_within(len(crashes))
+        s.spawn(s.operator.propose(SEALED, seal))
+        s.until(lambda: not host.process or not s.node("n4").member_change.document())
+        crashes.append(host.process is None)
+        host.kill()
+        host.start()
+        s.wait(s.operator.change(wanted))
+        s.until(lambda: s.context.members == tuple(wanted))
+
+    while crashes[-1]:
+        simulate(steps)
+    assert len(crashes) > 10
+
+
+@pytest.mark.system
+def test_members_change_under_random_faults():
+    result = run(member_plan.make(1))
+    assert result.violation is None and result.told["MEMBER_CHANGE_FINISHED"]

@@ -1,0 +1,151 @@
+"""`swoosh member change` on real nodes. tests/simulation/test_members.py has the faults."""
+
+import asyncio
+import json
+import shutil
+import socket
+from datetime import UTC, datetime
+
+import pytest
+
+from chaos.live import LiveCluster, member_changes, swoosh
+from chaos.live.tools import unpacked
+from cluster import config
+from cluster.chaos.programs import Unfit, free_base_port
+from cluster.security import certificates, secret_files
+from cluster.security.tls import PeerName
+
+RELEASE_0_7_0 = "7f8546bf"
+
+
+def change(cluster, *words, exits):
+    done = swoosh("member", "change", cluster.directory, *words)
+    assert done.returncode == exits, done.stderr + cluster.logs()
+    return done.stderr
+
+
+def free_address():
+    return f"127.0.0.1:{free_base_port(1) + 1}"
+
+
+async def started(cluster):
+    cluster.start()
+    await cluster.ready()
+    return cluster
+
+
+async def test_a_new_node_takes_the_place_of_the_only_one(found):
+    cluster = found(nodes=1)
+    cluster.seal("hook.age", "a shared secret")
+    cluster.configure('[issues]\ngitea_secret = "hook.age"')
+    await started(cluster)
+    said = await member_changes.change(cluster, {"other": f"http://{free_address()}"})
+    assert "revoked: node-1" in said and "you should change: issues.gitea_secret" in said
+    assert (await cluster.report("other"))["member_change"] is None
+    assert LiveCluster(cluster.directory).nodes == cluster.nodes
+    assert list(config.load(cluster.home("other") / "swoosh.toml", {}).members) == ["other"]
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+async def test_nothing_is_lost_from_one_to_three_to_five_to_three_nodes(tmp_path):
+    assert (await member_changes.conduct(tmp_path)).violations == ()
+
+
+def expire_certificate(cluster, node):
+    authority = certificates.KeyPair(*((cluster.directory / name).read_bytes() for name in ("ca.crt", "ca.key")))
+    period = {"not_before": datetime(2020, 1, 1, tzinfo=UTC), "not_after": datetime(2021, 1, 1, tzinfo=UTC)}
+    made, home = certificates.make_node(authority, PeerName(node, cluster.cluster_id), **period), cluster.home(node)
+    (home / "node.crt").write_bytes(made.certificate)
+    (home / config.TLS_KEY).write_bytes(
+        secret_files.seal(made.key, secret_files.recipients_in(home / "recipients.txt"))
+    )
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+async def test_each_mistake_is_explained_while_the_cluster_serves(found):
+    cluster, address = await started(found(nodes=1)), free_address()
+    with socket.create_server(config.parse_address(address)):
+        assert "which another program uses" in change(cluster, f"a={address}", exits=1)
+    assert "which a uses" in change(cluster, "node-1", f"a={address}", f"b={address}", exits=1)
+    assert "write a=HOST:PORT" in change(cluster, "a", exits=1)
+    assert "admin" in change(cluster, f"a={address}", "--key", cluster.keys / "operator.pem", exits=1)
+    assert not (cluster.directory / "a").exists()
+
+    said = change(cluster, f"a={address}", "--wait", 1, exits=75)
+    assert "Waiting: a " in said and "same command again" in said and "--cancel" in said
+    assert "another change is in progress" in change(cluster, f"b={free_address()}", exits=1)
+    assert "Stop and delete a" in change(cluster, "--cancel", exits=0)
+    assert "used before" in change(cluster, f"a={address}", exits=1)
+
+    change(cluster, f"b={address}", "--wait", 0, exits=75)
+    cluster.add("b", f"http://{address}")
+    expire_certificate(cluster, "b")
+    cluster.start("b")
+    await cluster.wait_for("b to complain", lambda: "expired" in cluster.log("b").read_text())
+    assert "Waiting: b cannot be reached" in change(cluster, "b", "--wait", 1, exits=75)
+    assert (await cluster.report("node-1"))["status"] == "healthy"
+    cluster.kill("b")
+    assert swoosh("certs", "renew", cluster.home("b"), "--authority", cluster.directory).returncode == 0
+    cluster.start("b")
+    assert "The members are b." in change(cluster, "b", exits=0)
+    assert "The members are b." in change(cluster, "b", exits=0), "it can be run again"
+    assert "removed from the cluster" in (await cluster.report("node-1"))["reason"]
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+async def test_a_changed_cluster_restarts_replaces_a_store_and_is_restored(found, tmp_path):
+    cluster = await started(found(nodes=1))
+    await member_changes.change(cluster, cluster.nodes | {name: f"http://{free_address()}" for name in "ab"})
+    cluster.close()
+    shutil.rmtree(cluster.home("node-1") / "store")
+    cluster.start("a", "b")
+    cluster.start("node-1", options=["--rejoin"])
+    await cluster.up("node-1")
+    await cluster.wait_for(
+        "the new store", lambda: cluster.order("member", "replace", "node-1", "--yes").returncode == 0
+    )
+    await cluster.ready()
+    saved = cluster.order("snapshot", "save", tmp_path / "backup.tar.gz", via=["a"])
+    assert saved.returncode == 0, saved.stderr
+    cluster.close()
+    assert swoosh("verify", tmp_path / "backup.tar.gz").returncode == 0
+    restored = await started(found("--from-snapshot", str(tmp_path / "backup.tar.gz"), nodes=1))
+    await member_changes.change(restored, {"c": f"http://{free_address()}"})
+    assert "a snapshot is installed" in restored.log("c").read_text()
+    assert list(json.loads(restored.order("member", "list", "-o", "json", key="").stdout)) == ["c"]
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+async def test_a_change_is_refused_while_a_member_runs_an_older_release(found, tmp_path):
+    try:
+        old = unpacked(RELEASE_0_7_0, tmp_path / "old")
+    except Unfit as reason:
+        pytest.skip(str(reason))
+    cluster, older = found(version=old), ["env", "--chdir", str(old)]
+
+    async def restart(command):
+        assert await asyncio.to_thread(cluster.stop, "node-3") == 0
+        cluster.commands["node-3"] = command
+        cluster.start("node-3")
+
+    async def is_linked():
+        reports = [await cluster.report(node) for node in ("node-1", "node-2")]
+        return all(peer["reachable"] for report in reports for peer in report["consensus"]["peers"])
+
+    cluster.commands["node-3"] = older
+    await started(cluster)
+    assert "Upgrade every node" in change(cluster, "node-1", exits=1)
+    await restart([])
+    await cluster.ready()
+    assert cluster.order("upgrade", "activate").returncode == 0
+    await restart(older)
+    await cluster.wait_for("the older release to connect", is_linked)
+    assert "node-3 runs an older release" in change(cluster, "node-1", exits=1)
+    await restart([])
+    await cluster.ready()
+    assert "The members are node-1." in change(cluster, "node-1", exits=0)
