@@ -242,6 +242,8 @@ check: $(STAMP) ## Check style, types, import directions and dependencies
 BIOME_VERSION := 2.6.12
 BIOME         := $(TOOLS)/biome-$(BIOME_VERSION)/node_modules/.bin/biome
 
+test-agents: $(BIOME)
+
 $(BIOME):
 	@$(NPM_INSTALL) $(TOOLS)/biome-$(BIOME_VERSION) @biomejs/biome@$(BIOME_VERSION)
 

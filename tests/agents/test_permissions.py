@@ -10,13 +10,13 @@ from cluster.agents.adapters.plain import Plain
 from cluster.agents.adapters.registry import NAMES, adapter_for
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.local.readiness import check_agents
-from cluster.agents.policy.permissions import is_untrusted
+from cluster.agents.policy.permissions import denial_warnings, is_untrusted
 from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.supervisor import Stopped
 from cluster.agents.workspace.sandbox import choose, default_mode
 from cluster.runtime.clock import SystemClock
-from swoosh.state import Attempt, BoardTask, Budget
+from swoosh.state import Attempt, BoardTask, Budget, Finding, FindingKind
 from tests.helpers.launching import Folder, job
 from tests.helpers.needs import needs
 from tests.helpers.scripted_claude import script
@@ -78,6 +78,14 @@ def test_follow_ups_of_a_strangers_task_are_untrusted():
     }
     tasks = {name: BoardTask(name, number, **fields) for number, (name, fields) in enumerate(about.items())}
     assert [name for name, task in tasks.items() if not is_untrusted(task, tasks)] == ["before", "unrelated", "users"]
+
+
+def test_the_report_counts_denied_commands_and_gives_the_advice_that_works():
+    found = (Finding(FindingKind.DENIED_COMMANDS, ("./generate",), 1),)
+    tasks = {name: BoardTask(name, findings=found, outside=name == "c") for name in "abc"}
+    users, strangers = denial_warnings(tasks.values(), tasks)
+    assert "4 commands in 2 tasks: `./generate`." in users and "--allow-commands" in users
+    assert "add the task yourself" in strangers
 
 
 async def test_the_tools_are_those_of_the_checkout_and_the_planner_is_told_of_them(user, workspace):

@@ -6,10 +6,12 @@ can run any code. The sandbox is what limits that.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 
-from swoosh.state import BoardTask
+from cluster.agents.policy.queue_status import counted
+from cluster.agents.policy.text import listed, one_line
+from swoosh.state import BoardTask, Finding, FindingKind
 
 ALLOW_COMMANDS = "--allow-commands"
 LOCAL_GIT = tuple(
@@ -56,3 +58,16 @@ def how_to_allow(untrusted: bool) -> str:
     if untrusted:
         return "A stranger's task and its follow-ups may run only the check. To allow more, add the task yourself."
     return f"Allow them in the agent's own settings, or allow every command with {ALLOW_COMMANDS}."
+
+
+def denial_warnings(recent: Iterable[BoardTask], tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    """For the report: the commands that were denied in the ``recent`` ones of all tasks, and how to allow them."""
+    by_trust: dict[bool, list[Finding]] = {}
+    for task in recent:
+        for finding in task.findings or ():
+            if finding.kind == FindingKind.DENIED_COMMANDS:
+                by_trust.setdefault(is_untrusted(task, tasks), []).append(finding)
+    for untrusted, found in by_trust.items():
+        count = counted(sum(len(each.subjects) + each.more for each in found), "command")
+        commands = listed(list(dict.fromkeys(f"`{one_line(text)}`" for each in found for text in each.subjects)), 5)
+        yield f"Agents were denied {count} in {counted(len(found), 'task')}: {commands}. {how_to_allow(untrusted)}"

@@ -12,6 +12,7 @@ import msgspec
 from cluster.agents.policy.goals import planned_goals
 from cluster.agents.policy.merge_problems import EVENTS
 from cluster.agents.policy.notices import Notice, NoticeKind
+from cluster.agents.policy.permissions import denial_warnings
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.replies import UNCHANGED
 from cluster.agents.policy.result import Outstanding, Result, result_of
@@ -228,6 +229,9 @@ def report_of(
         warnings=(
             *record.warnings,
             *_warnings(source, record.started_ms),
+            *denial_warnings(
+                (each for each in record.tasks.values() if each.since_ms >= record.started_ms), record.tasks
+            ),
             *map(str, need_entries(needs.transient, source)),
         ),
         flaky_checks=record.queue.flaky,

@@ -33,6 +33,7 @@ from cluster.agents.policy.commit_message import commit_body
 from cluster.agents.policy.evidence import conclusions
 from cluster.agents.policy.evidence.diff import Diff
 from cluster.agents.policy.findings import sentence
+from cluster.agents.policy.permissions import how_to_allow, is_untrusted
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.policy.submission import notes
 from cluster.agents.policy.text import SHORT
@@ -247,7 +248,10 @@ class Attempt:
     async def explained(self, reason: str) -> str:
         """The reason for a failure, and what may have caused it: ignored sources and denied commands."""
         found = conclusions.of_attempt("", self.denied, sorted(await self._ignored_sources()))
-        return "\n".join([reason, *(f"Note that {sentence(each, 3)}" for each in found)])[: limits.TEXT_CHARS_MAX]
+        lines = [reason, *(f"Note that {sentence(each, 3)}" for each in found)]
+        if self.denied:  # the next agent reads this too
+            lines.append(f"For the user: {how_to_allow(is_untrusted(self.task, self.board.tasks))}")
+        return "\n".join(lines)[: limits.TEXT_CHARS_MAX]
 
     async def _ignored_sources(self) -> frozenset[str]:
         """The new source files that no commit has, because git ignores them."""
