@@ -4,10 +4,13 @@ import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
+from cluster.agents.local.greeting import other_branch
+from cluster.agents.local.project import can_follow
 from cluster.agents.merging.pruning import delete_old_history, find_old_history
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.trailers import ChangeName
+from swoosh.state import TaskRules
 from tests.helpers.rewriting import Rewriting
 from tests.helpers.worker_world import Killed
 
@@ -197,6 +200,23 @@ async def test_a_shared_target_is_rebuilt_on_request_and_another_machine_finishe
     await second.catch_up()
     assert (story.files(), await story.needs()) == ({"one"}, {})
     assert story.atlas.git("branch", "--list", "swoosh/rebuilt/*") == ""
+
+
+@extended
+async def test_agents_move_to_another_branch_once_their_work_is_taken(story):
+    home, board = await home_of(story.atlas.path), story.board()
+    story.atlas.git("branch", "next")
+    await story.merged(one={"one": "1"})
+    assert not await can_follow(home, board, "next")
+    story.squash()
+    await story.merge()
+    story.atlas.git("switch", "--quiet", "next")
+    story.atlas.commit({"spec": "text"})
+    assert (await other_branch(home, TaskRules("main")))[0].endswith("swoosh up --base next")
+    assert await can_follow(home, board, "next")
+    await board.configure(TaskRules("next"))
+    await story.merge()
+    assert (story.files(), await story.needs()) == ({"spec"}, {})
 
 
 # --- purging ----------------------------------------------------------------------------------------------------------

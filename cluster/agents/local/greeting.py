@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from contextlib import suppress
 
 from cluster.agents.adapters.registry import installed
@@ -12,10 +13,11 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import log_file
 from cluster.agents.local.teams import Agents
 from cluster.agents.merging.takeover import takeover
+from cluster.agents.merging.untaken import untaken_work
 from cluster.agents.policy.rules import reviewers_for
 from cluster.agents.policy.usage import budget_text
 from swoosh.client.tasks import Seen
-from swoosh.state import TaskRules
+from swoosh.state import MergeQueue, TaskRules
 
 
 async def greeting(
@@ -57,7 +59,8 @@ async def greeting(
         lines.append(f"Budgets:      {', '.join(limits)}")
     if rules.paused:
         lines.append("Paused:       no attempt begins until you type swoosh resume")
-    lines += await (_with_pull_requests if rules.delivery else _with_merges)(home, rules)
+    lines += await (_with_pull_requests(home, rules) if rules.delivery else _with_merges(home, board))
+    lines += await other_branch(home, rules)
     if home.top != home.git_folder and not await succeeds(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
     if detached:
@@ -66,8 +69,21 @@ async def greeting(
     return [*lines, f"Type the commands in {home.top}, in another terminal. Ctrl-C stops everything; nothing is lost."]
 
 
-async def _with_merges(home: Home, rules: TaskRules) -> list[str]:
-    waiting = await takeover(home, rules)
+async def other_branch(home: Home, rules: TaskRules) -> list[str]:
+    """A warning if the user has checked out another branch than the one on which agents begin."""
+    here = await git(home.top, "branch", "--show-current")
+    if home.top == home.git_folder or here in ("", rules.base) or here.startswith("swoosh/"):
+        return []
+    return [
+        f"You are on the branch {here}, but agents see only {rules.base}. To move them, stop SWOOSH and type: "
+        f"swoosh up --base {shlex.quote(here)}"
+    ]
+
+
+async def _with_merges(home: Home, board: Seen) -> list[str]:
+    waiting = await takeover(home, board.rules)
+    if waiting.commits and not await untaken_work(home, board, MergeQueue()):  # a squash leaves the commits behind
+        waiting = waiting._replace(commits=0)
     return [f"Take over:    {waiting.command}" + (f"   ({waiting.commits} commits wait)" if waiting.commits else "")]
 
 

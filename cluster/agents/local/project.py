@@ -6,17 +6,21 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.local.server import Server
 from cluster.agents.merging.takeover import people_made
+from cluster.agents.merging.untaken import untaken_work
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.policy.rules import LOWERED, approved_enough
 from cluster.agents.policy.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
 from cluster.agents.policy.target import TARGET
 from cluster.network.repositories import repository_of
 from swoosh.client import Accepted, Board, Client, Outcome, Refused
+from swoosh.client.tasks import Seen
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import TaskRules
@@ -42,6 +46,14 @@ async def default_base(home: Home, wanted: str | None) -> str:
             raise GitError(f"{home.top} has no branch {branch}; `git branch` lists those that it has")
         raise GitError(f"the branch {branch} of {home.top} has no commit yet; agents need one to begin from")
     return branch
+
+
+async def can_follow(home: Home, board: Board, base: str) -> bool:
+    """Whether a merger can move the target to a new base branch by itself, with no work to carry over."""
+    seen, queue = await board.read_with_queue()
+    if home.remote or not queue.following or queue.foreign:
+        return False
+    return not await untaken_work(home, Seen(replace(seen.rules, base=base), seen.tasks), queue)
 
 
 async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:

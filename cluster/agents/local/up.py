@@ -211,7 +211,8 @@ class _Run:
         stored = await self._settle_delivery()
         home = self.page.home = self.home
         tried = TriedRules(rules_with(options, stored, base=base, target=TARGET))
-        if tried.rules.base != stored.base and not stored.delivery:
+        is_new_base = tried.rules.base != stored.base and not stored.delivery
+        if is_new_base and not await project.can_follow(home, board, tried.rules.base):
             await project.check_new_base(home, stored, tried.rules.base)
         if start.tries_rules and self.remote_is_usable.is_set():
             workspaces = Workspaces(home, self.clock, self.sandbox)
