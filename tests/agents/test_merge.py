@@ -15,6 +15,7 @@ from cluster.agents.merging.recorded_checks import AGAIN_SECONDS
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.target import TARGET
+from cluster.agents.receipts.store import RECEIPTS_REF
 from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.merging import Story, sure
 from tests.helpers.worker_world import PROJECT, Killed
@@ -436,4 +437,4 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
         each.cancel()
     await asyncio.wait([waiting, running])
     assert list(story.atlas.path.parent.rglob("readme")) == [story.atlas.path / "readme"]
-    assert story.atlas.git("for-each-ref", "--format=%(refname)", "refs/swoosh") == RECORDED
+    assert story.atlas.git("for-each-ref", "--format=%(refname)", "refs/swoosh").split() == [RECEIPTS_REF, RECORDED]
