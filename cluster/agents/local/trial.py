@@ -65,7 +65,9 @@ class Trials:
         home, commit = self.workspaces.home, await first_commit(self.workspaces, rules)
         own = await _without_agents_work(home, rules, commit)
         needs_check = start.finds_check and not rules.check
-        found = (await find_check(home, own) or await find_check(home, commit)) if needs_check else None
+        found = await find_check(home, own) if needs_check else None
+        if needs_check and not found and own != commit:
+            found = await find_check(home, commit)
         tried = _with_found(rules, found, start.options.rules, self.say) if found else rules
         try:
             trial = await self._trial(commit, tried)
