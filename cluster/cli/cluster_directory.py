@@ -152,7 +152,7 @@ class ClusterDirectory:
     def _write_keys(self, home: Path, node: str, key: Key, like: str) -> None:
         trusted = self.path / certificates.AUTHORITY
         if (self.path / "ca-next.pem").exists():
-            raise Misconfigured("the certificate authority is being replaced; finish `swoosh certs replace-authority`")
+            raise Misconfigured("the certificate authority is being replaced (ca-next.pem exists); finish that first")
         if not (self.path / "ca.key").exists():
             raise Misconfigured(f"a new node needs a certificate; put the authority's ca.key back into {self.path}")
         issuer = KeyPair(trusted.read_bytes(), (self.path / "ca.key").read_bytes())
