@@ -450,7 +450,9 @@ def limits_page(source: str) -> str:
         if heading:
             parts.append(f"\n## {heading[1]}\n")
         elif bound:
-            parts.append(f"- `{bound[1]}` {getattr(limits, bound[1]):,}" + (f": {bound[2]}" if bound[2] else ""))
+            value = getattr(limits, bound[1])
+            shown = ", ".join(map(str, value)) if isinstance(value, tuple) else f"{value:,}"
+            parts.append(f"- `{bound[1]}` {shown}" + (f": {bound[2]}" if bound[2] else ""))
     return _page(*parts)
 
 

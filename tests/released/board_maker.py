@@ -114,6 +114,7 @@ async def fill_queue(board: Board) -> None:
             TARGET, MERGED, previous=FOREIGN, discarded=FOREIGN, tasks=["discarded"], reason="a bad night"
         )
     )
+    await fill_following(board)  # before the target fails, since a rebuild forgets that
     steps.append(await board.finish_check(failed._replace(purpose="target", submissions={})))
     steps.append(await board.start_check("batch", ["accepted"], seconds=600))
     assert all(isinstance(step, Accepted) for step in steps), steps
@@ -243,7 +244,6 @@ async def main(target: Path) -> None:
             await fill_queue(Board(client, "atlas"))
             await fill_plans(Board(client, "atlas"))
             await fill_causes(Board(client, "atlas"))
-            await fill_following(Board(client, "atlas"))
             await add_follow_up(client, cluster.endpoints)
             await invite(client, cluster.endpoints)
             await fill_forge(Board(client, "atlas"))
