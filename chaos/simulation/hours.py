@@ -56,7 +56,9 @@ def _plan(seconds: float) -> Plan:
     draft = Draft(SEED, NODES)
     add_calls(draft, CALLS_A_SECOND, seconds)
     steps = tuple(draft.steps)
-    return Plan(SEED, NODES, seconds, heartbeat=0.15, snapshot_every=1_000, keep_entries=100, rarer=600, steps=steps)
+    return Plan(
+        SEED, NODES, seconds=seconds, heartbeat=0.15, snapshot_every=1_000, keep_entries=100, rarer=600, steps=steps
+    )
 
 
 def growth(seen: Sequence[Held]) -> str:

@@ -137,6 +137,8 @@ class Desk:
         )
         self.donor: Any = SimpleNamespace(loan=None, backed_up_at=self.clock.monotonic())
         self.installer = SimpleNamespace(progress=None)
+        self.greetings = SimpleNamespace(is_removed=False)
+        self.member_change = SimpleNamespace(document=lambda: None)
         self.raft = FakeRaft(self)
         self.disk = SimpleNamespace(trouble=None, free_bytes=1 << 40)
         self.certificate: Any = None
