@@ -22,10 +22,10 @@ from typing import Any
 import msgspec
 import uvloop
 
-from chaos import replay
+from chaos import member_changes, replay
 from chaos.bench import agents, audit, core, floods, pages, steady, take, throughput, workspaces
 from chaos.demo import book, dashboards, links
-from chaos.live import beats, failover, faults, fuzz, growth, member_changes, rehearsal
+from chaos.live import beats, failover, faults, fuzz, growth, rehearsal
 from chaos.live.disk import RUN_PREFIX
 from chaos.live.plans import load, names
 from chaos.live.run import RUN, conduct, judged_again

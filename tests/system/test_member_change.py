@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from chaos.live import LiveCluster, member_changes, swoosh
+from chaos import member_changes
+from chaos.live import LiveCluster, swoosh
 from chaos.live.tools import unpacked
 from cluster import config
 from cluster.chaos.programs import Unfit, free_base_port

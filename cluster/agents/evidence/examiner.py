@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.interfaces import Checker, RepositoryError
 from cluster.agents.policy import text
+from cluster.agents.policy.ecosystems.settings import Inseparable
 from cluster.agents.policy.evidence.conclusions import NOT_RUN, SLOW_SECONDS, EvidenceMode, Results
 from cluster.agents.policy.evidence.diff import Combination, Diff
 from cluster.agents.policy.evidence.reports import missing_from
 from cluster.agents.policy.evidence.results import RunResult
-from cluster.agents.policy.evidence.settings import Inseparable
 from swoosh.state import RunKind, RunOutcome, TaskRules
 
 _TREES_KEPT = 64

@@ -33,7 +33,7 @@ class UserCommits:
         Raises:
             GitError: git does not know the user's name and address.
         """
-        git, identity = Git(checkout), {}
+        git, identity = Git(checkout), dict[str, str]()
         for role in ("AUTHOR", "COMMITTER"):
             try:
                 name, _, rest = (await git("var", f"GIT_{role}_IDENT")).partition(" <")

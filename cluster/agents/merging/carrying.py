@@ -104,5 +104,6 @@ async def _is_as_approved(repository: MergeRepository, work: Work, task: BoardTa
         return False
     if work.commit.id == work.id:
         return True
-    known = [await repository.change_id(each.change) for each in await repository.commits([work.id])] or [task.change]
-    return await repository.change_id(work.commit.change) in known
+    known = [await repository.change_id(each.change) for each in await repository.commits([work.id])]
+    change = await repository.change_id(work.commit.change)
+    return change in known if known else change == task.change

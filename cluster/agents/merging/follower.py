@@ -153,6 +153,8 @@ class Follower:
                 raise _CannotFollow(texts.in_doubt(target, work))
             case decision.AwaitRequest():
                 raise _CannotFollow(texts.awaits_request(target))
+            case _:
+                pass
         if not await self._keeper.can_move(target):
             return Progress.BLOCKED
         match step:
@@ -223,6 +225,8 @@ class Follower:
                 raise _CannotFollow(texts.needs_upgrade(target))
             case Recorded.UNSUPPORTED:
                 await self._keeper.move(snapshot, target, new.tip)
+            case Recorded.OVERTAKEN:
+                pass
 
     async def _tell_of_rebuild(
         self, snapshot: Snapshot, target: Target, comparison: Comparison, carried: Sequence[Work]

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS, CHECK_SETTINGS, MANIFESTS, TEST_FILES
-from cluster.agents.policy.evidence.settings import has_several_purposes, settings_in
+from cluster.agents.policy.ecosystems.settings import has_several_purposes, settings_in
 from cluster.agents.policy.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
 from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.paths import literal, matches

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from pathlib import PurePosixPath
+from posixpath import basename, dirname, join
 
 from cluster.agents.policy.ecosystems.files import DEPENDENCY_SECTIONS, TEST_DATA, TEST_FILES
 from cluster.agents.policy.ecosystems.model import Ecosystem, ProjectFiles
@@ -28,24 +28,24 @@ class LockFile:
     command: str
 
     @property
-    def folder(self) -> PurePosixPath:
+    def folder(self) -> str:
         """Its folder in the repository."""
-        return PurePosixPath(self.path).parent
+        return dirname(self.path)
 
 
 def lock_file(path: str, paths: Collection[str]) -> LockFile | None:
     """The lock file at ``path`` in a repository with these files; None if SWOOSH knows no tool that updates it."""
-    file = PurePosixPath(path)
+    folder, name = dirname(path), basename(path)
     for each in ECOSYSTEMS:
-        is_used = any(marker == file.name or str(file.with_name(marker)) in paths for marker in each.markers)
-        if file.name in each.locks and each.update_lock and is_used:
+        is_used = any(marker == name or join(folder, marker) in paths for marker in each.markers)
+        if name in each.locks and each.update_lock and is_used:
             return LockFile(path, each, each.update_lock)
     return None
 
 
 def changes_dependencies(path: str, before: str, after: str) -> bool:
     """Whether this change of a manifest may matter to a lock file."""
-    sections = DEPENDENCY_SECTIONS.get(PurePosixPath(path).name)
+    sections = DEPENDENCY_SECTIONS.get(basename(path))
     if sections is None:
         return before != after
     old, new = (ProjectFiles([path], {path: text}) for text in (before, after))
@@ -57,10 +57,12 @@ def locks_of(manifests: Iterable[str], paths: Collection[str], commands: str) ->
     found: list[LockFile] = []
     for manifest in manifests:
         names = dict.fromkeys(name for each in ECOSYSTEMS if matches(each.manifests, manifest) for name in each.locks)
-        for folder in PurePosixPath(manifest).parents:
-            present = (str(folder / name) for name in names if str(folder / name) in paths)
+        folder = manifest
+        while folder:
+            folder = dirname(folder)
+            present = (join(folder, name) for name in names if join(folder, name) in paths)
             locks = [lock for path in present if (lock := lock_file(path, paths))]
-            if locks and not matches((*TEST_FILES, *TEST_DATA), str(folder)):  # a fixture may be wrong on purpose
+            if locks and not matches((*TEST_FILES, *TEST_DATA), folder):  # a fixture may be wrong on purpose
                 found += [each for each in locks if each.ecosystem.is_used_by(commands)] or locks
                 break
     return list(dict.fromkeys(found))

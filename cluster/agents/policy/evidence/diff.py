@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from cluster.agents.policy.ecosystems import files as known
-from cluster.agents.policy.evidence import settings
-from cluster.agents.policy.evidence.dependencies import added_packages
+from cluster.agents.policy.ecosystems import settings
+from cluster.agents.policy.ecosystems.dependencies import added_packages
 from cluster.agents.policy.evidence.sources import is_source
 from cluster.agents.policy.findings import about
 from cluster.agents.policy.paths import matches

@@ -198,13 +198,13 @@ def _spec_results(lines: Iterable[str]) -> _Results:
             return
         if not (found := _SPEC_LINE.fullmatch(line)):
             continue
-        depth, mark, time = len(found[1]) // 2, found[2], _SPEC_TIME.search(found[3])
-        if mark == "▶" and not time:
+        depth, mark, took = len(found[1]) // 2, found[2], _SPEC_TIME.search(found[3])
+        if mark == "▶" and not took:
             groups[depth:] = [found[3]]
         elif len(groups) > depth:
             del groups[depth:]
-        elif time and mark in "✔✖" and "#" not in time[0]:
-            yield from _node_result(groups, found[3][: time.start()], passed=mark == "✔")
+        elif took and mark in "✔✖" and "#" not in took[0]:
+            yield from _node_result(groups, found[3][: took.start()], passed=mark == "✔")
 
 
 def read_cargo(output: str) -> Report | NoReport:

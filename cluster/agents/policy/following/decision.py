@@ -64,7 +64,11 @@ def compare(
             untaken.append(replace(each, doubt=None))
         else:
             untaken.append(replace(each, doubt=Doubt.PARTLY_TAKEN) if each.id in found.partly else each)
-    located = [WorkLocation(x.task, x.id, found.taken[x.id]) for x in work if x.task in tasks and x.id in found.taken]
+    located = [
+        WorkLocation(x.task, x.id, found.taken[x.id])
+        for x in work
+        if x.task and x.task in tasks and x.id in found.taken
+    ]
     copies = {*found.taken.values(), *(record.commit for _, record in taken_records(tasks))}
     return Comparison(
         untaken=tuple(untaken),

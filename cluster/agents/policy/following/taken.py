@@ -142,8 +142,8 @@ class Search:
         """
         bits: dict[str, int] = defaultdict(int)
         for place, work in enumerate(self._work):
-            for commit in {work.id, work.was_in or work.id}:
-                bits[commit] |= 1 << place
+            for name in {work.id, work.was_in or work.id}:
+                bits[name] |= 1 << place
         uses = Counter(edit.path for edits in self._own.values() for edit in edits)
         absent = sum(
             1 << place

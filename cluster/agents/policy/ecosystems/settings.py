@@ -11,8 +11,8 @@ import json
 import re
 from collections.abc import Sequence
 
+from cluster.agents.policy.ecosystems.dependencies import added_packages
 from cluster.agents.policy.ecosystems.files import CHECK_SECTIONS
-from cluster.agents.policy.evidence.dependencies import added_packages
 from swoosh.text import parse_json, parse_toml
 
 _CONFTEST = "conftest.py"
