@@ -145,7 +145,10 @@ async def test_the_next_attempt_has_the_commits_of_people_and_its_own_rework(tea
     second = await team.hand_in(attempt, {"parser": reworked.replace("line 9", "by Grace, and the agent")})
     await team.help()
     assert team.forge.tip(BRANCH) == second
-    assert team.atlas.git("rev-parse", f"{second}^@").split() == [theirs, team.forge.tip("main")]
+    (merge,) = team.atlas.git("rev-parse", f"{second}^@").split()  # a rebase would drop edits in a merge commit
+    parents = [theirs, team.forge.tip("main")]
+    assert team.atlas.git("rev-parse", f"{merge}^@").split() == parents
+    assert team.atlas.git("rev-parse", f"{merge}^{{tree}}") == team.atlas.git("merge-tree", "--write-tree", *parents)
 
     await team.send_back(request)
     await team.deliver({"tests": "text\n"})
