@@ -10,6 +10,7 @@ import pytest
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound, TokenRefused
 from cluster.agents.forges.probing import find_forge
 from cluster.agents.policy.forge.items import CheckState, EventKind, ReviewKind
+from cluster.agents.policy.forge.rules import BranchRules, Unread
 from swoosh.state import ForgeKind, PullState
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
@@ -169,6 +170,37 @@ async def test_a_pull_request_from_opening_to_merging(place):
     assert (found.number, found.state, found.merged, found.head) == (second.number, PullState.MERGED, merged, head)
     with pytest.raises(NotFound):
         await forge.pull(99)
+
+
+async def test_a_draft_becomes_ready_and_a_draft_again(place):
+    forge = place.client()
+    place.commit("ada", BRANCH, "a.txt")
+    draft = await forge.open_pull(BRANCH, "main", "Title", "Text", is_draft=True)
+    assert draft.is_draft
+    for is_draft in (False, False, True, True, False):
+        await forge.set_draft(draft.number, is_draft=is_draft)
+        (pull,) = await forge.open_pulls()
+        assert (pull.is_draft, pull.title, pull.text) == (is_draft, draft.title if is_draft else "Title", "Text")
+    with pytest.raises(Forbidden):
+        await place.client("eve").set_draft(draft.number, is_draft=True)
+    merged = place.merge("grace", draft.number, "rebase")
+    assert (await forge.pull(draft.number)).merged == merged == place.tip("main")
+
+
+async def test_the_rules_of_a_branch(place):
+    forge, base = place.client(), "release/1"
+    place.commit("ada", base, "a.txt")
+    assert await forge.branch_rules(base) == await forge.branch_rules("missing") == BranchRules()
+    place.require(base, ["tests"], signed=True)
+    rules, of_writer = await forge.branch_rules(base), await place.client("grace").branch_rules(base)
+    assert rules.requires_signatures and not rules.forbidden
+    for each in (rules, of_writer):
+        assert (each.requires("tests"), each.requires("lint")) == (place.kind is not ForgeKind.GITLAB, False)
+    if place.kind is ForgeKind.GITHUB:
+        assert of_writer == rules
+    else:
+        assert not of_writer.requires_signatures and of_writer.forbidden.unread is Unread.SIGNATURES
+        assert "whether release/1 requires signed commits" in of_writer.forbidden.message
 
 
 async def test_a_request_is_found_among_many_and_beside_an_odd_one(place):

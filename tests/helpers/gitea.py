@@ -268,6 +268,11 @@ class GiteaRepository:
         """Nobody may push to it. `rules` are further members of Gitea's `CreateBranchProtectionOption`."""
         self.call("ada", "POST", "/branch_protections", rule_name=branch, **rules)
 
+    def require(self, branch="main", checks=(), *, signed=False):
+        self.protect(
+            branch, enable_status_check=bool(checks), status_check_contexts=checks, require_signed_commits=signed
+        )
+
     def open_pull(self, by, branch, base="main", title="A change", text=""):
         return self.call(by, "POST", "/pulls", head=branch, base=base, title=title, body=text)["number"]
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from abc import abstractmethod
 from collections.abc import Iterable
 from typing import ClassVar
 
 from cluster.agents.forges.documents import GHOST, Document
 from cluster.agents.forges.http import ForgeHttp, Rejected
-from cluster.agents.forges.interface import Forge, ForgeAddress, ForgeError, NotFound
+from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, NotFound
 from cluster.agents.policy.forge.items import Comment, Conversation, Event, Pull, Review, ReviewComment, Reviews
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
@@ -26,10 +27,14 @@ class ForgeClient(Forge):
     Attributes:
         HIDDEN_MS: for how long after a change of an item another one may leave its time as it is.
         HIDDEN_STEP_MS: in which steps ``updated_ms`` moves on meanwhile.
+        DRAFT_PREFIX: what the title of a draft begins with.
+        DRAFT_TITLE: all spellings of that.
     """
 
     HIDDEN_MS: ClassVar[int] = 1_000
     HIDDEN_STEP_MS: ClassVar[int] = LAG_MS
+    DRAFT_PREFIX: ClassVar[str]
+    DRAFT_TITLE: ClassVar[re.Pattern[str]]
 
     def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
         self._address, self._http, self._clock = address, http, clock
@@ -53,14 +58,33 @@ class ForgeClient(Forge):
         self._rights[login] = (may_write, now + RIGHTS_SECONDS)
         return may_write
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
+    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> Pull:
         try:
-            return await self._create_pull(branch, base, title, text)
+            return await (self._create_draft if is_draft else self._create_pull)(branch, base, title, text)
         except Rejected:
             for pull in await self.open_pulls():
                 if is_between(pull, branch, base):
                     return pull
             raise
+
+    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+        pull = await self.pull(number)
+        if pull.is_draft != is_draft:
+            ready = self.DRAFT_TITLE.sub("", pull.title) or pull.branch
+            await self._set_title(number, self._draft_title(ready) if is_draft else ready)
+
+    async def _create_draft(self, branch: str, base: str, title: str, text: str) -> Pull:
+        return await self._create_pull(branch, base, self._draft_title(title), text)
+
+    def _draft_title(self, title: str) -> str:
+        return (self.DRAFT_PREFIX + title)[:TITLE_CHARS_MAX]
+
+    def _is_draft(self, item: Document) -> bool:
+        return bool(item["draft"] or self.DRAFT_TITLE.match(item["title"].text))
+
+    @abstractmethod
+    async def _set_title(self, number: int, title: str) -> None:
+        """Replace only the title of a pull request."""
 
     @abstractmethod
     async def _may_write(self, login: str) -> bool:

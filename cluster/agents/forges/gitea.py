@@ -34,6 +34,7 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
+from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
 from cluster.security.webhook_seals import HexSignature, Seal
 from swoosh.state import ForgeKind, PullState
 
@@ -52,6 +53,8 @@ _EDIT_TIME = re.compile(r'datetime="([^"]+)"')
 
 class Gitea(GitHubStyleClient):
     """A repository at Gitea or Forgejo. See ``Forge``."""
+
+    DRAFT_PREFIX, DRAFT_TITLE = "WIP: ", re.compile(r"^(?:(?:WIP:|\[WIP\])\s*)+", re.IGNORECASE)
 
     async def repository(self) -> Repository:
         found = await self._http.get("")
@@ -86,6 +89,25 @@ class Gitea(GitHubStyleClient):
                 return True
         found = await self._http.find(self._http.api_url(f"/users/{name}/orgs/{organization}/permissions"))
         return bool(found["is_owner"])
+
+    async def branch_rules(self, branch: str) -> BranchRules:
+        """Everybody sees the checks that a branch requires. Only admins see its other rules."""
+        try:
+            found = await self._http.get(f"/branches/{quote(branch)}")
+        except NotFound:
+            return BranchRules()
+        except Forbidden:
+            right = "the scope write:repository"
+            return BranchRules(forbidden=RulesForbidden.of(Unread.ALL, self._http.name, branch, right))
+        if not found["protected"]:
+            return BranchRules()
+        checks = found["status_check_contexts"].strings if found["enable_status_check"] else []
+        rules = BranchRules(tuple(checks), are_patterns=True)
+        name = found["effective_branch_protection_name"].text
+        if name and (rule := await self._http.find(f"/branch_protections/{quote(name, safe='')}")):
+            return replace(rules, requires_signatures=bool(rule["require_signed_commits"]))
+        right = "admin access to the repository"
+        return replace(rules, forbidden=RulesForbidden.of(Unread.SIGNATURES, self._http.name, branch, right))
 
     async def ensure_label(self, name: str, description: str) -> None:
         if await self._labels_called(name):

@@ -1,6 +1,7 @@
 """GitHub, with its Enterprise Server and Enterprise Cloud: https://docs.github.com/rest
 
-Two things are only in its GraphQL API: when an issue's text was edited, and which review threads are resolved.
+Some things are only in its GraphQL API: when an issue's text was edited, which review threads are resolved, whether a
+protected branch requires signatures, and turning a request into a draft and back.
 """
 
 from __future__ import annotations
@@ -37,6 +38,8 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
+from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
+from cluster.agents.policy.text import short_line
 from cluster.security.webhook_seals import HexSignature, Seal
 from swoosh.state import ForgeKind
 
@@ -77,17 +80,29 @@ query($owner: String!, $name: String!, $number: Int!) {
     }
   }
 }"""
+_PROTECTION = """
+query($owner: String!, $name: String!, $ref: String!) {
+  repository(owner: $owner, name: $name) { ref(qualifiedName: $ref) { refUpdateRule { requiresSignatures } } }
+}"""
+_TO_DRAFT = """
+mutation($id: ID!) { done: convertPullRequestToDraft(input: {pullRequestId: $id}) { pullRequest { id } } }"""
+_TO_READY = """
+mutation($id: ID!) { done: markPullRequestReadyForReview(input: {pullRequestId: $id}) { pullRequest { id } } }"""
+_NO_DRAFTS, _NO_RULESETS = "Draft pull requests are not supported", "Upgrade to GitHub"
+"""What GitHub says about a private repository whose plan lacks the feature."""
 _UP_TO_LAST_ERROR = re.compile(r".*##\[error\][^\n]*", re.DOTALL)
 
 
 class GitHub(GitHubStyleClient):
     """A repository at GitHub. See ``Forge``."""
 
+    DRAFT_PREFIX, DRAFT_TITLE = "[Draft] ", re.compile(r"^\[Draft\] ")  # only where the repository has no drafts
+
     async def repository(self) -> Repository:
         reply = await self._http.request("GET", "")
         found, user = Document.parse(reply.body), await self._user()
-        scopes = reply.headers.get("x-oauth-scopes")  # only classic and OAuth tokens have scopes
-        if scopes is not None and not {"repo", "public_repo"} & set(re.findall(r"[\w:]+", scopes)):
+        scopes = reply.headers.get("x-oauth-scopes")  # missing or empty, but for classic and OAuth tokens
+        if scopes and not {"repo", "public_repo"} & set(re.findall(r"[\w:]+", scopes)):
             raise Forbidden(f"The token for {self._http.name} may only read. Give it the scope repo.")
         return self._repository(found, user, may_push=bool(found["permissions"]["push"]) or _is_app(user))
 
@@ -104,6 +119,37 @@ class GitHub(GitHubStyleClient):
         found = await self._http.get(f"/collaborators/{quote(login, safe='')}/permission")
         return found["permission"].text in ("write", "admin")
 
+    async def branch_rules(self, branch: str) -> BranchRules:
+        """Rulesets and the older branch protection both apply."""
+        checks, is_signed, unread = list[str](), False, None
+        try:
+            for rule in await self._rulesets(branch):
+                checks += (each["context"].text for each in rule["parameters"]["required_status_checks"].objects)
+                is_signed |= rule["type"].text == "required_signatures"
+            protection = (await self._http.get(f"/branches/{quote(branch)}"))["protection"]
+            if protection["required_status_checks"]["enforcement_level"].text != "off":
+                checks += protection["required_status_checks"]["contexts"].strings
+            if protection["enabled"] and not is_signed:
+                rule = (await self._query(_PROTECTION, ref=f"refs/heads/{branch}"))["ref"]["refUpdateRule"]
+                is_signed, unread = bool(rule["requiresSignatures"]), None if rule else Unread.SIGNATURES
+        except NotFound:  # the branch does not exist yet
+            pass
+        except Forbidden:
+            checks, unread = [], Unread.ALL
+        right = "read access to Administration" if unread is Unread.SIGNATURES else "read access to Contents"
+        forbidden = RulesForbidden.of(unread, self._http.name, branch, right) if unread else None
+        return BranchRules(tuple(dict.fromkeys(checks)), is_signed, forbidden=forbidden)
+
+    async def _rulesets(self, branch: str) -> list[Document]:
+        try:
+            return await self._http.items(f"/rules/branches/{quote(branch)}")
+        except NotFound:  # an old Enterprise Server
+            return []
+        except Forbidden as error:
+            if _NO_RULESETS not in str(error):
+                raise
+            return []
+
     async def ensure_label(self, name: str, description: str) -> None:
         path = f"/labels/{quote(name, safe='')}"
         if await self._http.find(path):
@@ -114,21 +160,24 @@ class GitHub(GitHubStyleClient):
             if not await self._http.find(path):  # or else another helper was quicker
                 raise
 
+    @property
+    def _graphql_url(self) -> str:
+        return self._http.api_url("").removesuffix("/v3") + "/graphql"
+
     async def _graphql(self, query: str, **variables: object) -> Document:
         """The data of a query. What the token may not see, or does not exist, is null."""
-        url = self._http.api_url("").removesuffix("/v3") + "/graphql"
-        found = Document.parse(
-            (await self._http.request("POST", url, body={"query": query, "variables": variables})).body
-        )
+        reply = await self._http.request("POST", self._graphql_url, body={"query": query, "variables": variables})
+        found = Document.parse(reply.body)
         if found["errors"] and not found["data"]:
             raise ForgeError(
                 f"{self._http.name} has not answered a GraphQL query. If that continues, check its status."
             )
         return found["data"]
 
-    async def _query_item(self, query: str, number: int) -> Document:
+    async def _query(self, query: str, **variables: object) -> Document:
+        """The data of a query about the repository."""
         owner, _, name = (await self._full_name()).partition("/")
-        return (await self._graphql(query, owner=owner, name=name, number=number))["repository"]
+        return (await self._graphql(query, owner=owner, name=name, **variables))["repository"]
 
     # --- issues -------------------------------------------------------------------------------------------------------
 
@@ -155,7 +204,7 @@ class GitHub(GitHubStyleClient):
         return conversation(events, (comment_of(each) for each in timeline if each["event"].text == "commented"))
 
     async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
-        found = (await self._query_item(_EDITS, issue.number))["issue"]
+        found = (await self._query(_EDITS, number=issue.number))["issue"]
         times = [each["createdAt"] for each in found["timelineItems"]["nodes"].objects]
         times += filter(None, [found["lastEditedAt"]])
         return not found or any(is_same_second_or_later(each.time_ms, at_ms) for each in times)
@@ -171,6 +220,33 @@ class GitHub(GitHubStyleClient):
         if self._http.has_moved != had_moved:
             return await self.find_pull(branch, base)
         return newest_between(self._pulls(found), branch, base)
+
+    async def _create_draft(self, branch: str, base: str, title: str, text: str) -> Pull:
+        try:
+            created = await self._http.write(
+                "POST", "/pulls", head=branch, base=base, title=title, body=text, draft=True
+            )
+        except Rejected as error:
+            if _NO_DRAFTS not in str(error):
+                raise
+            return await super()._create_draft(branch, base, title, text)
+        return self._pull(self._whole(created, "number"))
+
+    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+        item = self._whole(await self._http.get(f"/pulls/{number}"), "number")
+        if self._is_draft(item) == is_draft:
+            return
+        if is_draft or item["draft"]:
+            query, variables = _TO_DRAFT if is_draft else _TO_READY, {"id": item["node_id"].text}
+            answer = await self._http.write("POST", self._graphql_url, query=query, variables=variables)
+            said = short_line(" ".join(each["message"].text for each in answer["errors"].objects), 300)
+            if not answer["data"]["done"] and _NO_DRAFTS not in said:
+                what = "a draft" if is_draft else "ready for review"
+                raise Forbidden(
+                    f"{self._http.name} does not let the token make #{number} {what} ({said}). "
+                    "Give the token write access to Contents and Pull requests."
+                )
+        await super().set_draft(number, is_draft=is_draft)
 
     async def pull_conversation(self, number: int) -> Conversation:
         return await self.issue_conversation(number)
@@ -201,7 +277,7 @@ class GitHub(GitHubStyleClient):
     async def _resolved_threads(self, number: int) -> set[str]:
         """The id of the first comment of each."""
         with suppress(Forbidden, NotFound):
-            threads = (await self._query_item(_THREADS, number))["pullRequest"]["reviewThreads"]["nodes"].objects
+            threads = (await self._query(_THREADS, number=number))["pullRequest"]["reviewThreads"]["nodes"].objects
             firsts = (first for each in threads if each["isResolved"] for first in each["comments"]["nodes"].objects)
             return {str(first["fullDatabaseId"].value) for first in firsts}
         return set()

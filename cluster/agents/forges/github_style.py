@@ -51,6 +51,9 @@ class GitHubStyleClient(ForgeClient):
     async def edit_pull(self, number: int, title: str, text: str) -> None:
         await self._http.write("PATCH", f"/pulls/{number}", title=title, body=text)
 
+    async def _set_title(self, number: int, title: str) -> None:
+        await self._http.write("PATCH", f"/pulls/{number}", title=title)
+
     async def close_pull(self, number: int) -> None:
         await self._http.write("PATCH", f"/pulls/{number}", state="closed")
 
@@ -130,6 +133,7 @@ class GitHubStyleClient(ForgeClient):
             updated_ms=self._updated_ms(item),
             merged=item["merge_commit_sha"].commit if is_merged else None,  # before that, GitHub names a trial merge
             is_from_fork=head["repo"]["id"].number != base["repo"]["id"].number,
+            is_draft=self._is_draft(item),
         )
 
     def _branch(self, side: Document) -> str:

@@ -42,6 +42,7 @@ from cluster.agents.policy.forge.items import (
     ReviewKind,
     Reviews,
 )
+from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
 from cluster.security.webhook_seals import Seal, SharedToken, StandardSignature, is_signing_token
 from swoosh.state import ForgeKind, PullState
 
@@ -71,6 +72,7 @@ class GitLab(ForgeClient):
 
     HIDDEN_MS = 60_000  # a comment updates the time of its issue or merge request at most once a minute
     HIDDEN_STEP_MS = 10_000
+    DRAFT_PREFIX, DRAFT_TITLE = "Draft: ", re.compile(r"^(?:(?:\[draft\]|\(draft\)|draft:)\s*)+", re.IGNORECASE)
     _merged_results = (False, -math.inf)
     """Whether pipelines run on the result of the merge, and until when that is taken to be so."""
 
@@ -96,6 +98,18 @@ class GitLab(ForgeClient):
                 states = {member["state"].text, member["membership_state"].text}
                 return member["access_level"].number >= _DEVELOPER and states <= {"active", ""}
         return False
+
+    async def branch_rules(self, branch: str) -> BranchRules:
+        """A push rule holds for all branches. Only the paid editions have one, and only maintainers see it."""
+        try:
+            return BranchRules(
+                requires_signatures=bool((await self._http.get("/push_rule"))["reject_unsigned_commits"])
+            )
+        except NotFound:
+            return BranchRules()
+        except Forbidden:
+            right = "the role Maintainer"
+            return BranchRules(forbidden=RulesForbidden.of(Unread.SIGNATURES, self._http.name, branch, right))
 
     async def ensure_label(self, name: str, description: str) -> None:
         if await self._labels_called(name):
@@ -219,6 +233,7 @@ class GitLab(ForgeClient):
             updated_ms=self._updated_ms(item),
             merged=merged if state is PullState.MERGED else None,
             is_from_fork=item["source_project_id"].number != item["target_project_id"].number,
+            is_draft=self._is_draft(item),
         )
 
     async def _create_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
@@ -229,6 +244,9 @@ class GitLab(ForgeClient):
 
     async def edit_pull(self, number: int, title: str, text: str) -> None:
         await self._http.write("PUT", f"/merge_requests/{number}", title=title, description=text)
+
+    async def _set_title(self, number: int, title: str) -> None:
+        await self._http.write("PUT", f"/merge_requests/{number}", title=title)
 
     async def close_pull(self, number: int) -> None:
         await self._http.write("PUT", f"/merge_requests/{number}", state_event="close")

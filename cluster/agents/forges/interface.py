@@ -7,6 +7,7 @@ from typing import Protocol
 from urllib.parse import urlsplit
 
 from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Issue, Pull, Repository, Reviews
+from cluster.agents.policy.forge.rules import BranchRules
 from swoosh.state import ForgeKind
 
 TITLE_CHARS_MAX = 255
@@ -88,6 +89,10 @@ class Forge(Protocol):
         """Whether this person may write to the repository. The answer is remembered for some minutes."""
         ...
 
+    async def branch_rules(self, branch: str) -> BranchRules:
+        """What a pull request into this branch must satisfy. Rules that the token may not read raise no error."""
+        ...
+
     async def ensure_label(self, name: str, description: str) -> None:
         """Create the label, unless it exists."""
         ...
@@ -145,8 +150,15 @@ class Forge(Protocol):
         """The newest request, in any state, to merge this repository's ``branch`` into ``base``."""
         ...
 
-    async def open_pull(self, branch: str, base: str, title: str, text: str) -> Pull:
-        """Open a pull request. If one is open for these branches already, that is returned."""
+    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> Pull:
+        """Open a pull request. If one is open for these branches already, that is returned as it is."""
+        ...
+
+    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+        """Make a pull request a draft, or ready for review, unless it is that already.
+
+        At GitLab and Gitea this changes the start of its title, as it does at a GitHub repository without drafts.
+        """
         ...
 
     async def edit_pull(self, number: int, title: str, text: str) -> None:

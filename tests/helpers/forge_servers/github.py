@@ -16,6 +16,7 @@ _STATES = {
     "draft": "PENDING",
 }
 _NO_PERMISSION = "Resource not accessible by personal access token"
+_NO_DRAFTS = "Draft pull requests are not supported in this repository."
 
 
 def _user(login):
@@ -23,9 +24,14 @@ def _user(login):
 
 
 class GitHubServer(ForgeServer):
-    """With `is_fine_grained`, tokens cannot read check runs. `former_path` is the name before a renaming."""
+    """With `is_fine_grained`, tokens cannot read check runs. `former_path` is the name before a renaming.
+
+    With `has_free_plan`, it is a private repository without drafts and rules. With `hides_rules`, tokens may not
+    read branches.
+    """
 
     kind, is_fine_grained, former_path = ForgeKind.GITHUB, False, None
+    has_free_plan = hides_rules = False
 
     @property
     def root(self):
@@ -79,6 +85,8 @@ class GitHubServer(ForgeServer):
         return self._common(item) | {
             "head": side(item.branch, item.head, item.is_from_fork),
             "base": side(item.base, self._tips.get(item.base, "0" * 40)),
+            "node_id": f"PR_{item.number}",
+            "draft": item.is_draft,
             "merged_at": item.merged and time_of(item.updated_ms),
             "merge_commit_sha": item.merged or "e" * 40,  # that of a trial merge
         }
@@ -130,6 +138,32 @@ class GitHubServer(ForgeServer):
         permission = "admin" if login == "ada" else "write" if login in self.writers else "read"
         return {"permission": permission, "role_name": permission, "user": _user(login)}
 
+    @route("GET", "~/rules/branches/(.+)")
+    def get_rules(self, call, branch):
+        if self.has_free_plan:
+            raise Answer(
+                403, {"message": "Upgrade to GitHub Pro or make this repository public to enable this feature."}
+            )
+        rules, found = [], self.protections.get(branch)
+        if found and found.is_ruleset:
+            required = {"required_status_checks": [{"context": name} for name in found.checks]}
+            rules += [{"type": "required_status_checks", "parameters": required}] if found.checks else []
+            rules += [{"type": "required_signatures"}] if found.signed else []
+        self.paged(call, rules)
+
+    @route("GET", "~/branches/(.+)")
+    def get_branch(self, call, branch):
+        if self.hides_rules:
+            raise Answer(403, {"message": _NO_PERMISSION}, x_accepted_github_permissions="contents=read")
+        if not self.tip(branch):
+            raise Answer(404, {"message": "Branch not found"})
+        found = self.protections.get(branch)
+        is_enabled = bool(found and not found.is_ruleset)
+        contexts = list(found.checks) if is_enabled else []
+        required = {"enforcement_level": "non_admins" if contexts else "off", "contexts": contexts}
+        protection = {"enabled": is_enabled, "required_status_checks": required}
+        return {"name": branch, "commit": {"sha": self.tip(branch)}, "protected": bool(found), "protection": protection}
+
     @route("GET", "~/labels/([^/]+)")
     def get_label(self, call, name):
         if name.lower() not in map(str.lower, self.labels):
@@ -150,6 +184,12 @@ class GitHubServer(ForgeServer):
         query, variables = call.body["query"], call.body["variables"]
         if "viewer" in query:
             return {"data": {"viewer": {"login": call.user}}}
+        if query.lstrip().startswith("mutation"):
+            return self._set_draft(call, variables["id"], is_draft="convertPullRequestToDraft" in query)
+        if "refUpdateRule" in query:
+            found = self.protections.get(variables["ref"].removeprefix("refs/heads/"))
+            rule = {"requiresSignatures": found.signed} if found and not found.is_ruleset else None
+            return {"data": {"repository": {"ref": {"refUpdateRule": rule}}}}
         item = self.items.get(variables["number"])
         if item is None or f"{variables['owner']}/{variables['name']}" != self.path:
             return {"data": {"repository": None}, "errors": [{"type": "NOT_FOUND"}]}
@@ -163,6 +203,15 @@ class GitHubServer(ForgeServer):
         last = {each.what: time_of(each.at_ms) for each in item.history}
         renames = {"nodes": [{"createdAt": last["title"]}] if "title" in last else []}
         return {"data": {"repository": {"issue": {"lastEditedAt": last.get("text"), "timelineItems": renames}}}}
+
+    def _set_draft(self, call, node, *, is_draft):
+        if call.user not in self.writers or self.has_free_plan:
+            message = _NO_DRAFTS if self.has_free_plan else _NO_PERMISSION
+            return {"data": {"done": None}, "errors": [{"message": message}]}
+        item = self.item(node.removeprefix("PR_"), is_pull=True)
+        item.is_draft = is_draft
+        self._touch(item)
+        return {"data": {"done": {"pullRequest": {"id": node}}}}
 
     # --- issues -------------------------------------------------------------------------------------------------------
 
@@ -221,12 +270,15 @@ class GitHubServer(ForgeServer):
     def post_pull(self, call):
         self.require_writer(call, _NO_PERMISSION)
         head, base = call.body["head"], call.body["base"]
+        if call.body.get("draft") and self.has_free_plan:
+            raise Answer(422, {"message": _NO_DRAFTS})
         if self.open_between(head, base):
             error = {"code": "custom", "message": f"A pull request already exists for {head}."}
         elif not self.tip(head):
             error = {"code": "invalid", "field": "head"}
         else:
             number = self.open_pull(call.user, head, base, call.body["title"], call.body["body"])
+            self.items[number].is_draft = call.body.get("draft", False)
             raise Answer(201, self._pull(self.items[number]))
         raise Answer(422, {"message": "Validation Failed", "errors": [error]})
 

@@ -3,6 +3,7 @@ not read. As there, a comment within a minute of a change leaves the time of its
 
 from __future__ import annotations
 
+import re
 import zlib
 from functools import partial
 from urllib.parse import quote
@@ -79,8 +80,9 @@ class GitLabServer(ForgeServer):
             "source_project_id": PROJECT_ID + item.is_from_fork,
             "target_project_id": PROJECT_ID,
             "sha": item.head,
-            "merge_commit_sha": item.merged,
-            "squash_commit_sha": None,
+            "draft": bool(re.match(r"(?i)\[draft\]|\(draft\)|draft:", item.title)),
+            "merge_commit_sha": None if item.merge_style == "squash" else item.merged,
+            "squash_commit_sha": item.merged if item.merge_style == "squash" else None,
         }
 
     # --- the project --------------------------------------------------------------------------------------------------
@@ -116,6 +118,13 @@ class GitLabServer(ForgeServer):
             if _user(name)["id"] == int(number):
                 return _user(name) | {"access_level": 50 if name == "ada" else 30}
         raise Answer(404, {"message": "404 Not found"})
+
+    @route("GET", "~/push_rule")
+    def get_push_rule(self, call):
+        if call.user != "ada":
+            raise Answer(403, {"message": "403 Forbidden"})
+        is_signed = any(each.signed for each in self.protections.values())
+        return {"id": 1, "reject_unsigned_commits": is_signed or None} if self.protections else None
 
     @route("GET", "~/labels")
     def get_labels(self, call):

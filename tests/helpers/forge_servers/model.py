@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import itertools
 import subprocess
+import tempfile
 from dataclasses import dataclass, field
 
 from cluster.runtime.clock import ManualClock
@@ -66,7 +67,9 @@ class Item:
     base: str = "main"
     head: str = ""
     merged: str | None = None
+    merge_style: str | None = None
     is_from_fork: bool = False
+    is_draft: bool = False
     reviews: list[Verdict] = field(default_factory=list)
 
 
@@ -85,6 +88,15 @@ class Status:
     may_fail: bool = False
 
 
+@dataclass
+class Protection:
+    """The rules of a branch. At GitHub they are a ruleset, or else the older branch protection."""
+
+    checks: tuple[str, ...] = ()
+    signed: bool = False
+    is_ruleset: bool = True
+
+
 class ForgeModel:
     """The repository.
 
@@ -101,6 +113,7 @@ class ForgeModel:
         self.step_ms, self._ahead_ms = 1_000, 0
         self.writers = {"ada", "grace"}
         self.items, self.statuses, self.labels = {}, [], []
+        self.protections = {}
         self._numbers, self._ids = itertools.count(1), itertools.count(101)
         self._tips = {"main": self._made_up_commit()}
 
@@ -219,6 +232,10 @@ class ForgeModel:
         if self.git:
             self._git("update-ref", "-d", f"refs/heads/{branch}")
 
+    def require(self, branch="main", checks=(), *, signed=False, is_ruleset=True):
+        """Protect a branch: these checks must pass, and perhaps commits must be signed."""
+        self.protections[branch] = Protection(tuple(checks), signed, is_ruleset)
+
     def open_pull(self, by, branch, base="main", title="A change", text=""):
         head = self.tip(branch) or self.commit(by, branch)
         item = self.items[self.open_issue(by, title, text)]
@@ -243,16 +260,29 @@ class ForgeModel:
         self.statuses.append(Status(next(self._ids), commit, name, state, summary, url, self._step(), log, may_fail))
 
     def merge(self, by, number, style="merge", *, delete_branch=False):
-        """`style` is merge or squash. Returns the base's new commit."""
+        """`style` is merge, squash or rebase. Returns the base's new commit."""
         item = self.items[number]
         self.close(by, number)
-        if self.git:
+        item.merge_style = style
+        if not self.git:
+            item.merged = self._made_up_commit()
+        elif style == "rebase":
+            item.merged = self._rebased(item)
+        else:
             tree = self._git("merge-tree", "--write-tree", item.base, item.head).strip()
             parents = ("-p", item.base) if style == "squash" else ("-p", item.base, "-p", item.head)
             item.merged = self._git("commit-tree", *parents, "-m", item.title, tree).strip()
-        else:
-            item.merged = self._made_up_commit()
         self.push(item.base, item.merged)
         if delete_branch:
             self.delete_branch(item.branch)
         return item.merged
+
+    def _rebased(self, item):
+        """As at GitHub, every commit is made anew, and merge commits are left out with all that only they have."""
+        with tempfile.TemporaryDirectory() as folder:
+            self._git("worktree", "add", "--quiet", "--detach", folder, item.head)
+            try:
+                self._git("-C", folder, "rebase", "--quiet", "--force-rebase", "--no-gpg-sign", item.base)
+                return self._git("-C", folder, "rev-parse", "HEAD").strip()
+            finally:
+                self._git("worktree", "remove", "--force", folder)

@@ -85,7 +85,10 @@ class Conversation:
 
 @dataclass(frozen=True, slots=True)
 class Pull:
-    """A pull request from ``branch``, whose newest commit is ``head``. Once it is merged, ``merged`` contains it.
+    """A pull request from ``branch``, whose newest commit is ``head``.
+
+    Once it is merged, ``merged`` is the commit to which that has moved the base: the merge commit, the squashed commit,
+    the last of the rebased commits, or ``head`` after a fast-forward. No forge tells which of these it is.
 
     One whose branch is in another repository ``is_from_fork``. ``head`` is None if the forge no longer knows it.
     """
@@ -102,6 +105,7 @@ class Pull:
     updated_ms: int
     merged: str | None = None
     is_from_fork: bool = False
+    is_draft: bool = False
 
 
 class ReviewKind(Enum):

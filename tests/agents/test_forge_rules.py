@@ -1,0 +1,54 @@
+"""The rules of a base branch and drafts, where forges differ. test_forge_contract.py has what they share."""
+
+import pytest
+
+from cluster.agents.policy.forge.rules import BranchRules, Unread
+from tests.helpers.forge_servers.github import GitHubServer
+
+
+@pytest.mark.parametrize(
+    ("pattern", "matches"),
+    [
+        ("CI / tests (push)", True),
+        ("CI / *", True),
+        ("* / {lint,tests} ({push,pull_request})", True),
+        ("CI / {lint,docs}*", False),
+        (r"CI / tests \(push\)", True),
+        (r"CI / \*", False),
+        ("CI", False),
+    ],
+)
+def test_gitea_names_required_checks_by_patterns(pattern, matches):
+    assert BranchRules((pattern,), are_patterns=True).requires("CI / tests (push)") is matches
+    assert BranchRules((pattern,)).requires("CI / tests (push)") is (pattern == "CI / tests (push)")
+
+
+async def test_the_older_branch_protection_of_github_counts_too():
+    """Source: `branch-with-protection` in github/rest-api-description, and `RefUpdateRule` in its GraphQL schema."""
+    server = GitHubServer()
+    server.require("main", ["tests"], signed=True, is_ruleset=False)
+    assert await server.client("grace").branch_rules("main") == BranchRules(("tests",), requires_signatures=True)
+
+
+async def test_a_token_that_may_not_read_the_rules_gets_one_message():
+    server = GitHubServer()
+    server.hides_rules = True
+    rules = await server.client().branch_rules("main")
+    assert (rules.required_checks, rules.forbidden.unread) == ((), Unread.ALL)
+    assert rules.forbidden.message == (
+        "GitHub at forge.example does not let the token read the rules of main, so every check counts and no signature "
+        "is taken to be required. Give the token read access to Contents."
+    )
+
+
+async def test_a_private_repository_on_the_free_plan_has_no_rules_and_marks_drafts_by_their_title():
+    """Source of GitHub's refusal of a draft: https://github.com/SWE-agent/SWE-agent/issues/179"""
+    server = GitHubServer()
+    server.has_free_plan, forge = True, server.client()
+    assert await forge.branch_rules("main") == BranchRules()
+    server.commit("ada", "work")
+    pull = await forge.open_pull("work", "main", "Title", "", is_draft=True)
+    assert (pull.is_draft, pull.title) == (True, "[Draft] Title")
+    for is_draft, title in ((False, "Title"), (True, "[Draft] Title")):
+        await forge.set_draft(pull.number, is_draft=is_draft)
+        assert server.items[pull.number].title == title
