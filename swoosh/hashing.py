@@ -36,6 +36,21 @@ def digest_hex(kind: str, body: bytes) -> str:
     return sha256(_first_line(kind) + body).hexdigest()
 
 
+class IncrementalDigest:
+    """``digest_hex`` of a body that arrives in pieces."""
+
+    def __init__(self, kind: str) -> None:
+        self._hash = sha256(_first_line(kind))
+
+    def add(self, piece: bytes) -> None:
+        """Append to the body."""
+        self._hash.update(piece)
+
+    def hex(self) -> str:
+        """The hash of the body so far."""
+        return self._hash.hexdigest()
+
+
 def digest(kind: str, value: Any) -> str:
     """``sha256-<hex>`` of the typed hash of the canonical bytes of ``value``."""
     return PREFIX + digest_hex(kind, canonical.encode(value))

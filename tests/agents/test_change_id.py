@@ -36,6 +36,15 @@ async def test_every_difference_gives_another_id(user):
         await change_id(Git(user.top), pairs[0][0], "1" * 40)
 
 
+async def test_long_lines_are_hashed_whole_and_their_rest_is_never_read_as_a_line(user, monkeypatch):
+    rests = ("diff --git a b", "@@ -1 +1 @@", "a" * 40, ":x", "x" * 300)
+    pairs = [pair(user, f"echo '{'y' * 99}{rest}' > b") for rest in rests]
+    whole = await fingerprints(Git(user.top), pairs)
+    monkeypatch.setattr("cluster.agents.git.change_id._PIECE_BYTES", 100)
+    assert await fingerprints(Git(user.top), pairs) == whole
+    assert len({each.id for each in whole}) == len({each.lines for each in whole}) == len(rests)
+
+
 async def test_line_numbers_and_settings_do_not_matter(user, monkeypatch):
     pairs = pair(user, EDIT), pair(user, EDIT, "sed -i '1i def f():' ä")
     user.sh(

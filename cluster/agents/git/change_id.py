@@ -7,11 +7,12 @@ setting or attribute. Receipts keep these hashes for good, so what is hashed mus
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from collections.abc import Iterator, Sequence
+from tempfile import TemporaryFile
+from typing import IO, NamedTuple
 
 from cluster.agents.git.command import Git, GitError
-from swoosh.hashing import digest_hex, is_commit
+from swoosh.hashing import IncrementalDigest, is_commit
 
 _DIFF = (
     *("-c", "core.quotePath=true", "-c", "diff.suppressBlankEmpty=false", "diff-tree", "--stdin", "--always", "-r"),
@@ -22,7 +23,8 @@ _PATCH = (
     *("--text", "--full-index", "--no-ext-diff", "--no-textconv", "--no-color", "--submodule=short"),
 )
 _VARIABLES = {"GIT_DIFF_OPTS": "", "GIT_NO_REPLACE_OBJECTS": "1"}
-_HEADER = re.compile(r"^[0-9a-f]{40,64}$", re.MULTILINE)
+_HEADER = re.compile(rb"[0-9a-f]{40,64}\n")
+_PIECE_BYTES = 1 << 16
 _PAIRS_AT_ONCE = 500
 
 Pair = tuple[str, str]
@@ -64,37 +66,86 @@ async def _hash_diffs(git: Git, pairs: Sequence[Pair], options: Sequence[str]) -
     for first in range(0, len(pairs), _PAIRS_AT_ONCE):
         some = pairs[first : first + _PAIRS_AT_ONCE]
         asked = "".join(f"{commit} {base}\n" for base, commit in some)
-        diffs = _HEADER.split(await git(*_DIFF, *options, send=asked, **_VARIABLES))[1:]
-        if len(diffs) != len(some):
+        with TemporaryFile() as diffs:
+            await git.having(**_VARIABLES).write_to(diffs, *_DIFF, *options, send=asked)
+            found += _read(diffs)
+        if len(found) != first + len(some):
             raise GitError("git diff-tree: a commit is missing or damaged; `git fsck` says which")
-        found += map(_fingerprint, diffs)
     return found
 
 
-def _fingerprint(diff: str) -> Fingerprint:
-    summary, *patches = diff.strip("\n").split("\ndiff --git ")
-    paths, modes, old_files, hunks, lines = [], [], [], [], []
-    for entry in filter(None, summary.split("\n")):
-        about, _, path = entry.partition("\t")
+def _read(diffs: IO[bytes]) -> list[Fingerprint]:
+    """The fingerprint of each diff. Neither a diff nor one of its lines has to fit into memory."""
+    changes: list[_Hashes] = []
+    in_hunk = False
+    while start := diffs.readline(_PIECE_BYTES):
+        line = _pieces(start, diffs)
+        if _HEADER.fullmatch(start):
+            changes.append(_Hashes())
+            in_hunk = False
+        elif start.startswith(b":"):
+            changes[-1].add_file(b"".join(line))
+        elif start.startswith(b"diff --git "):
+            changes[-1].begin_patch()
+            in_hunk = False
+        elif start.startswith(b"@@ "):
+            changes[-1].begin_hunk()
+            in_hunk = True
+        elif in_hunk:
+            changes[-1].add_line(line, is_changed=start.startswith((b"+", b"-")))
+        for _ in line:  # skip what is left of it
+            pass
+    return [each.finish() for each in changes]
+
+
+def _pieces(start: bytes, file: IO[bytes]) -> Iterator[bytes]:
+    """The line that begins with ``start``, whose rest is still in the file."""
+    piece = start
+    while piece:
+        yield piece
+        piece = b"" if piece.endswith(b"\n") else file.readline(_PIECE_BYTES)
+
+
+class _Hashes:
+    """The hashes of one change, while its diff is read."""
+
+    def __init__(self) -> None:
+        self._id, self._paths = IncrementalDigest("change"), IncrementalDigest("change-paths")
+        self._lines, self._old_files = IncrementalDigest("change-lines"), IncrementalDigest("change-old-files")
+        self._changed = 0
+        """The sum of the hashes of the current file's changed lines, which does not depend on their order."""
+
+    def add_file(self, entry: bytes) -> None:
+        about, _, path = entry.partition(b"\t")
         old_mode, new_mode, old_object, *_ = about.split()
-        paths.append(path)
-        modes.append(f"{old_mode} {new_mode} {path}")
-        old_files.append(f"{old_object} {path}")
-    for patch in patches:
-        bodies = [hunk.partition("\n")[2] for hunk in patch.split("\n@@ ")[1:]]
-        hunks += ["diff", *(f"@@\n{body}" for body in bodies)]
-        lines += ["diff", *sorted(line for body in bodies for line in body.split("\n") if line.startswith(("+", "-")))]
-    return Fingerprint(
-        _hash("change", [*modes, *hunks]),
-        _hash("change-paths", paths),
-        _hash("change-lines", [*modes, *lines]),
-        _hash("change-old-files", old_files),
-    )
+        self._id.add(b" ".join((old_mode, new_mode, path)))
+        self._lines.add(b" ".join((old_mode, new_mode, path)))
+        self._paths.add(path)
+        self._old_files.add(b" ".join((old_object, path)))
+
+    def begin_patch(self) -> None:
+        self._id.add(b"diff\n")
+        self._end_patch()
+
+    def begin_hunk(self) -> None:
+        self._id.add(b"@@\n")
+
+    def add_line(self, pieces: Iterator[bytes], *, is_changed: bool) -> None:
+        line = IncrementalDigest("change-line")
+        for piece in pieces:
+            self._id.add(piece)
+            line.add(piece)
+        if is_changed:
+            self._changed += int(line.hex(), 16)
+
+    def finish(self) -> Fingerprint:
+        self._end_patch()
+        return Fingerprint(self._id.hex(), self._paths.hex(), self._lines.hex(), self._old_files.hex())
+
+    def _end_patch(self) -> None:
+        self._lines.add(b"%x\n" % self._changed)
+        self._changed = 0
 
 
-def _hash(kind: str, lines: Iterable[str]) -> str:
-    return digest_hex(kind, "".join(f"{line}\n" for line in lines).encode(errors="surrogateescape"))
-
-
-NO_CHANGE = _fingerprint("").id
+NO_CHANGE = _Hashes().finish().id
 """The id of a change that changes no file."""

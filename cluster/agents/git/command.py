@@ -107,6 +107,17 @@ class Git:
             raise _failure(words, code, said)
         return not code, printed.rstrip("\n")
 
+    async def write_to(self, file: IO[bytes], *words: str, send: str = "") -> None:
+        """Run a command whose output may be too large for memory. Read it from ``file``, a new temporary file.
+
+        Raises:
+            GitError: it failed.
+        """
+        code, said = await _run_into(file, self, words, send)
+        if code:
+            raise _failure(words, code, said)
+        os.lseek(file.fileno(), 0, os.SEEK_SET)
+
     async def blobs(self, objects: Iterable[str]) -> list[bytes]:
         """The exact content of these objects.
 
@@ -201,16 +212,28 @@ def inherited() -> dict[str, str]:
 
 async def _run(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
     """Exit code, output and messages."""
-    for _ in range(_TRIES - 1):
-        ended = await _run_once(git, words, send)
-        if not ended[0] or _HALF_MADE not in ended[2]:
-            return ended
-    return await _run_once(git, words, send)
+    with _starting(git, words), TemporaryFile() as printed:
+        code, said = await _run_into(printed, git, words, send)
+        return code, _text(printed, "surrogateescape"), said
 
 
-async def _run_once(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
+async def _run_into(printed: IO[bytes], git: Git, words: tuple[str, ...], send: str) -> tuple[int, str]:
+    """Exit code and messages."""
+    with _starting(git, words):
+        for _ in range(_TRIES - 1):
+            code, said = await _start_and_wait(printed, git, words, send)
+            if not code or _HALF_MADE not in said:
+                return code, said
+            os.ftruncate(printed.fileno(), 0)  # git has written to the descriptor, which the file object does not know
+            os.lseek(printed.fileno(), 0, os.SEEK_SET)
+        return await _start_and_wait(printed, git, words, send)
+
+
+@contextmanager
+def _starting(git: Git, words: tuple[str, ...]) -> Iterator[None]:
+    """Turns an OSError into a GitError that says why the command could not be started."""
     try:
-        return await _start_and_wait(git, words, send)
+        yield
     except OSError as error:
         if not git.folder.is_dir():
             raise GitError(f"{git.folder} is no folder") from None
@@ -219,12 +242,12 @@ async def _run_once(git: Git, words: tuple[str, ...], send: str) -> tuple[int, s
         raise GitError(f"git {_name(words)} could not be started: {error}") from None
 
 
-async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[int, str, str]:
+async def _start_and_wait(printed: IO[bytes], git: Git, words: tuple[str, ...], send: str) -> tuple[int, str]:
     variables = {**inherited(), **QUIET, "GIT_CEILING_DIRECTORIES": str(git.folder.parent), **git.variables}
     login, secret = HELD.for_git(git.folder, _name(words))
     clock, seconds = SystemClock(), SECONDS.get(_name(words), SECONDS_MAX)
     # Files instead of pipes: a program that a hook leaves running would hold a pipe open.
-    with TemporaryFile() as asked, TemporaryFile() as printed, TemporaryFile() as said:
+    with TemporaryFile() as asked, TemporaryFile() as said:
         asked.write(send.encode(errors="surrogateescape"))
         asked.seek(0)
         process = await asyncio.create_subprocess_exec(
@@ -244,7 +267,7 @@ async def _start_and_wait(git: Git, words: tuple[str, ...], send: str) -> tuple[
                 await ended
         if ended.result() > 1 and not _text(said) and not os.fstatvfs(said.fileno()).f_bavail:  # git could not say why
             raise GitError(f"git {_name(words)}: the disk of {gettempdir()} is full; free some disk space")
-        return ended.result(), _text(printed, "surrogateescape"), _text(said)
+        return ended.result(), _text(said)
 
 
 def _failure(words: tuple[str, ...], code: int, said: str) -> GitError:
