@@ -103,7 +103,7 @@ async def test_after_the_end_no_reviewer_counts(run, reviewer):
 async def test_the_report_has_the_warnings_of_mergers_but_not_the_events_of_earlier_runs(run):
     run.warnings = (
         MergeWarning(Problem.COMMITS_LEFT_OUT, "agents go on without main", "Fix it", "1 failed", since_ms=1),
-        MergeWarning(Problem.BASE_REWRITTEN, "still so", since_ms=1),
+        MergeWarning(Problem.TARGET_BEHIND, "still so", since_ms=1),
         MergeWarning(Problem.WORK_LOST, "long ago", since_ms=1),
         MergeWarning(Problem.WORK_RESTORED, "just now", since_ms=run.now_ms),
         MergeWarning("of_a_later_release", "unknown"),

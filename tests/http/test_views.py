@@ -95,6 +95,8 @@ async def test_a_task_offers_exactly_the_actions_that_the_statechart_accepts(des
             "/transition?dry_run=true", desk.signed(desk.draft(transition, action, "operator", **more)), checked=False
         )
         accepted |= {action} if reply.status == 200 else set()
+    if story.endswith("merge"):  # these two add a task, and are no step of the merged one
+        accepted |= {"follow-up", "revert"}
     assert set((await ask.get("/view/task?project=atlas&task=parser")).body["actions"]) == accepted
 
 

@@ -265,11 +265,11 @@ async def test_a_deleted_target_begins_anew_and_says_where_its_work_is(story):
 # --- the user's commits -----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("warning", ["main was rewritten", "agents go on without the newest commits of main"])
+@pytest.mark.parametrize("warning", ["swoosh/merged is rebuilt", "agents go on without the newest commits of main"])
 async def test_a_warning_about_them_is_not_repeated_after_each_merge(story, warning):
     story.base = story.atlas.commit({"mine": "text"})
     await merged(story, "a")
-    if "rewritten" in warning:
+    if "rebuilt" in warning:
         story.atlas.git("commit", "--quiet", "--amend", "--message", "Other words")
     else:
         story.atlas.commit({"mine.bad": "text"})
@@ -279,4 +279,4 @@ async def test_a_warning_about_them_is_not_repeated_after_each_merge(story, warn
         await story.work(name, {name: "text"}, after=TARGET)
         await merger.catch_up()
     assert story.merges() == ["a", "b", "c"]
-    assert [each.startswith(warning) for each in story.said] == [True]
+    assert [each[: len(warning)] for each in story.said] == [warning]

@@ -121,5 +121,6 @@ async def test_a_check_that_ends_on_a_branch_moves_none_and_holds_up_none(story:
     for name in ("first", "second"):
         await story.work(name, {name: "text"})
     await story.merge()
-    assert (story.merges(), story.said) == (["first", "second"], [])
+    assert story.merges() == ["first", "second"]
+    assert [each.startswith("The setup or the check rewrites first, second") for each in story.said] == [True]
     assert story.atlas.git("rev-parse", "release") == story.base
