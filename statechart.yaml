@@ -698,6 +698,42 @@ project:
       logged: [task, verdict]
       effect: judge_task_v4
       why: A reviewer approves or rejects the submission. Except for operators, nobody may judge work that they wrote part of.
+    TASK_PUSH_ALLOWED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [push_awaited]
+      inputs: UnpushedCommit
+      entry: entries.task
+      unseen: true
+      logged: [task, commit]
+      effect: allow_push
+      why: An operator lets a withheld submission be pushed to the shared remote. That does not approve it.
+    TASK_PUSHED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, registrar, operator]
+      guards: [push_awaited, push_permitted]
+      inputs: PushedCommit
+      entry: entries.task
+      unseen: true
+      logged: [task, commit]
+      effect: record_push
+      why: A submission that only its machine had is on the shared remote now.
+    TASK_PUSH_FAILED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [agent, registrar, operator]
+      guards: [push_awaited, push_permitted]
+      inputs: FailedPush
+      entry: entries.task
+      unseen: true
+      logged: [task, failed]
+      effect: record_failed_push
+      why: The remote refuses a submission that waits for its push. If the work is the cause, the task is open again.
     TASK_DELAYED:
       region: tasks
       from: [OPEN]

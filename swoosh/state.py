@@ -630,6 +630,29 @@ class EvidenceRun(Item, frozen=True):
     duration_ms: int = 0
 
 
+class PushCause(StrEnum):
+    """Why a submission was not pushed."""
+
+    WITHHELD = "withheld"
+    """It seems to contain a secret, or changes a protected CI file."""
+    REFUSED = "refused"
+    """The remote does not let its machine push there, whatever the work is."""
+
+
+class Unpushed(Item, frozen=True):
+    """A submission that only its ``machine`` has, in a project whose machines share a remote.
+
+    ``cause`` is a value of ``PushCause``, and ``reason`` has the findings or the remote's words. An operator may have
+    ``allowed`` the push. It has been like this since ``since_ms``.
+    """
+
+    machine: str
+    cause: str
+    reason: str
+    since_ms: int = 0
+    allowed: bool = False
+
+
 class PlanOrigin(Item, frozen=True):
     """The plan file that a task comes from, and its phase there.
 
@@ -949,7 +972,7 @@ class BoardTask(Item, frozen=True):
 
     The submission's change is the difference between ``base`` and ``commit``, and ``change`` is its id. If the target
     is rebuilt, ``merged`` becomes the new merge, and ``carried_from`` is the first one. ``taken`` says which commits of
-    the user have copies of its merged work.
+    the user have copies of its merged work. An ``unpushed`` submission has not reached the shared remote.
     """
 
     title: str
@@ -1013,6 +1036,7 @@ class BoardTask(Item, frozen=True):
     change: str | msgspec.UnsetType = msgspec.UNSET
     carried_from: str | msgspec.UnsetType = msgspec.UNSET
     taken: tuple[TakenWork, ...] | msgspec.UnsetType = msgspec.UNSET
+    unpushed: Unpushed | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def first_merge(self) -> str:
@@ -1038,6 +1062,23 @@ class BoardTask(Item, frozen=True):
     def open_request(self) -> AgentRequest | None:
         """The request for whose answer its agent waits now."""
         return self.request if self.request and self.request.answer is None and not self.request.withdrawn else None
+
+    @property
+    def awaited_push(self) -> Unpushed | None:
+        """Why its submission cannot be reviewed by agents or merged yet, if that is still to be pushed."""
+        return self.unpushed if self.unpushed and self.state in ("DONE", "ACCEPTED") else None
+
+    @property
+    def is_push_allowed(self) -> bool:
+        """Whether an operator has allowed the awaited push, or has approved the held work."""
+        push = self.awaited_push
+        return push is not None and (push.allowed or (self.state == "ACCEPTED" and bool(self.holds)))
+
+    @property
+    def is_withheld(self) -> bool:
+        """Whether its submission stays on its machine until an operator decides."""
+        push = self.awaited_push
+        return push is not None and push.cause == PushCause.WITHHELD and not self.is_push_allowed
 
     @property
     def open_pull_request(self) -> PullRequest | None:

@@ -40,6 +40,7 @@ from swoosh.state import (
     ProposedTask,
     RebuildAnswer,
     TaskRules,
+    Unpushed,
     Usage,
 )
 
@@ -403,6 +404,7 @@ class Board:
         change: str = "",
         report: Report | None = None,
         proposal: Sequence[ProposedTask] = (),
+        unpushed: Unpushed | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         """Report the work: a commit, or the address of a result that is in no repository.
@@ -411,13 +413,30 @@ class Board:
         ``runs`` says how it was tested, and ``findings`` what that has shown.
         With a ``base``, only the difference between that and the commit is merged. ``change`` is its id.
         The result of a goal is a ``proposal``, with an ``evidence`` that differs from one proposal to the next.
+        An ``unpushed`` commit is neither reviewed by agents nor merged before ``pushed`` is called.
         """
         more = _given(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
         more |= _given(
             proposal=_dicts(proposal), findings=_dicts(findings), runs=_dicts(runs), base=base, change=change
         )
+        if unpushed:
+            more["unpushed"] = {"machine": unpushed.machine, "cause": unpushed.cause, "reason": unpushed.reason}
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
         return await self._signed_step("TASK_DONE", idem_key, statements.submission(self.project, task, commit), inputs)
+
+    async def allow_push(self, task: str, commit: str, *, idem_key: str | None = None) -> Outcome:
+        """Let a withheld submission be pushed to the shared remote. That does not approve it."""
+        return await self._step("TASK_PUSH_ALLOWED", idem_key, task=task, commit=commit)
+
+    async def pushed(self, task: str, commit: str, branch: str, *, idem_key: str | None = None) -> Outcome:
+        """Report that a submission which waited for its push is on a branch of the shared remote."""
+        return await self._step("TASK_PUSHED", idem_key, task=task, commit=commit, branch=branch)
+
+    async def push_failed(
+        self, task: str, commit: str, reason: str, *, failed: bool = False, idem_key: str | None = None
+    ) -> Outcome:
+        """Report why the remote refuses a submission. With ``failed``, the work is the cause, and is sent back."""
+        return await self._step("TASK_PUSH_FAILED", idem_key, task=task, commit=commit, reason=reason, failed=failed)
 
     async def send_back(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Count a failed try, and keep the claim in order to fix the work. Refused if it was the task's last try."""

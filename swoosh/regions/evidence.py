@@ -18,8 +18,8 @@ from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hashing import is_hex
 from swoosh.inputs import Count, Inputs, Text, Word, check_distinct
-from swoosh.regions import acceptance, attempts, tasks
-from swoosh.state import EvidenceRun, Finding
+from swoosh.regions import acceptance, attempts, pushes, tasks
+from swoosh.state import EvidenceRun, Finding, PushCause, Unpushed
 
 Subject = Annotated[str, Meta(min_length=1, max_length=limits.FINDING_SUBJECT_CHARS_MAX)]
 
@@ -49,6 +49,7 @@ class SubmissionWithEvidence(attempts.TaskSubmission, frozen=True):
     ``holds`` says why only a person may approve it, and ``remarks`` what a reviewer should look at. ``runs`` says how
     it was tested, and ``findings`` what that has shown. ``signature`` goes into the receipt of its merge. The
     ``proposal`` is the plan for a goal. ``change`` is the id of the difference between ``base`` and the commit.
+    ``unpushed`` says why only the worker's machine has the commit.
     """
 
     proposal: acceptance.Proposal = ()
@@ -56,6 +57,7 @@ class SubmissionWithEvidence(attempts.TaskSubmission, frozen=True):
     runs: Annotated[tuple[NewRun, ...], Meta(max_length=limits.TASK_RUNS_MAX)] = ()
     base: str = ""
     change: str = ""
+    unpushed: pushes.NewUnpushed | None = None
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -65,6 +67,8 @@ class SubmissionWithEvidence(attempts.TaskSubmission, frozen=True):
             tasks.check_commit("base", self.base)
         if self.change and not (self.base and is_hex(self.change, 64)):
             raise ValueError("change: expected 64 lower-case hex digits, together with a base")
+        if self.unpushed and not (self.commit and (self.holds or self.unpushed.cause != PushCause.WITHHELD)):
+            raise ValueError("unpushed: send it with a commit, and with holds if that is withheld")
 
 
 @inputs
@@ -82,7 +86,9 @@ def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
     findings = tuple(Finding(**asdict(each)) for each in c.inputs.findings)
     runs = tuple(EvidenceRun(**asdict(each)) for each in c.inputs.runs)
     change = {"base": c.inputs.base or UNSET, "change": c.inputs.change or UNSET, "carried_from": UNSET}
-    return attempts.amended(c, acceptance.submitted(c), findings=findings or UNSET, runs=runs or UNSET, **change)
+    unpushed = Unpushed(**asdict(c.inputs.unpushed), since_ms=c.now_ms) if c.inputs.unpushed else UNSET
+    reported = {"findings": findings or UNSET, "runs": runs or UNSET, "unpushed": unpushed}
+    return attempts.amended(c, acceptance.submitted(c), **reported, **change)
 
 
 @guard

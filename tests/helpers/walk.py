@@ -219,6 +219,22 @@ def _on_board(name: str, state: str, before: str, by: str = "", /, **more: Any) 
     return make
 
 
+def _unpushed(name: str, **more: Any) -> Callable[[At], Move]:
+    """A move about a submission that has just been handed in without its push."""
+
+    def make(at: At) -> Move:
+        claim = _claim_task(at)
+        if claim.transition != "TASK_CLAIMED":
+            return claim
+        work = {"task": claim.inputs["task"], "commit": "1" * 40}
+        unpushed = {"machine": "laptop", "cause": "refused", "reason": "Authentication failed"}
+        at.solo.propose("TASK_CLAIMED", claim.inputs, signer="op")
+        at.solo.propose("TASK_DONE", {**work, "unpushed": unpushed}, signer="op")
+        return Move(name, work | more, signer="op")
+
+    return make
+
+
 def _complete_late(at: At) -> Move:
     """The result of a member whose claim has just been released."""
     task, member = at.one_of(at.r.execution.tasks, "t0"), _member(at)
@@ -390,6 +406,9 @@ MOVES: dict[str, Callable[[At], Move]] = {
         attempt={"number": 1},
     ),
     "TASK_DONE_LATE": _finish_late,
+    "TASK_PUSH_ALLOWED": _unpushed("TASK_PUSH_ALLOWED"),
+    "TASK_PUSHED": _unpushed("TASK_PUSHED", branch="swoosh/tasks/t0"),
+    "TASK_PUSH_FAILED": _unpushed("TASK_PUSH_FAILED", reason="the hook declines it", failed=True),
     "TASK_ANSWERED": _answer,
     "TASK_JUDGED": _on_board("TASK_JUDGED", "DONE", "TASK_DONE", "op", verdict="approve"),
     "TASK_DELAYED": _on_board("TASK_DELAYED", "ACCEPTED", "TASK_JUDGED", "pam", reason="the target is checked out"),

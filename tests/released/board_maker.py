@@ -40,6 +40,7 @@ from swoosh.state import (
     MergeWarning,
     ProposedTask,
     RebuildAnswer,
+    Unpushed,
     Usage,
 )
 
@@ -86,7 +87,8 @@ async def fill_attempts(board: Board) -> None:
     steps.append(await board.done("conflict", commit=WORK, report=report))
     steps.append(await board.judge("conflict", WORK, "approve"))
     steps.append(await board.reopen("conflict", "it conflicts", commit=WORK, conflict=True, files=["parser.py"]))
-    steps.append(await board.done("held", commit=WORK, holds=["a very large file"], remarks=["a test is deleted"]))
+    held = {"holds": ["a very large file"], "remarks": ["a test is deleted"]}
+    steps.append(await board.done("held", commit=WORK, unpushed=Unpushed("laptop", "refused", "no access"), **held))
     no_verdict = Ending("failed", "it gave no verdict")
     steps.append(await board.record_attempt("held", no_verdict, report, role="review", agent="bo", started_ms=1))
     assert all(isinstance(step, Accepted) for step in steps), steps
