@@ -11,7 +11,8 @@ from tempfile import mkdtemp
 
 from cluster.agents import process
 from cluster.agents.evidence.reporting import Reporting, runners_for
-from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder, zero_ended
+from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder
+from cluster.agents.git.merge import Version, stage
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.merging.check_output import running_file
 from cluster.agents.merging.checks import rewritten_files, sandbox_for_checks
@@ -56,12 +57,11 @@ class GitChecker:
         with temporary_folder(self._home.git_folder) as folder:
             git = self._git.having(GIT_INDEX_FILE=str(folder / "index"), **signing_as(MERGER, **_INDEX_SETTINGS))
             changed = await differences(git, base, commit)
-            entries = {path: changed[path][0] for path in files.restored if path in changed}
+            versions = {path: Version(*changed[path][0].split()) for path in files.restored if path in changed}
             for path, content in files.texts.items():
-                entries[path] = f"100644 {await git('hash-object', '-w', '--stdin', send=content)}"
+                versions[path] = Version("100644", await git("hash-object", "-w", "--stdin", send=content))
             await git("read-tree", commit)
-            lines = sorted(f"{entry}\t{path}" for path, entry in entries.items())  # deletions first
-            await git("update-index", "-z", "--index-info", send=zero_ended(lines))
+            await stage(git, dict(sorted(versions.items(), key=lambda each: each[1].mode)))  # deletions first
             return await git("commit-tree", "-m", "Combine old and new files", "-p", commit, await git("write-tree"))
 
     async def run(self, commit: str, rules: TaskRules, command: str, *, alone: bool, with_report: bool) -> RunResult:
