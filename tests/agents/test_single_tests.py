@@ -47,6 +47,12 @@ def test_with_one_unreadable_report_all_tests_are_unknown(reporting, tmp_path, n
     assert reporting.collect(TAP, is_whole=True) is NoReport.UNREADABLE
 
 
+def test_a_test_that_pytest_has_repeated_counts_once(reporting, tmp_path):
+    again, failed = '<testcase name="a"/>', '<testcase name="b"/><testcase name="b"><error/></testcase>'
+    (tmp_path / "pytest.xml").write_text(f"<testsuite>{again * 3}{failed * 2}</testsuite>")
+    assert reporting.collect("", is_whole=True) == Report(("a",), ("b",))
+
+
 def test_options_of_the_user_are_kept(reporting):
     assert reporting.request({"GOFLAGS": "-race"})["GOFLAGS"] == "-race -v"
 

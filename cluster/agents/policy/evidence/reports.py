@@ -116,13 +116,16 @@ def read_junit(text: str) -> Report | NoReport:
 
 
 def _junit_results(root: ElementTree.Element) -> _Results:
+    """A test has several entries if it was repeated, or has failed in its teardown too. One that failed counts."""
+    tests = dict[str, _Status]()
     for case in root.iter("testcase"):
         name = "::".join(filter(None, (case.get("classname"), case.get("name"))))
         parts = {each.tag: each.get("message") for each in case}
         if parts.get("error") == "collection failure":
-            yield name, _Status.BROKEN
-        elif name and "skipped" not in parts:
-            yield name, _status(passed=not parts.keys() & {"error", "failure"})
+            tests[name] = _Status.BROKEN
+        elif name and "skipped" not in parts and tests.get(name) is not _Status.FAILED:
+            tests[name] = _status(passed=not parts.keys() & {"error", "failure"})
+    yield from tests.items()
 
 
 class _JestTest(msgspec.Struct, rename="camel"):
