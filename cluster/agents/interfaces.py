@@ -83,12 +83,14 @@ class Resumed:
             the other version lies beside the file as ``FILE.other-version``, which is listed too.
         others: branches with further work on the task, which the workspace does not contain.
         pushed: the newest commit of the task's pull request, if people have pushed there. The work includes it.
+        ignored: source files that the work lacks, because git ignored them when it was saved.
     """
 
     commit: str
     conflicts: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
     pushed: str | None = None
+    ignored: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,6 +124,7 @@ class Saved:
         problems: why this cannot be submitted as it is, such as an unfinished rebase. Each says how to mend it.
         rewritten: the agent has written files of the resumed work again, perhaps with the same content. A script that
             repeats an interrupted attempt does that.
+        ignored: new source files that are not saved, because git ignores them. Generated ones are left out.
     """
 
     base: str
@@ -132,6 +135,7 @@ class Saved:
     strays: tuple[str, ...] = ()
     problems: tuple[str, ...] = ()
     rewritten: bool = field(default=False, compare=False)
+    ignored: tuple[str, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,10 +246,6 @@ class Workspace(Protocol):
         Raises:
             RepositoryError: it could not be saved. Do not remove the workspace then.
         """
-        ...
-
-    async def ignored_sources(self) -> frozenset[str]:
-        """The source files that git ignores, and that are therefore never saved. Generated ones are left out."""
         ...
 
     async def remove(self) -> None:

@@ -93,6 +93,30 @@ async def test_ignored_sources_and_rewritten_files_are_named(story):
     assert found(await story.task("parser")) == {"ignored_sources": ("src/lib/tax.js",), "files_rewritten": ("client",)}
 
 
+@pytest.mark.parametrize("first", ["submitted", "committed"])
+async def test_ignored_sources_of_an_earlier_attempt_are_named_until_the_work_has_them(story, first):
+    story.atlas.commit({".gitignore": "lib/\n"})
+    await story.add("parser", tries=5)
+    write = "mkdir lib; touch page.js lib/tax.js lib/index.js"
+    if first == "submitted":
+        assert await story.run("alice", write)
+        await story.review("bob", "false")
+    else:
+        assert not await story.run("alice", f"{write}; git add -A; git commit -qm Page; echo 'GIVING UP: no time'")
+    assert not await story.run("alice", "echo 1 > page.js; echo 'GIVING UP: no time'")
+    assert await story.run("alice", "grep -q 'ignores them.*lib/tax.js' && touch tax.js index.js")
+    assert found(await story.task("parser")) == {"ignored_sources": ("lib/index.js",)}
+
+
+async def test_a_first_task_that_needs_no_change_is_reviewed_and_lets_the_plan_go_on(story):
+    await story.add("verify")
+    sure(await story.board().add([{"id": "code", "title": "Write code", "after": ["verify"]}]))
+    assert await story.run("alice", "echo It exists.; echo COMPLETE", evidence=ON)
+    assert not (await story.board().read()).ready
+    assert await story.review("bob", "grep -q 'It has changed nothing'")
+    assert (await story.task("verify")).is_finished and (await story.board().read()).ready == ["code"]
+
+
 async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(story, tmp_path):
     home, port, tried = await home_of(story.where), tmp_path / "port", tmp_path / "tried"
     rules = TaskRules(check=f"if [ -e {port} ]; then touch {tried}; exit 1; fi")

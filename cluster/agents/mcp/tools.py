@@ -268,7 +268,7 @@ async def _submission(attempt: Attempt, saved: Saved, summary: str) -> Submissio
 async def _tested(session: Session, attempt: Attempt, saved: Saved, submission: Submission) -> Submission:
     tested = await attempt.test(session.examiner, saved, submission)
     if isinstance(tested, Failed):
-        reason = await attempt.explained(tested.reason)
+        reason = attempt.explained(tested.reason, saved, submission)
         raise NotDone(f"{attempt.name} is still yours, and not handed in: {reason}\nFix that and call `done` again.")
     return tested
 

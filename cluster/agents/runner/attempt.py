@@ -32,6 +32,7 @@ from cluster.agents.policy import outcomes, scheduling, supervision
 from cluster.agents.policy.commit_message import commit_body
 from cluster.agents.policy.evidence import conclusions
 from cluster.agents.policy.evidence.diff import Diff
+from cluster.agents.policy.evidence.sources import ignored_earlier, still_missing
 from cluster.agents.policy.findings import sentence
 from cluster.agents.policy.permissions import how_to_allow, is_untrusted
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
@@ -109,7 +110,6 @@ class Attempt:
         self.earlier_bases: list[str] = []
         """Those of the workspaces that it has left because the work no longer merged."""
         self._wrote_earlier = False
-        self._ignored_at_start = self._ignored_earlier = frozenset[str]()
 
     @classmethod
     async def claim(cls, agent: Identity, connection: Connection, repository: Repository, name: str) -> Attempt:
@@ -142,13 +142,11 @@ class Attempt:
             lambda: self._repository.open(self._agent, self.name, self.number, rules, queue.discarded, history, bases)
         )
         self.wrote = True
-        self._ignored_at_start = await self.workspace.ignored_sources()
         self.summary = self.summary or (self.workspace.resumed and self.task.earlier_summary) or ""
         return self.workspace
 
     async def reopen(self, saved: Saved) -> Workspace:
         """Move saved work to a new workspace on the newest commit of the target. Its conflicts are marked there."""
-        self._ignored_earlier = await self._ignored_sources()
         await self.publish(saved)
         self.earlier_bases.append(saved.base)
         self._wrote_earlier = self.wrote
@@ -241,22 +239,24 @@ class Attempt:
         results = await examiner.examine(work)
         if isinstance(results, Failed):
             return results
-        own = conclusions.of_attempt(self.summary, self.denied, sorted(await self._ignored_sources()))
+        own = conclusions.of_attempt(self.summary, self.denied, self._ignored_sources(saved, work.diff.paths))
         evidence = conclusions.conclude(self._connection.latest.board.tasks[self.name], work.diff, results, own)
         return replace(submission, holds=notes((*evidence.holds, *submission.holds)), evidence=evidence)
 
-    async def explained(self, reason: str) -> str:
+    def explained(self, reason: str, saved: Saved, submission: Submission | None = None) -> str:
         """The reason for a failure, and what may have caused it: ignored sources and denied commands."""
-        found = conclusions.of_attempt("", self.denied, sorted(await self._ignored_sources()))
+        ignored = self._ignored_sources(saved, self.work(saved, submission).diff.paths) if submission else saved.ignored
+        found = conclusions.of_attempt("", self.denied, ignored)
         lines = [reason, *(f"Note that {sentence(each, 3)}" for each in found)]
         if self.denied:  # the next agent reads this too
             lines.append(f"For the user: {how_to_allow(is_untrusted(self.task, self.board.tasks))}")
         return "\n".join(lines)[: limits.TEXT_CHARS_MAX]
 
-    async def _ignored_sources(self) -> frozenset[str]:
-        """The new source files that no commit has, because git ignores them."""
-        now = await self.workspace.ignored_sources() if self.workspace else frozenset()
-        return (now - self._ignored_at_start) | self._ignored_earlier
+    def _ignored_sources(self, saved: Saved, changed: Sequence[str]) -> list[str]:
+        """The source files that this attempt or an earlier one has written, and that git has kept out of the work."""
+        resumed = self.workspace.resumed if self.workspace else None
+        earlier = ignored_earlier(self.task, resumed.ignored) if resumed else []
+        return sorted({*saved.ignored, *still_missing(earlier, changed)})
 
     async def count_failed_try(self, reason: str) -> bool:
         """Count a try, and keep the claim. False if it was the last one, or the statechart is too old for that."""

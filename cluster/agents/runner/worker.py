@@ -186,7 +186,7 @@ class Worker(Agent):
             elif not isinstance(result, Finished):
                 await attempt.publish(saved)
                 if isinstance(result, Ending) and result.outcome in (AttemptOutcome.FAILED, AttemptOutcome.BLOCKED):
-                    return result._replace(reason=await attempt.explained(result.reason))
+                    return result._replace(reason=attempt.explained(result.reason, saved))
                 return result
             elif isinstance(handed_in := await self._hand_in(attempt, saved), _SentBack):
                 self.say(f"goes on with {attempt.name}: {handed_in.problem.splitlines()[0].removesuffix(':')}")
@@ -209,7 +209,7 @@ class Worker(Agent):
         testing = attempt.test(examiner, saved, inspected)
         tested = await supervise(self.pool.clock, testing, partial(self._check_claim, attempt))
         if isinstance(tested, Failed):
-            return await self._send_back(attempt, saved, await attempt.explained(tested.reason))
+            return await self._send_back(attempt, saved, attempt.explained(tested.reason, saved, inspected))
         if is_unchanged:
             return _Submitted(tested, await attempt.publish(saved), attempt.summary, UNCHANGED + saved.base)
         return _Submitted(tested, await attempt.publish(saved, tested), attempt.summary)

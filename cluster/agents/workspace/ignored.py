@@ -7,16 +7,24 @@ from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path
 
-from cluster.agents.git.command import Git
+from cluster.agents.git.command import Git, GitError
 from cluster.agents.policy.evidence.sources import is_source, is_tool_output, without_compiled
+from swoosh.text import legible
 
 _FILES_MAX = 5_000
 """An ignored folder with more files holds data or packages."""
 _TOOL_MARKS = frozenset({"pyvenv.cfg", "CACHEDIR.TAG", "CMakeCache.txt"})
 
 
-async def ignored_sources(git: Git) -> frozenset[str]:
-    """Their paths, without what builds and package managers have made."""
+async def ignored_sources(git: Git) -> tuple[str, ...]:
+    """Their paths, without what builds and package managers have made. A damaged index must not hinder saving."""
+    try:
+        return tuple(sorted(map(legible, await _find(git))))
+    except (GitError, OSError):
+        return ()
+
+
+async def _find(git: Git) -> list[str]:
     found = list[str]()
     for entry in await git.entries("ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"):
         if not is_tool_output(entry.rstrip("/")):
@@ -24,9 +32,9 @@ async def ignored_sources(git: Git) -> frozenset[str]:
             if len(paths) < _FILES_MAX:
                 found += (path for path in paths if is_source(path) and not is_tool_output(path))
     if not found:
-        return frozenset()
+        return []
     others = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard")
-    return frozenset(without_compiled(found, others))
+    return without_compiled(found, others)
 
 
 def _files_in(top: Path, start: str) -> Iterator[str]:

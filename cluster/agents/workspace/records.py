@@ -32,6 +32,7 @@ class Start:
             ``MODE OBJECT``, with mode ``000000`` for a missing file.
         known: the commits of the refs that were copied from the user. The agent has made none of their ancestors.
         seconds: when it started, since 1970. Snapshots have this date, so that equal content gives equal commits.
+        ignored: the source files that were there, and that git ignores.
     """
 
     task: str
@@ -40,6 +41,7 @@ class Start:
     set_up: dict[str, tuple[str, str]]
     known: tuple[str, ...]
     seconds: int
+    ignored: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from cluster.agents.git.pull_branch import combined, has_peoples_commits, unpush
 from cluster.agents.interfaces import ForgeHistory, Resumed
 from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
-from cluster.agents.workspace.snapshot import GITLINK, TRAILER
+from cluster.agents.workspace.snapshot import GITLINK, TRAILER, ignored_by
 from swoosh.text import legible
 
 _MERGERS_COMMITS = ("rev-list", "--merges", "--basic-regexp", f"--committer=<{MERGER}{AGENTS_AT}>", "--max-count=1")
@@ -174,7 +174,8 @@ async def resume(git: Git, earlier: Earlier) -> Resumed:
             await _write_both_versions(git, name)
     beside = await git.entries("ls-files", "-z", "--cached", "--others", "--exclude-standard", f"*{OTHER_VERSION}")
     conflicts = sorted({*marked, *unmerged, *beside})
-    return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others, earlier.pushed)
+    ignored = tuple(map(legible, await ignored_by(git, earlier.commit)))
+    return Resumed(earlier.commit, tuple(map(legible, conflicts)), earlier.others, earlier.pushed, ignored)
 
 
 async def _rename_to_other_version(git: Git, name: str, original: str) -> None:

@@ -5,6 +5,7 @@ A snapshot has the agent's HEAD and the resumed commit as its parents, so ancest
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,6 +14,7 @@ from cluster.agents.git.command import Git
 from cluster.agents.interfaces import Saved
 from cluster.agents.policy.text import SHORT, listed, one_line
 from cluster.agents.workspace import private
+from cluster.agents.workspace.ignored import ignored_sources
 from cluster.agents.workspace.records import Record, Start
 from cluster.agents.workspace.snapshot import commit_snapshot, files_as_tree
 from cluster.agents.workspace.source import Source
@@ -65,7 +67,8 @@ class Saver:
 
     async def _save(self, git: Git) -> Saved:
         record, start = self.record, self.start
-        saved = await self._snapshot(git)
+        ignored = sorted(set(await ignored_sources(git)) - set(start.ignored))
+        saved = await self._snapshot(git, sorted({*ignored, *(start.resumed.ignored if start.resumed else ())}))
         strays = await find_strays(git, (record.base, saved.snapshot, *start.known))
         refs = {saved_ref(start.task, commit): commit for commit in (saved.snapshot, *strays) if commit != record.base}
         if start.resumed and not saved.changed and await git.succeeds("cat-file", "-e", saved.tree):
@@ -81,9 +84,9 @@ class Saver:
                 f"the work was left on another branch or in the stash, as commit {commits}; "
                 "leave it checked out when you finish"
             )
-        return replace(saved, strays=tuple(strays), problems=tuple(problems))
+        return replace(saved, strays=tuple(strays), problems=tuple(problems), ignored=tuple(ignored))
 
-    async def _snapshot(self, git: Git) -> Saved:
+    async def _snapshot(self, git: Git, ignored: Sequence[str]) -> Saved:
         base, start = self.record.base, self.start
         head = await git.resolve("HEAD^{commit}") or base
         tree = await files_as_tree(git, self.record.scratch, base, start.set_up)
@@ -97,11 +100,10 @@ class Saver:
         resumed = start.resumed.commit if start.resumed else None
         is_merging = (await git.own_folder() / "MERGE_HEAD").exists()
         parents = [head, *filter(None, [await git.resolve("MERGE_HEAD") if is_merging else None, resumed])]
-        if is_committed and len(parents) == 1:
+        if is_committed and len(parents) == 1 and not ignored:
             return Saved(base, head, head, tree, changed=True)
-        return Saved(
-            base, head, await commit_snapshot(git, start.task, tree, parents, start.seconds), tree, changed=True
-        )
+        snapshot = await commit_snapshot(git, start.task, tree, parents, start.seconds, ignored)
+        return Saved(base, head, snapshot, tree, changed=True)
 
     async def _submodule_problems(self, git: Git, saved: Saved) -> list[str]:
         """Uncommitted edits in a submodule count only if nothing else was done, because builds make some."""

@@ -13,11 +13,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from cluster.agents.git.command import Git, GitError, zero_ended
+from cluster.agents.policy.text import one_line
 from cluster.agents.workspace.attributes import false_changes
 from cluster.agents.workspace.folders import make_accessible
 
 TRAILER = "Swoosh-Snapshot"
 """The trailer by which the gate knows a snapshot."""
+_IGNORED_TRAILER, _IGNORED_MAX = "Swoosh-Ignored", 50
 GITLINK = "160000"
 _MISSING = "000000"
 
@@ -63,12 +65,26 @@ async def files_as_tree(git: Git, scratch: Path, base: str, set_up: Mapping[str,
         return await _write_tree(git, scratch, base, set_up or {})
 
 
-async def commit_snapshot(git: Git, task: str, tree: str, parents: Sequence[str], seconds: int) -> str:
-    """A snapshot with these files. No hook runs, and the same arguments give the same commit."""
+async def commit_snapshot(
+    git: Git, task: str, tree: str, parents: Sequence[str], seconds: int, ignored: Sequence[str] = ()
+) -> str:
+    """A snapshot with these files. No hook runs, and the same arguments give the same commit.
+
+    It has the names of the ``ignored`` sources, but not their content: a file may be ignored because it has a secret.
+    """
     message = f"Unfinished work on {task}\n\n{TRAILER}: {task}\n"
+    message += "".join(f"{_IGNORED_TRAILER}: {one_line(path)}\n" for path in ignored[:_IGNORED_MAX])
     words = [word for parent in dict.fromkeys(parents) for word in ("-p", parent)]
     date = f"@{seconds} +0000"
     return await git("commit-tree", tree, *words, send=message, GIT_AUTHOR_DATE=date, GIT_COMMITTER_DATE=date)
+
+
+async def ignored_by(git: Git, snapshot: str) -> tuple[str, ...]:
+    """The ignored sources that a snapshot names."""
+    trailers = f"--format=%(trailers:key={_IGNORED_TRAILER},valueonly)"
+    return tuple(
+        filter(None, (await git("rev-list", "--no-walk", "--no-commit-header", trailers, snapshot)).split("\n"))
+    )
 
 
 async def differences(git: Git, before: str, after: str) -> dict[str, tuple[str, str]]:

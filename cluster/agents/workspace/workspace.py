@@ -174,13 +174,6 @@ class GitWorkspace:
             raise RepositoryError(f"the workspace {self.folder} has been removed")
         return replace(saved, rewritten=self._times_written(self._resumed_files) != self._resumed_files)
 
-    async def ignored_sources(self) -> frozenset[str]:
-        """See ``Workspace.ignored_sources``."""
-        try:
-            return await ignored_sources(self._git())
-        except (RepositoryError, OSError):  # saving reports a damaged workspace
-            return frozenset()
-
     async def remove(self) -> None:
         """Delete the workspace; see ``Workspace.remove``."""
         if self._is_removed:  # the folder may belong to a newer workspace by now
@@ -251,7 +244,8 @@ class GitWorkspace:
             if resumed:
                 self._resumed_files = self._times_written(await differences(self._git(), self.base, tree))
             known = tuple(sorted(set(self._source.refs.values())))
-            start = Start(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000)
+            ignored = await ignored_sources(self._git())
+            start = Start(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000, ignored)
             self.record = replace(self.record, start=start)
             self._records.write(self.record)
 

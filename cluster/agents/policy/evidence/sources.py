@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 
 from cluster.agents.policy.ecosystems.files import GENERATED
 from cluster.agents.policy.paths import matches
+from swoosh.state import BoardTask, FindingKind
 
 _SUFFIXES = """
     py pyx js jsx mjs cjs ts tsx mts cts vue svelte css scss rs go c cc cpp cxx h hpp java kt scala cs fs rb php swift
@@ -19,6 +20,7 @@ _TOOL_OUTPUT = (
     *GENERATED,
     *(".*", "venv", "site-packages", "htmlcov", "CMakeFiles", "/site", "/deps", "/tmp", "*.min.*", "_version.py"),
 )
+_COMMON_NAMES = ("__init__", "index", "main", "mod")
 
 
 def is_source(path: str) -> bool:
@@ -40,6 +42,18 @@ def without_compiled(ignored: Iterable[str], others: Collection[str]) -> list[st
         return tuple(parts) in stems or any((*parts[:start], "src", *parts[end:]) in stems for start, end in places)
 
     return [path for path in ignored if not is_compiled(_without_suffixes(path))]
+
+
+def ignored_earlier(task: BoardTask, in_snapshot: Iterable[str]) -> list[str]:
+    """The ignored sources that resumed work has lost: with its last submission, and when it was saved since."""
+    found = (each.subjects for each in task.findings or () if each.kind == FindingKind.IGNORED_SOURCES)
+    return sorted({*in_snapshot, *next(found, ())})
+
+
+def still_missing(ignored: Iterable[str], changed: Collection[str]) -> list[str]:
+    """Those that are not among the ``changed`` files. A file of the same name may have been put in another folder."""
+    names = {path.rpartition("/")[2] for path in changed if _without_suffixes(path)[-1] not in _COMMON_NAMES}
+    return [path for path in ignored if path not in changed and path.rpartition("/")[2] not in names]
 
 
 def _without_suffixes(path: str) -> list[str]:
