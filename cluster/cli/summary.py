@@ -14,7 +14,7 @@ from rich.rule import Rule
 from rich.text import Text
 
 from cluster.agents.policy.goals import planned_goals
-from cluster.agents.policy.report import RunRecord, counts_of, counts_text, need_entries
+from cluster.agents.policy.report import RunRecord, counts_of, counts_text, need_entries, unchanged_tasks
 from cluster.agents.policy.status import today_text
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.views.needs import Needs
@@ -92,7 +92,8 @@ def summary(record: RunRecord, agents: Sequence[AgentStatus], now: float, height
     if others := Counter(each.activity for each in busy_first if each.agent not in shown):
         doing = ", ".join(f"{count} {activity}" for activity, count in others.items())
         lines.append(Text(f"and {others.total()} more agents: {doing}", "dim"))
-    lines.append(Text(f"Tasks: {counts_text(counts_of(record.tasks), len(planned_goals(record.board)))}", "bold"))
+    counts = counts_text(counts_of(record.tasks), len(planned_goals(record.board)), len(unchanged_tasks(record.board)))
+    lines.append(Text(f"Tasks: {counts}", "bold"))
     if today := today_text(record.board, record.usage, now_ms):
         lines.append(Text(f"Today: {today}"))
     if not record.rules.check:

@@ -8,6 +8,7 @@ from cluster.agents.local import records
 from cluster.agents.local.files import record_file
 from cluster.agents.policy import listing, status
 from cluster.agents.policy.news import news
+from cluster.agents.policy.replies import UNCHANGED
 from cluster.agents.policy.report import RunRecord, RunState, report_lines, report_of
 from cluster.agents.policy.views.source import Activity, LocalAgent
 from swoosh.client.tasks import Seen
@@ -212,3 +213,9 @@ def test_the_list_of_tasks_ends_with_the_same_needs():
 def test_a_verdict_without_a_reason_is_a_sentence():
     board = Seen(TaskRules(), {"parser": replace(TASKS["accepted"], verdicts={"pam": Verdict("approve")})})
     assert "A reviewer approves it" in status.details("parser", board)
+
+
+def test_a_task_that_needed_no_change_is_not_counted_as_waiting_for_its_merge():
+    tasks = {"verify": BoardTask("", state="ACCEPTED", evidence=UNCHANGED + COMMIT), "accepted": TASKS["accepted"]}
+    lines = list(report_lines(report(tasks=tasks)))
+    assert "Tasks: 1 accepted, 1 finished without a change." in lines and "\nFinished without a change: verify" in lines

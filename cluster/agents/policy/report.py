@@ -211,7 +211,7 @@ def report_of(
     merged = sorted(record.board.in_state(TaskState.MERGED), key=lambda name: record.tasks[name].since_ms)
     reverted = dict.fromkeys(name for name in merged if is_reverted(name, record.tasks))
     source = record.source(now_ms)
-    needs, accepted = Needs(source), source.in_state(TaskState.ACCEPTED)
+    needs = Needs(source)
     return Report(
         project=record.project,
         state=record.state,
@@ -222,7 +222,7 @@ def report_of(
         planned=planned_goals(record.board),
         merged=tuple(_merged(name, record.board) for name in merged if name not in reverted),
         reverted=tuple(_merged(name, record.board) for name in reverted),
-        unchanged=tuple(name for name, task in accepted.items() if task.evidence.startswith(UNCHANGED)),
+        unchanged=unchanged_tasks(record.board),
         result=result_of(record.board, outstanding),
         needs_you=tuple(need_entries(needs, source)),
         waiting={name: why for name in source.in_state(TaskState.OPEN) if (why := cause_text(source.status(name)))},
@@ -268,10 +268,19 @@ def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
     return {state.value: counts[state] for state in TaskState if counts.get(state)}
 
 
-def counts_text(counts: Mapping[str, int], planned: int) -> str:
-    """Those numbers in words. ``planned`` of the accepted tasks are goals, which wait for no merge."""
-    work = {state: count - planned * (state == TaskState.ACCEPTED) for state, count in counts.items()}
-    told = ", ".join(f"{count} {_STATE_WORDS[TaskState(state)]}" for state, count in work.items() if count) or "none"
+def unchanged_tasks(board: Seen) -> tuple[str, ...]:
+    """The tasks that are finished because they needed no change."""
+    return tuple(
+        each for each in board.in_state(TaskState.ACCEPTED) if board.tasks[each].evidence.startswith(UNCHANGED)
+    )
+
+
+def counts_text(counts: Mapping[str, int], planned: int, unchanged: int) -> str:
+    """Those numbers in words. Of the accepted tasks, ``planned`` goals and ``unchanged`` ones wait for no merge."""
+    work = {_STATE_WORDS[TaskState(state)]: count for state, count in counts.items()}
+    work[_STATE_WORDS[TaskState.ACCEPTED]] = counts.get(TaskState.ACCEPTED, 0) - planned - unchanged
+    work["finished without a change"] = unchanged
+    told = ", ".join(f"{count} {words}" for words, count in work.items() if count) or "none"
     return f"{told}; {counted(planned, 'goal')} planned" if planned else told
 
 
@@ -321,7 +330,7 @@ def report_lines(report: Report, columns: int | None = None) -> Iterator[str]:
     """The report for a person to read, perhaps on a terminal with so many ``columns``."""
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     yield f"{report.project}: {_state_text(report)}{age}"
-    yield f"Tasks: {counts_text(report.counts, len(report.planned))}."
+    yield f"Tasks: {counts_text(report.counts, len(report.planned), len(report.unchanged))}."
     yield from read_first_lines(report.result, columns)
     if figures := list(_figures(report)):
         yield from ("", *figures)
