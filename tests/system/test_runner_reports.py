@@ -10,6 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from chaos.bench.evidence_replay import Replay
+from cluster.agents.evidence.reporting import BYTES_MAX
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.findings import passing_before_and_after
@@ -76,14 +77,20 @@ SUITES = {
 }
 
 
+async def replay_in(atlas, check):
+    root = atlas.path.with_name("work spaces")
+    return Replay(
+        Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF, root=root), TaskRules(check=check)
+    )
+
+
 async def project(suite, folder, monkeypatch):
     if shutil.which(suite.check.split()[0]) is None:
         pytest.skip(f"{suite.check.split()[0]} is not installed")
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     atlas = Repository(folder / "atlas")
     base = atlas.commit({suite.file: suite.text, **dict(suite.others)})
-    workspaces = Workspaces(await home_of(atlas.path), SystemClock(), SandboxMode.OFF, root=folder / "work spaces")
-    replay = Replay(workspaces, TaskRules(check=suite.check))
+    replay = await replay_in(atlas, suite.check)
     return lambda *edit: replay.examine(base, atlas.commit({suite.file: suite.text.replace(*edit)}))
 
 
@@ -108,3 +115,44 @@ async def test_a_check_that_cannot_write_a_report_runs_without_one(tmp_path, mon
     skipped = await examine(*PYTEST.skip)
     assert [(each.outcome, each.tests_passed) for each in skipped.runs[:2]] == [("passed", None)] * 2
     assert [each.kind for each in skipped.findings] == ["tests_removed"]
+
+
+SPOILED = """
+import atexit, os
+report = os.environ["PYTEST_ADDOPTS"].partition("=")[2].strip("'")
+atexit.register(lambda: %s)
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("spoil", "kind"),
+    [
+        ("os.remove(report)", "report_missing"),
+        ("os.truncate(report, 100)", "report_unreadable"),
+        (f"open(report, 'a').write(' ' * {BYTES_MAX})", "report_unreadable"),
+    ],
+)
+async def test_with_a_missing_broken_or_huge_report_the_tests_are_unknown(spoil, kind, tmp_path, monkeypatch):
+    examine = await project(PYTEST, tmp_path, monkeypatch)
+    evidence = await examine("import pytest\n", SPOILED % spoil)
+    assert [each.kind for each in evidence.findings] == [kind, "tests_changed"]
+    assert passing_before_and_after(evidence.runs) == (2, None)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("failing_run", "kinds"), [(1, []), (2, ["flaky"]), (3, [])], ids=["base", "submission", "old tests"]
+)
+async def test_a_test_that_fails_once_by_chance_blames_nobody(failing_run, kinds, tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    atlas, runs = Repository(tmp_path / "atlas"), tmp_path / "runs"
+    flaky = (
+        f"import os\ndef test_luck(): open('{runs}', 'a').write('.'); assert os.path.getsize('{runs}') != {failing_run}"
+    )
+    base = atlas.commit({"a.py": "ONE = 1\n", "test_luck.py": flaky})
+    commit = atlas.commit({"a.py": "ONE = 1\nTWO = 2\n", "test_a.py": "import a\ndef test_two(): assert a.TWO"})
+    evidence = await (await replay_in(atlas, PYTEST.check)).examine(base, commit)
+    assert [each.kind for each in evidence.findings] == kinds
+    assert [each.outcome for each in evidence.runs].count("flaky") == 1
+    assert passing_before_and_after(evidence.runs) == (1, 2)
