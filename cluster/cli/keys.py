@@ -167,7 +167,7 @@ def _others(path: Path, own: str) -> list[str]:
 def sealed(home: Path) -> list[Path]:
     """The encrypted files of a node: those in its directory, and those that its configuration names elsewhere."""
     settings = config.load(home / "swoosh.toml")
-    used = filter(secret_files.is_sealed, settings.used)
+    used = filter(secret_files.is_sealed, (*settings.used, *(settings.caller_tls or ())))
     found = (*home.glob(f"*{SUFFIX}"), settings.key_path, settings.certificates / config.TLS_KEY, *used)
     return sorted({path.resolve() for path in found})
 

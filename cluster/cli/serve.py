@@ -51,6 +51,7 @@ from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.process import allow_files, no_core_dumps, prefer_short_waits, stop_signal
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, tls
+from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import Renewal, starting_credentials
 from cluster.security.tls import Credentials, PeerName
@@ -162,6 +163,7 @@ def check_start(settings: Config, clock: Clock) -> None:
         Misconfigured: something is missing or damaged.
     """
     asyncio.run(starting_credentials(settings.credentials, clock))
+    settings.caller_certificate(clock)
     settings.node_key()
     if settings.file.traces.url:
         _tracing()
@@ -209,6 +211,7 @@ async def run(
 ) -> None:
     """Build the node, serve until a stop signal, and shut down in reverse order. ``path``: its configuration file."""
     credentials = await starting_credentials(settings.credentials, clock)
+    caller_certificate = await starting_credentials(partial(settings.caller_certificate, clock), clock)
     accepting = tls.server_context(credentials)
     async with AsyncExitStack() as stack:
         place = DirectoryPlace(settings.data_dir, examine_in_background)
@@ -250,6 +253,7 @@ async def run(
             history=_history(settings),
             addresses=addresses,
             certificate=_renewal(settings, credentials, clock),
+            caller_certificate=caller_certificate,
         )
         node = Node(settings, genesis, chart, parts)
         _log_without_secrets(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
@@ -257,13 +261,16 @@ async def run(
         if path is not None:
             node.follow(reload.watch(path, lambda: node.config, node.reconfigure, clock))
         node.follow(_signing_key(settings, node, clock))
+        if caller_certificate is not None:
+            node.follow(caller_certificate.watch)
+            node.health.warnings.append(caller_certificate.trouble)
         member_reports = MemberReports(node, peers)
         _ = node.spawn(member_reports.run())
         node.plugins = [each.Plugin(node, member_reports, sockets, peers) for each in plugins.modules()]
         metrics = Metrics(node.machine.build)
         syncer.on_synced = metrics.on_synced
         make_app = partial(public_app, node, metrics, member_reports=member_reports, traces=traces)
-        listener = await stack.enter_async_context(_public_port(settings, clock, make_app))
+        listener = await stack.enter_async_context(_public_port(settings, clock, make_app, caller_certificate))
         await node.start()
         stack.push_async_callback(node.stop)
         stopped = stop_signal()
@@ -384,12 +391,12 @@ def _check_members(settings: Config, node: Node) -> None:
 
 @asynccontextmanager
 async def _public_port(
-    settings: Config, clock: Clock, make_app: Callable[[Limits], web.Application]
+    settings: Config, clock: Clock, make_app: Callable[[Limits], web.Application], certificate: CallerCertificate | None
 ) -> AsyncIterator[Listener]:
     """The port for callers. It opens before the node is ready, so that callers learn that it is cold."""
     limits = Limits()
     listener = Listener(make_app(limits), clock, limits)
-    await _bind(listener.start(*settings.http), settings.http)
+    await _bind(listener.start(*settings.http, certificate), settings.http)
     try:
         yield listener
     finally:

@@ -53,6 +53,13 @@ class Http(Section, frozen=True):
     name needs a token, unless it is a proposal or a webhook. Requests for an IP address are always allowed."""
     trusted_proxies: tuple[str, ...] = ()
     """IP addresses or networks of your load balancers. The node believes their `X-Forwarded-For` header."""
+    tls_certificate: str = ""
+    """PEM file with the certificate that clients see, followed by its chain. If this is set, the port speaks TLS too.
+    The node reloads the file when it changes."""
+    tls_key: str = ""
+    """PEM file with the key to `tls_certificate`, sealed or not."""
+    plain_http: Live[Literal["anybody", "loopback", "nobody"]] = "anybody"
+    """Who may still connect without TLS: `anybody`, `loopback` for programs on the node's machine, or `nobody`."""
 
     def host_names(self) -> list[str]:
         """The names in ``hosts``, in lower case and without a dot at the end."""
@@ -61,6 +68,10 @@ class Http(Section, frozen=True):
     def faults(self) -> Iterator[str]:
         if not is_listen_address(self.listen):
             yield f"http.listen: expected host:port, or :port for every interface, got {self.listen[:80]!r}"
+        if bool(self.tls_certificate) != bool(self.tls_key):
+            yield "http.tls_certificate and http.tls_key: set both or neither"
+        if self.plain_http != "anybody" and not self.tls_certificate:
+            yield f"http.plain_http: {self.plain_http} needs http.tls_certificate and http.tls_key"
         for name in self.host_names():
             if not is_host_name(name):
                 yield f"http.hosts: expected names without a port, such as swoosh.example.org, got {name[:80]!r}"

@@ -22,8 +22,10 @@ from cluster.providers.system import System
 from cluster.providers.whoosh_settings import Whoosh
 from cluster.raft.replica import Timing
 from cluster.raft.retention import Keep
+from cluster.runtime.clock import Clock
 from cluster.runtime.section import opened
 from cluster.security import certificates
+from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import Secret, SecretError, Vault
 from cluster.security.tls import Credentials
@@ -54,6 +56,7 @@ class Config:
     Attributes:
         file: the keys as they are written.
         certificates: the directory of the authority's and this node's certificate, and of the sealed key to it.
+        caller_tls: the files of the certificate for callers and of its key; None without TLS.
         vault: opens every sealed file.
         used: the files that keys name and whose content is in here.
         keep: how much of the log stays behind the newest snapshot, for peers that are a little behind.
@@ -74,6 +77,7 @@ class Config:
     data_dir: Path
     snapshots_path: Path
     certificates: Path
+    caller_tls: tuple[Path, Path] | None
     vault: Vault
     used: Set[Path]
     timing: Timing
@@ -114,6 +118,17 @@ class Config:
             return certificates.read_node(self.certificates, self.vault.open(self.certificates / TLS_KEY))
         except (SecretError, OSError, ValueError) as error:
             raise Misconfigured(f"peer.certificates: {error}") from None
+
+    def caller_certificate(self, clock: Clock) -> CallerCertificate | None:
+        """The certificate this node shows to its callers, if it has one.
+
+        Raises:
+            Misconfigured: a file is missing or damaged, or certificate and key do not belong together.
+        """
+        try:
+            return None if self.caller_tls is None else CallerCertificate(*self.caller_tls, self.vault, clock)
+        except (SecretError, OSError, ValueError) as error:
+            raise Misconfigured(f"http.tls_certificate, http.tls_key: {error}") from None
 
     def node_key(self) -> NodeKey:
         """The key this node signs with.
@@ -194,6 +209,7 @@ def configured(file: File, folder: Path, notices: tuple[str, ...] = (), *, crede
             data_dir=data,
             snapshots_path=folder / file.snapshots if file.snapshots else data / "snapshots",
             certificates=folder / file.peer.certificates,
+            caller_tls=(folder / file.http.tls_certificate, folder / file.http.tls_key) if file.http.tls_key else None,
             vault=files.vault,
             used=files.used,
             timing=Timing(

@@ -2,7 +2,8 @@
 
 aiohttp waits without limit for the end of a request's headers. So a `GuardedConnection` wraps each connection and
 closes it if it is idle or takes too long to send its headers. After the headers, `request` limits the body. It also
-decides whether a request takes the fast path (fast_path.py) or goes to aiohttp.
+decides whether a request takes the fast path (fast_path.py) or goes to aiohttp. TLS ends below all that
+(cluster/network/tls_port.py), so both paths work over it.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import asyncio
 import logging
 from dataclasses import dataclass
 from functools import partial
+from ipaddress import ip_address
 from typing import cast
 
 from aiohttp import web
@@ -23,8 +25,10 @@ from cluster.http.request import NODE, Limits
 from cluster.http.request_admission import RequestAdmission
 from cluster.network.closing import close_port
 from cluster.network.opening import open_port, with_more_acceptors
+from cluster.network.tls_port import TlsPort
 from cluster.runtime.clock import Clock, Handle
 from cluster.runtime.eager import run_eagerly
+from cluster.security.caller_certificate import CallerCertificate
 
 HEAD_LINE_BYTES = 8_190
 HEAD_LINES = 64
@@ -46,18 +50,36 @@ class Listener:
         self._limits = limits
         self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
         self._servers: list[asyncio.Server] = []
+        self._tls_port: TlsPort | None = None
+        self._node = app[NODE]
         self._connections: set[GuardedConnection] = set()
         self._fast_path, self._admission = FastPath(app), RequestAdmission(clock, app[NODE].submitter.expect)
 
-    async def start(self, host: str, port: int) -> None:
-        """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
+    async def start(self, host: str, port: int, certificate: CallerCertificate | None = None) -> None:
+        """Bind and listen; port 0 picks a free one. With a certificate, the port speaks TLS too.
+
+        Raises OSError if the address cannot be bound.
+        """
         await self._runner.setup()
-        server = await open_port(self._new_connection, host, port)
-        self._servers = await with_more_acceptors(server, self._new_connection)
+        if certificate is None:
+            server = await open_port(self._new_connection, host, port)
+            self._servers = await with_more_acceptors(server, self._new_connection)
+            return
+        self._tls_port = TlsPort(
+            context=certificate.context,
+            secure=self._new_connection,
+            plain=self._plain_connection,
+            clock=self._clock,
+            waiting_max=self._limits.connections,
+            silence_seconds=self._limits.idle,
+        )
+        await self._tls_port.start(host, port)
 
     @property
     def port(self) -> int:
         """The port listened on. Only between `start` and `stop`."""
+        if self._tls_port is not None:
+            return self._tls_port.port
         if not self._servers:
             raise RuntimeError("the listener is not open: await start() first")
         return cast(int, self._servers[0].sockets[0].getsockname()[1])
@@ -69,6 +91,8 @@ class Listener:
     async def drain(self, seconds: float) -> None:
         """Accept no new connections, and return once every current request is answered, or after `seconds`."""
         await asyncio.gather(*map(close_port, self._servers))
+        if self._tls_port is not None:
+            self._tls_port.stop_accepting()
         deadline = self._clock.monotonic() + seconds
         while any(connection.busy for connection in self._connections) and self._clock.monotonic() < deadline:
             await self._clock.sleep(DRAIN_SECONDS)
@@ -76,7 +100,16 @@ class Listener:
     async def stop(self) -> None:
         """Accept no new connections, finish the current requests, and close."""
         await asyncio.gather(*map(close_port, self._servers))
+        if self._tls_port is not None:
+            await self._tls_port.stop()
         await self._runner.cleanup()
+
+    def _plain_connection(self, address: str) -> asyncio.Protocol:
+        """The protocol of a connection without TLS, on a port that has it."""
+        allowed = self._node.config.file.http.plain_http
+        if allowed == "anybody" or (allowed == "loopback" and ip_address(address).is_loopback):
+            return self._new_connection()
+        return _NeedsTls(self._clock)
 
     def _new_connection(self) -> GuardedConnection:
         handler = handlers(
@@ -93,6 +126,23 @@ class Listener:
         return GuardedConnection(
             handler, self._clock, self._limits, self._connections, self._fast_path, self._admission
         )
+
+
+class _NeedsTls(asyncio.Protocol):
+    """Answers that plain HTTP is not served. It discards the request for a moment: to close a connection with unread
+    data would reset it, and the caller would lose the answer."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._timer: Handle | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        stream = cast(asyncio.Transport, transport)
+        stream.write(responses.needs_tls())
+        self._timer = self._clock.call_later(LINGER_SECONDS, stream.abort)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        _cancel(self._timer)
 
 
 @dataclass(slots=True)
@@ -272,7 +322,7 @@ class GuardedConnection(asyncio.Protocol):
         """Close the connection if it has been idle for too long. Requests do not reset the timer, which saves time."""
         assert self._transport is not None
         self._idle_timer = None
-        if self._idle_since is None:
+        if self._idle_since is None or self._transport.is_closing():
             return
         left = self._idle_since + self._limits.idle - self._clock.monotonic()
         if left > 0:

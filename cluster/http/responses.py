@@ -372,9 +372,19 @@ def peer_answers(body: bytes) -> web.Response:
 def timeout_head(seconds: float) -> bytes:
     """The raw response if the headers of a request did not arrive in time. No handler saw the request."""
     reason = f"the request's headers took longer than {seconds:g} s"
-    body = msgspec.json.encode(_refused(Refused(Code.TOO_SLOW, (reason,))))
+    return _last_response(HTTPStatus.REQUEST_TIMEOUT, Refused(Code.TOO_SLOW, (reason,)))
+
+
+def needs_tls() -> bytes:
+    """The raw response to plain HTTP on a port that takes only TLS. No handler saw the request."""
+    reason = "this node does not serve plain HTTP (http.plain_http); use https:// with the same host and port"
+    return _last_response(HTTPStatus.BAD_REQUEST, Refused(Code.MALFORMED, (reason,)))
+
+
+def _last_response(status: HTTPStatus, refused: Refused) -> bytes:
+    body = msgspec.json.encode(_refused(refused))
     head = (
-        f"HTTP/1.1 {HTTPStatus.REQUEST_TIMEOUT} {HTTPStatus.REQUEST_TIMEOUT.phrase}\r\n"
+        f"HTTP/1.1 {status} {status.phrase}\r\n"
         f"Content-Type: {JSON}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n"
     )
     return head.encode() + body

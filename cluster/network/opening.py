@@ -18,6 +18,17 @@ async def open_port(
     return await asyncio.get_running_loop().create_server(protocol, host, port, backlog=WAITING_MAX, **options)
 
 
+async def listening_sockets(host: str, port: int) -> list[socket.socket]:
+    """The sockets that `open_port` would listen on, for a caller that accepts by itself. Raises OSError likewise."""
+    server = await open_port(asyncio.Protocol, host, port, start_serving=False)
+    sockets = [socket.fromfd(each.fileno(), each.family, each.type, each.proto) for each in server.sockets]
+    server.close()
+    for each in sockets:
+        each.setblocking(False)
+        each.listen(WAITING_MAX)
+    return sockets
+
+
 async def with_more_acceptors(
     server: asyncio.Server, protocol: Callable[[], asyncio.BaseProtocol]
 ) -> list[asyncio.Server]:

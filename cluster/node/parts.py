@@ -16,6 +16,7 @@ from cluster.raft.driver import Links
 from cluster.raft.journal import MEMORY_ENTRIES
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
+from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import Renewal
 from cluster.storage.history import History
@@ -45,6 +46,7 @@ class Parts:
         check_snapshot: examines each new snapshot; None skips that.
         history: what was proposed, to show earlier states; None if this node keeps none.
         certificate: what this node shows to the other members; None if it has none.
+        caller_certificate: what this node shows to its callers; None if it has no TLS for them.
         addresses: where ``transport`` and ``peers`` find the other nodes; None if they need no addresses.
     """
 
@@ -63,6 +65,7 @@ class Parts:
     check_snapshot: Check | None = None
     history: History | None = None
     certificate: Renewal | None = None
+    caller_certificate: CallerCertificate | None = None
     addresses: AddressBook | None = None
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
+from typing import TypeVar
 
 import structlog
 
@@ -23,10 +24,11 @@ WARNING_DAYS = 30
 BETWEEN_FILES_SECONDS = 1.0
 """How long a start waits for the second file of a renewal."""
 
+T = TypeVar("T")
 _log = structlog.get_logger(__name__)
 
 
-async def starting_credentials(load: Callable[[], Credentials], clock: Clock) -> Credentials:
+async def starting_credentials(load: Callable[[], T], clock: Clock) -> T:
     """Load the credentials at a start. If that fails, try once more: a renewal may have written only one of its two
     files so far. The error of the second try is raised."""
     try:

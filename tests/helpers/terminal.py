@@ -14,6 +14,7 @@ from cluster.cli import main
 from cluster.http.app import public_app
 from cluster.http.listener import Listener
 from cluster.http.request import Limits
+from cluster.security.caller_certificate import CallerCertificate
 from cluster.telemetry.metrics import Metrics
 from cluster.telemetry.traces import Traces
 from tests.helpers.desk import CHART, Desk
@@ -31,14 +32,18 @@ async def typed(*words: object, **settings: Any) -> Result:
 
 @asynccontextmanager
 async def port_of(
-    desk: Desk, limits: Limits | None = None, routes: Iterable[web.RouteDef] = (), traces: Traces | None = None
+    desk: Desk,
+    limits: Limits | None = None,
+    routes: Iterable[web.RouteDef] = (),
+    traces: Traces | None = None,
+    certificate: CallerCertificate | None = None,
 ) -> AsyncIterator[Listener]:
     """The public port of a node that is only a desk, with extra routes if a test needs them."""
     limits = limits or Limits()
     app = public_app(desk, Metrics(CHART), limits, traces=traces)  # type: ignore[arg-type]
     app.router.add_routes(routes)
     listener = Listener(app, desk.clock, limits)
-    await listener.start("127.0.0.1", 0)
+    await listener.start("127.0.0.1", 0, certificate)
     try:
         yield listener
     finally:

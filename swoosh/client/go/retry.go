@@ -3,6 +3,7 @@ package swoosh
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -47,8 +48,7 @@ func (c *Client) deliver(ctx context.Context, r request) (reply *response, doubt
 		at := (first + attempt) % len(endpoints)
 		var askedFor time.Duration
 		if reply, last = c.send(ctx, endpoints[at], r); last != nil {
-			var network *net.OpError
-			doubt = doubt || !errors.As(last, &network) || network.Op != "dial"
+			doubt = doubt || !wasNotSent(last)
 		} else if reply.fate() == final {
 			return reply, doubt, nil
 		} else {
@@ -60,6 +60,14 @@ func (c *Client) deliver(ctx context.Context, r request) (reply *response, doubt
 		}
 	}
 	return nil, doubt, fmt.Errorf("%w (%w): %v", ErrUnavailable, ctx.Err(), last)
+}
+
+// wasNotSent reports whether an attempt failed before there was a connection to a trusted server.
+func wasNotSent(err error) bool {
+	var network *net.OpError
+	var untrusted *tls.CertificateVerificationError
+	return errors.As(err, &network) && network.Op == "dial" ||
+		errors.As(err, &untrusted) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
 func (c *Client) send(ctx context.Context, endpoint string, r request) (*response, error) {

@@ -1,0 +1,136 @@
+"""A port that speaks TLS and plain HTTP at the same address, so that callers can change to TLS one by one.
+
+The first byte of a connection tells which it is: no HTTP method begins like a TLS handshake. asyncio must know that
+before it makes a transport, and cannot put a byte back. So this module accepts the sockets itself, and peeks.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import islice
+
+import structlog
+
+from cluster.network.opening import listening_sockets
+from cluster.runtime.clock import Clock
+
+HANDSHAKE_RECORD = b"\x16"
+"""The first byte that a TLS client sends (RFC 8446 §5.1)."""
+HANDSHAKE_SECONDS = 10.0
+ACCEPTS_AT_ONCE = 64
+PAUSE_SECONDS = 0.1
+"""How long no connection is accepted after the system had no resources for one."""
+
+_log = structlog.get_logger(__name__)
+
+
+class TlsPort:
+    """Listens, completes handshakes, and hands connections over.
+
+    Args:
+        context: returns the context for a new connection.
+        secure: makes the protocol of a connection with TLS.
+        plain: makes the protocol of a connection without, from the caller's IP address.
+        waiting_max: how many connections may wait for their first byte or be in their handshake. One more closes the
+            oldest, so silent connections keep nobody out.
+        silence_seconds: how long a connection may wait for its first byte.
+    """
+
+    def __init__(
+        self,
+        *,
+        context: Callable[[], ssl.SSLContext],
+        secure: Callable[[], asyncio.Protocol],
+        plain: Callable[[str], asyncio.Protocol],
+        clock: Clock,
+        waiting_max: int,
+        silence_seconds: float,
+    ) -> None:
+        self._context, self._secure, self._plain, self._clock = context, secure, plain, clock
+        self._waiting_max, self._silence_seconds = waiting_max, silence_seconds
+        self._loop = asyncio.get_running_loop()
+        self.port = 0
+        """The port listened on, after `start`."""
+        self._listening: list[socket.socket] = []
+        self._waiting: dict[asyncio.Task[None], socket.socket] = {}
+        """The connections that are not handed over yet, the oldest first."""
+
+    async def start(self, host: str, port: int) -> None:
+        """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
+        self._listening = await listening_sockets(host, port)
+        self.port = self._listening[0].getsockname()[1]
+        for each in self._listening:
+            self._watch(each)
+
+    def stop_accepting(self) -> None:
+        """Close the port. Connections that were accepted are still handed over."""
+        while self._listening:
+            listening = self._listening.pop()
+            self._loop.remove_reader(listening.fileno())
+            listening.close()
+
+    async def stop(self) -> None:
+        """Close the port, and the connections that are not handed over yet."""
+        self.stop_accepting()
+        for connection in self._waiting.values():
+            _hang_up(connection)
+        await asyncio.gather(*self._waiting)
+
+    def _watch(self, listening: socket.socket) -> None:
+        if listening in self._listening:
+            self._loop.add_reader(listening.fileno(), self._accept, listening)
+
+    def _accept(self, listening: socket.socket) -> None:
+        for _ in range(ACCEPTS_AT_ONCE):
+            try:
+                connection, address = listening.accept()
+            except (BlockingIOError, ConnectionAbortedError):
+                return
+            except OSError as error:
+                _log.warning("connection not accepted", reason=str(error))
+                self._loop.remove_reader(listening.fileno())
+                self._clock.call_later(PAUSE_SECONDS, lambda: self._watch(listening))
+                return
+            connection.setblocking(False)
+            task = self._loop.create_task(self._hand_over(connection, address[0]))
+            self._waiting[task] = connection
+            task.add_done_callback(self._waiting.pop)
+            for oldest in islice(self._waiting.values(), max(0, len(self._waiting) - self._waiting_max)):
+                _hang_up(oldest)
+
+    async def _hand_over(self, connection: socket.socket, address: str) -> None:
+        with connection:  # the transport gets a copy, so this one can still end the handshake
+            try:
+                first = await self._first_byte(connection)
+                if first == HANDSHAKE_RECORD:
+                    await self._loop.connect_accepted_socket(
+                        self._secure, connection.dup(), ssl=self._context(), ssl_handshake_timeout=HANDSHAKE_SECONDS
+                    )
+                elif first:
+                    await self._loop.connect_accepted_socket(lambda: self._plain(address), connection.dup())
+            except ssl.SSLError as error:
+                _log.info("TLS handshake failed", reason=error.reason, address=address)
+            except OSError:
+                pass  # the caller has left, or was too slow
+
+    async def _first_byte(self, connection: socket.socket) -> bytes:
+        """The first byte, which stays unread. Empty if the connection ends before it."""
+        readable = asyncio.Event()
+        timer = self._clock.call_later(self._silence_seconds, lambda: _hang_up(connection))
+        self._loop.add_reader(connection.fileno(), readable.set)
+        try:
+            await readable.wait()
+        finally:
+            timer.cancel()
+            self._loop.remove_reader(connection.fileno())
+        return connection.recv(1, socket.MSG_PEEK)
+
+
+def _hang_up(connection: socket.socket) -> None:
+    """End a connection. Whatever waits for it then sees its end, and closes the socket."""
+    with suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)
