@@ -978,10 +978,10 @@ project:
       to: OPEN
       by: [proposer:execution, operator]
       guards: [delivery_settable]
-      inputs: DeliveryRule
+      inputs: DeliveryRuleWithStacks
       unseen: true
-      logged: [forge, reopens]
-      effect: set_delivery
+      logged: [forge, reopens, stacks]
+      effect: set_delivery_v2
       why: Sets whether accepted work is delivered as pull requests or merged by SWOOSH. The setting applies to every merger.
     TASK_DELIVERED:
       region: tasks
@@ -989,11 +989,11 @@ project:
       to: OPEN
       by: [proposer:execution, operator]
       guards: [pull_request_current]
-      inputs: PullRequestReport
+      inputs: PullRequestWithContent
       entry: entries.task
       unseen: true
       logged: [task, number, commit, closed]
-      effect: record_pull_request
+      effect: record_pull_request_v2
       why: Records the pull request that contains the task's submission, or that it was closed. The task keeps its state.
     TASK_CHANGES_REQUESTED:
       region: tasks
@@ -1031,6 +1031,18 @@ project:
       logged: [task, number, merged]
       effect: record_forge_merge
       why: A person has merged the task's pull request, although the task had been opened again or dropped since.
+    TASK_MERGE_MISSED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [pull_request_open]
+      inputs: PullRequestClosure
+      entry: entries.task
+      unseen: true
+      logged: [task, number]
+      effect: record_missed_merge
+      why: The forge has merged the task's pull request, but the base branch lacks its change. The task waits for a person.
     TASK_STEERED:
       region: tasks
       from: [OPEN]

@@ -64,6 +64,7 @@ COMMENTS_MAX = 50  # line comments in one review
 FORGE_EVENTS_KEPT = 200  # handled comments, reviews and checks at a forge, per task
 DAYS_KEPT = 31  # days with usage figures
 DEPENDENCIES_MAX = 800  # per task, so that a task still fits into one proposal
+STACK_MAX = 32  # unmerged pull requests on top of which a task begins; the merge of each rebuilds its request
 LABELS_MAX = 8  # per task
 ISSUE_LABELS_MAX = 100  # labels that a task keeps of its issue
 FILE_HINTS_MAX = 32  # per task

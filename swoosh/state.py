@@ -27,7 +27,7 @@ from typing import Any, cast
 import msgspec
 from msgspec import field
 
-from swoosh import canonical
+from swoosh import canonical, limits
 from swoosh.hashing import PREFIX, digest_hex
 from swoosh.hlc import ZERO
 from swoosh.merkle import MerkleMap
@@ -717,10 +717,12 @@ class Delivery(Item, frozen=True):
     """Accepted work is delivered as pull requests, at a forge of the kind ``forge``, and only the forge merges it.
 
     A task whose request is closed waits for a person. With ``reopens``, it is opened again at the cost of a try.
+    Statechart 6 adds ``stacks``: a task may begin as soon as those that it comes after are in open requests.
     """
 
     forge: str
     reopens: bool = False
+    stacks: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class PullState(StrEnum):
@@ -731,16 +733,41 @@ class PullState(StrEnum):
     CLOSED = "closed"
 
 
+class Dependency(Item, frozen=True):
+    """An unmerged task on which a pull request builds, and the submission of it that the request includes, if any."""
+
+    task: str
+    commit: str | None = None
+
+
+class PullContent(Item, frozen=True):
+    """The commits of a pull request. The task's own change is the difference between ``base`` and ``head``."""
+
+    base: str
+    head: str
+    dependencies: tuple[Dependency, ...] = ()
+
+
 class PullRequest(Item, frozen=True):
     """A task's latest pull request, and the submission ``commit`` that was last delivered to it.
 
-    ``state`` is a value of ``PullState``.
+    ``state`` is a value of ``PullState``. Statechart 6 adds the rest. Without ``content``, the request has the
+    submission itself. Tasks may begin on top of a ``stackable`` one. ``altered`` says that people have changed the
+    work before they merged it.
     """
 
     number: int
     url: str
     commit: str
     state: str = "open"
+    content: PullContent | msgspec.UnsetType = msgspec.UNSET
+    stackable: bool | msgspec.UnsetType = msgspec.UNSET
+    altered: bool | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def pushed(self) -> str:
+        """The newest commit that SWOOSH has put there for the submission."""
+        return self.content.head if self.content else self.commit
 
 
 class SteeringAction(StrEnum):
@@ -1121,8 +1148,18 @@ class BoardTask(Item, frozen=True):
         return next((each for each in self.attempts or () if (each.role, each.number) == ("work", self.claims)), None)
 
     def waits_for(self, board: Mapping[str, BoardTask]) -> list[str]:
-        """The tasks that must be finished before this one can begin."""
-        return [name for name in self.after if not board[name].is_finished]
+        """The tasks that must be finished, or else in a stackable pull request, before this one can begin."""
+        unfinished = [name for name in self.after if not board[name].is_finished]
+        stacks = {name: stack for name in unfinished if (stack := board[name].stack) is not None}
+        is_too_high = len({*stacks}.union(*stacks.values())) > limits.STACK_MAX
+        return [name for name in unfinished if is_too_high or name not in stacks]
+
+    @property
+    def stack(self) -> tuple[str, ...] | None:
+        """The unmerged tasks below its pull request. None unless other tasks may begin on top of that request."""
+        if not (self.pull_request and self.pull_request.stackable and self.is_delivered):
+            return None
+        return tuple(each.task for each in self.pull_request.content.dependencies) if self.pull_request.content else ()
 
 
 class TaskRules(Item, frozen=True):

@@ -30,7 +30,7 @@ class Group(Enum):
     ACTIVE = auto()
     """Unfinished, and not open."""
     READY = auto()
-    """Open, and all tasks that must come first are finished."""
+    """Open, and it waits for no other task."""
     WAITING = auto()
     """Ready, and with a ``wait`` from its last attempt."""
     CONFLICTED = auto()
@@ -111,7 +111,7 @@ class TaskIndex:
         dependents = self._with_dependencies(before, after, changed)
         affected = dict.fromkeys(changed)
         for name in changed:
-            if name in before and before[name].is_finished != after[name].is_finished:
+            if name in before and _for_dependents(before[name]) != _for_dependents(after[name]):
                 affected.update(dict.fromkeys(dependents.get(name, ())))
 
         copies: dict[_Key, list[str]] = {}
@@ -146,6 +146,11 @@ class TaskIndex:
         )
 
 
+def _for_dependents(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]:
+    """All of a task that decides whether others wait for it."""
+    return task.is_finished, task.stack
+
+
 def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_Key]:
     """The lists that have this task. In an excerpt of a board, a task that it needs may be missing."""
     yield task.state
@@ -156,7 +161,7 @@ def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_Key]:
         yield Group.CONFLICTED
     if task.state != "OPEN":
         yield Group.ACTIVE
-    elif all(name in tasks and tasks[name].is_finished for name in task.after):
+    elif not task.after or (all(name in tasks for name in task.after) and not task.waits_for(tasks)):
         yield Group.READY
         if task.wait:
             yield Group.WAITING

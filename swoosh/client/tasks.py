@@ -39,6 +39,7 @@ from swoosh.state import (
     ProjectUsage,
     ProposedTask,
     RebuildAnswer,
+    PullContent,
     TaskRules,
     Unpushed,
     Usage,
@@ -697,14 +698,32 @@ class Board:
 
         Only an operator can change or remove a delivery that is set.
         """
-        return await self._step("TASK_DELIVERY_SET", idem_key, **(msgspec.structs.asdict(delivery) if delivery else {}))
+        rule = (
+            {"forge": delivery.forge, "reopens": delivery.reopens, **_given(stacks=delivery.stacks)} if delivery else {}
+        )
+        return await self._step("TASK_DELIVERY_SET", idem_key, **rule)
 
     async def delivered(
-        self, task: str, number: int, url: str, commit: str, *, closed: bool = False, idem_key: str | None = None
+        self,
+        task: str,
+        number: int,
+        url: str,
+        commit: str,
+        *,
+        closed: bool = False,
+        content: PullContent | None = None,
+        altered: bool = False,
+        idem_key: str | None = None,
     ) -> Outcome:
-        """Record the task's pull request, and the submission that it has. The task keeps its state."""
-        pull = {"number": number, "url": url, "commit": commit}
-        return await self._step("TASK_DELIVERED", idem_key, task=task, **pull, **_given(closed=closed))
+        """Record the task's pull request, and the submission that it has. The task keeps its state.
+
+        ``content`` and ``altered`` are as in ``PullRequest``, and need statechart 6.
+        """
+        pull = {"number": number, "url": url, "commit": commit, **_given(closed=closed, altered=altered)}
+        if content:
+            dependencies = [msgspec.structs.asdict(each) for each in content.dependencies]
+            pull["content"] = {"base": content.base, "head": content.head, "dependencies": dependencies}
+        return await self._step("TASK_DELIVERED", idem_key, task=task, **pull)
 
     async def request_changes(
         self,
@@ -730,6 +749,10 @@ class Board:
     async def merged_at_forge(self, task: str, number: int, merged: str, *, idem_key: str | None = None) -> Outcome:
         """Report that the pull request was merged while its submission was no longer the task's accepted one."""
         return await self._step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
+
+    async def merge_missed(self, task: str, number: int, reason: str, *, idem_key: str | None = None) -> Outcome:
+        """Report that the pull request was merged, and that the base branch lacks its change. It needs statechart 6."""
+        return await self._step("TASK_MERGE_MISSED", idem_key, task=task, number=number, reason=reason)
 
     async def steer(
         self,

@@ -439,6 +439,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     ),
     "TASK_DECLINED": _on_pull_request("TASK_DECLINED", reason="we do not want this"),
     "TASK_MERGED_AT_FORGE": _on_pull_request("TASK_MERGED_AT_FORGE", merged="2" * 40),
+    "TASK_MERGE_MISSED": _on_pull_request("TASK_MERGE_MISSED", reason="main lacks its change"),
     "TASK_STEERED": _steer,
     "POLICY_BREACHED": _breach("POLICY_BREACHED"),
     "POLICY_UPDATED": _policy,

@@ -33,12 +33,14 @@ from swoosh.state import (
     Choice,
     ConflictSource,
     Delivery,
+    Dependency,
     EvidenceRun,
     Finding,
     Identity,
     LineComment,
     MergeWarning,
     ProposedTask,
+    PullContent,
     RebuildAnswer,
     Unpushed,
     Usage,
@@ -161,13 +163,15 @@ async def fill_plans(board: Board) -> None:
 async def fill_forge(board: Board) -> None:
     """An open and a closed pull request, and every member that forges add."""
     names = ("delivered", "declined")
-    steps = [await board.set_delivery(Delivery("gitea"))]
+    steps = [await board.set_delivery(Delivery("gitea", stacks=True))]
     steps.append(await board.add([{"id": name, "title": f"A task that is {name}"} for name in names]))
     for number, name in enumerate(names, 1):
         steps.append(await board.claim(name, agent="ada", seconds=3600))
         steps.append(await board.done(name, commit=WORK))
         steps.append(await board.judge(name, WORK, "approve"))
-        steps.append(await board.delivered(name, number, f"https://forge.example/team/atlas/pulls/{number}", WORK))
+        url, below = f"https://forge.example/team/atlas/pulls/{number}", names[: number - 1]
+        content = PullContent(WORK, WORK, tuple(Dependency(each, WORK) for each in below))
+        steps.append(await board.delivered(name, number, url, WORK, content=content, altered=bool(below)))
     steps.append(await board.declined("declined", 2, "We do not want this.", events={"comment-7": 1_800_000_000_000}))
     assert all(isinstance(step, Accepted) for step in steps), steps
 

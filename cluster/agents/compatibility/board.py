@@ -65,6 +65,8 @@ FALLBACKS: Mapping[str, Sequence[Fallback]] = {
     ],
     "TASK_RETURNED": [_plain_return],
     "TASK_DELAYED": [without("cause")],
+    "TASK_DELIVERY_SET": [without("stacks")],
+    "TASK_DELIVERED": [without("content", "altered")],
     "TASK_MERGED": [without("check", "pull_request")],
     "TASK_REOPENED": [without("cause", "against"), as_failure],
 }

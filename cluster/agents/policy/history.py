@@ -46,6 +46,7 @@ _VERBS = {
     "TASK_CHANGES_REQUESTED": "requested changes to",
     "TASK_DECLINED": "reported a closed pull request of",
     "TASK_MERGED_AT_FORGE": "reported the merge of",
+    "TASK_MERGE_MISSED": "reported a merge without the work of",
     "TASK_STEERED": "recorded what it has seen at the forge about",
 }
 _STEERING_VERBS = {
@@ -57,7 +58,7 @@ _STEERING_VERBS = {
 _MERGER_STEPS = (
     *("CHECK_STARTED", "CHECK_FINISHED", "TARGET_MOVED", "TASK_MERGED", "TASK_DELAYED"),
     *("TASK_DELIVERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "MERGE_WARNING_RAISED", "MERGE_WARNING_CLEARED"),
-    *("BASE_FOLLOWED", "WORK_LOCATED", "TARGET_REBUILT"),
+    *("BASE_FOLLOWED", "WORK_LOCATED", "TARGET_REBUILT", "TASK_MERGE_MISSED"),
 )
 """The merger of `swoosh up` signs these with the user's key, so the key's name alone would mislead."""
 _VERDICTS = {"approve": "approved", "reject": "rejected"}
