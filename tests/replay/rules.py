@@ -29,6 +29,7 @@ def rules() -> dict[str, str]:
         for path in FILES
         for node in ast.parse(path.read_text(encoding="utf-8")).body
         for name in _defined(node)
+        if name != "__all__"  # a new file of rules changes none
     }
 
 
