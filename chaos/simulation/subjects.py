@@ -10,6 +10,7 @@ from chaos.simulation.agents import mutants as agent_mutants
 from chaos.simulation.agents import plan as agent_plan
 from chaos.simulation.agents import run as agent_run
 from chaos.simulation.agents.checks import HANDED_OVER
+from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
@@ -33,7 +34,10 @@ class Subject(NamedTuple):
 
 
 NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
-_OF_AGENTS = (BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED)
+_OF_AGENTS = (
+    *(BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED),
+    *(REBUILT, TAKEN, ANSWERED),
+)
 AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 MEMBERS = Subject("--members", "member-", member_plan.make, member_run.run, member_mutants.MUTANTS, member_run.EXPECTED)
 

@@ -45,11 +45,13 @@ def write_night(checkout: Path, count: int) -> dict[str, BoardTask]:
     return tasks
 
 
-async def take(checkout: Path, board: Seen, request: Request, say: Callable[[str], None]) -> Taken:
+async def take(
+    checkout: Path, board: Seen, request: Request, say: Callable[[str], None], queue: MergeQueue | None = None
+) -> Taken:
     """What `swoosh take` does once it has read the board, with the admin's key."""
     workspaces = Workspaces(await home_of(checkout), SystemClock(), SandboxMode.OFF)
     signer, key = (receipts.identity("admin", "admin", None),), receipts.KEYS["admin"]
-    return await Taker(workspaces, board, MergeQueue(), signer, key.sign_statement, request, say).take()
+    return await Taker(workspaces, board, queue or MergeQueue(), signer, key.sign_statement, request, say).take()
 
 
 def _changelog(count: int) -> str:

@@ -4,6 +4,7 @@ import pytest
 
 from chaos.simulation import plan as plans
 from chaos.simulation.agents import plan as agent_plans
+from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.run import run
@@ -29,6 +30,12 @@ def test_the_board_follows_a_plan_and_goals_under_faults():
     result = run(agent_plans.make(41))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
     assert {STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED} <= result.told.keys()
+
+
+def test_the_target_follows_a_user_who_squashes_and_rewrites():
+    result = run(agent_plans.make(62))
+    assert result.violation is None, "\n".join([*result.events, str(result.violation)])
+    assert {REBUILT, TAKEN, ANSWERED} <= result.told.keys()
 
 
 def test_each_guarantee_has_a_planted_bug():

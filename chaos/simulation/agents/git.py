@@ -62,6 +62,10 @@ class Objects:
         """The commit of which this one is a copy, or else itself."""
         return self.originals.get(commit, commit)
 
+    def with_originals(self, commits: Set[str]) -> set[str]:
+        """These commits, and those of which they are copies."""
+        return {*commits, *map(self.original, commits)}
+
     def history(self, *tips: str) -> set[str]:
         """These commits and their ancestors."""
         return set().union(*(self._histories[tip] for tip in tips))

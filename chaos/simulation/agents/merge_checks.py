@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
 from chaos.simulation.agents.defects import clash, defects
+from chaos.simulation.agents.git import Tree
 from chaos.simulation.agents.merge_repository import MERGER
 from chaos.simulation.agents.truth import TARGET, Guarantee, World
 from cluster.agents.receipts.audit import MERGER_EMAIL, Demands, History, audit
@@ -38,6 +39,8 @@ class MergeChecks:
         """Discarded commits that a merger has brought back, because it had decided so before the reset."""
         self._calls: Counter[str] = Counter()
         self._calls_counted = (0, 0)
+        self.on_moved: list[Callable[[str, str, str], None]] = []
+        """Further checks of each move, which get the merger's name, the old commit and the new one."""
         self.counts: Counter[str] = Counter()
         """What the runs have put to the test."""
 
@@ -50,14 +53,16 @@ class MergeChecks:
         world, objects = self._world, self._objects
         boards, had = world.boards[entries_known - 1 :], objects.history(*filter(None, [old]))
         follows_reset = any(new == each.commit for each in world.resets)
+        rebuilds = new in world.rebuilds
         restores = new in world.tips and objects.contains(new, old)
         if old:
             is_exempt = follows_reset or restores or objects.commits[new].tree == objects.commits[old].tree
+            is_exempt |= rebuilds and any(objects.commits[new].tree == objects.commits[x].tree for x in world.tips)
         else:
             is_exempt = new in world.base_tips
         if not is_exempt and not any(self._has_passed(new, board.rules.check_hash) for board in boards):
             self._broken(Guarantee.CHECKED, f"{merger} has moved the target to {new}, whose tree has not passed")
-        if not follows_reset and (lost := had - objects.history(new, *world.base_tips)):
+        if not (follows_reset or rebuilds) and (lost := had - objects.history(new, *world.base_tips)):
             self._broken(Guarantee.TARGET_KEPT, f"{merger} has dropped {self._named(lost)} from the target")
         for reset in world.resets:
             back = (objects.history(new) - had) & reset.discarded - self._raced
@@ -67,13 +72,16 @@ class MergeChecks:
                 self._broken(Guarantee.TARGET_KEPT, f"{merger} has brought back the discarded {self._named(back)}")
         if old:
             self._on_new_merges(merger, new, boards)
+        for listener in self.on_moved:
+            listener(merger, old, new)
         self.counts["restored"] += restores
         world.on_new_tip()
 
     def _on_new_merges(self, merger: str, tip: str, boards: Sequence[Seen]) -> None:
-        objects = self._objects
+        world, objects = self._world, self._objects
         merges = {commit: each for commit in objects.first_parents(tip) if (each := self._submission_in(commit))}
-        new = [each for commit, each in merges.items() if commit not in self._batch_ends]
+        copies = objects.history(*world.rebuilds, *world.base_tips) | world.filtered
+        new = [each for commit, each in merges.items() if commit not in self._batch_ends and commit not in copies]
         self._batch_ends = dict.fromkeys(merges, tip) | self._batch_ends
         # What is left of a batch that a person has cut is unchecked, and may be merged again.
         whole = [each for commit, each in merges.items() if objects.contains(tip, self._batch_ends[commit])]
@@ -87,10 +95,18 @@ class MergeChecks:
         self.counts[BATCH] += len(new) >= LARGE
 
     def _submission_in(self, commit: str) -> str | None:
-        """The submission that a merger has merged with this commit."""
+        """The submission that a merger has merged with this commit, or whose change it has carried over."""
         made = self._objects.commits[commit]
         is_merge = made.author == MERGER and made.message.startswith("Merge task ")
-        return made.parents[-1] if is_merge else None
+        return self._objects.original(made.parents[-1]) if is_merge else None
+
+    def _work_in(self, tip: str) -> set[str]:
+        return self._objects.with_originals(self._objects.history(tip))
+
+    def _with_submission(self, tip: str, submission: str) -> tuple[Tree, tuple[str, ...]]:
+        """The files and the conflicts. A submission brings only its own change."""
+        objects = self._objects
+        return (objects.merge if objects.contains(tip, objects.base_of(submission)) else objects.apply)(tip, submission)
 
     def _has_passed(self, commit: str, rules: str | None = None) -> bool:
         tree = self._objects.commits[commit].tree
@@ -121,7 +137,7 @@ class MergeChecks:
 
     def _on_merged(self, name: str, task: BoardTask) -> None:
         objects, on_target = self._objects, self._objects.history(*self._world.tips)
-        if task.merged not in on_target or not objects.contains(task.merged, task.commit):
+        if task.merged not in on_target or task.commit not in self._work_in(task.merged):
             self._broken(Guarantee.CHECKED, f"{name} is MERGED in {task.merged}, which has not put it on the target")
         elif not any(objects.contains(each, task.merged) and self._has_passed(each) for each in on_target):
             self._broken(Guarantee.CHECKED, f"{name} is MERGED, but no checked commit of the target contains it")
@@ -151,7 +167,7 @@ class MergeChecks:
         _, boards, tips = self._accepted[submission]
         for rules in {board.rules.check: board.rules for board in world.boards[boards - 1 :]}.values():
             for tip in world.tips[max(0, tips - 1) :]:
-                yield defects(objects.merge(tip, submission)[0], rules) - defects(objects.files(tip), rules)
+                yield defects(self._with_submission(tip, submission)[0], rules) - defects(objects.files(tip), rules)
 
     # --- progress -----------------------------------------------------------------------------------------------------
 
@@ -179,7 +195,7 @@ class MergeChecks:
         if not tip or not recorded or objects.contains(tip, recorded) or objects.contains(recorded, tip):
             return False
         has_lost_work = any(map(self._submission_in, objects.history(recorded) - objects.history(tip)))
-        return has_lost_work and not self._fits(tip, recorded)
+        return has_lost_work and not self._fits(*objects.merge(tip, recorded))
 
     def cannot_be_mended(self) -> bool:
         """Whether the target fails the check, and no accepted submission changes that."""
@@ -187,10 +203,9 @@ class MergeChecks:
         tip = world.branches.get(TARGET)
         if not tip or not defects(self._objects.files(tip), board.rules):
             return False
-        return not any(self._fits(tip, board.tasks[name].commit) for name in world.accepted)
+        return not any(self._fits(*self._with_submission(tip, board.tasks[name].commit)) for name in world.accepted)
 
-    def _fits(self, tip: str, commit: str) -> bool:
-        files, conflicts = self._objects.merge(tip, commit)
+    def _fits(self, files: Tree, conflicts: Sequence[str]) -> bool:
         return not conflicts and not defects(files, self._world.board.rules)
 
     # --- the end ------------------------------------------------------------------------------------------------------
@@ -199,14 +214,15 @@ class MergeChecks:
         """The target has all merged work and all foreign commits that nobody has given up, and no discarded work."""
         world, objects = self._world, self._objects
         tip = world.branches[TARGET]
-        on_target = objects.history(tip)
+        on_target = self._work_in(tip)
         for name in world.board.in_state(TaskState.MERGED):
-            if world.board.tasks[name].commit not in on_target | world.deleted:
+            task = world.board.tasks[name]
+            if task.commit not in on_target | world.deleted and not task.taken:  # see HistoryChecks for taken work
                 self._broken(Guarantee.TARGET_KEPT, f"{name} is MERGED, but the target lacks it")
         if lost := world.foreign - on_target:
             self._broken(Guarantee.TARGET_KEPT, f"the target has lost the foreign {self._named(lost)}")
         discarded = {commit for each in world.resets for commit in each.discarded} - self._raced
-        if back := on_target & discarded:
+        if back := objects.history(tip) & discarded:
             self._broken(Guarantee.TARGET_KEPT, f"the target has the discarded {self._named(back)}")
         for name in world.board.in_state(TaskState.DROPPED):
             submission = world.board.tasks[name].commit
@@ -217,6 +233,8 @@ class MergeChecks:
         """With only the admin and the user trusted, the audit accepts the target and proves each task's check."""
         world, objects = self._world, self._objects
         tip = world.branches[TARGET]
+        if not world.filtered.isdisjoint(objects.history(tip)):
+            return  # a copy of a receipt is verified by the id of its change, which takes real git
         commits = {name: self._as_stored(name) for name in reversed(objects.oldest_first(objects.history(tip)))}
         trust = dict.fromkeys(world.context.client_keys[role].principal for role in ("admin", "operator"))
         found = audit(History([tip], commits), trust, Demands())

@@ -78,7 +78,8 @@ class MergerProcess(Process):
         world, chance = self._world, self._context.chance
         tree, files = world.objects.commits[commit].tree, world.objects.files(commit)
         draw = (self._name, len(world.check_runs))
-        included = world.objects.history(commit) - world.objects.history(world.clones[0].tip(rules))
+        new = world.objects.history(commit) - world.objects.history(world.clones[0].tip(rules))
+        included = world.objects.with_originals(new)
         tasks = tuple(name for name, task in world.board.tasks.items() if task.commit in included)
         await self.clock.sleep(chance.between(*world.check_seconds, "check", *draw))
         found, status, incident = sorted(defects(files, rules)), CheckStatus.FAILED, None

@@ -9,6 +9,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
+from chaos.simulation.agents import history_bugs
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.local.plan_sync import PlanSync
@@ -375,6 +376,20 @@ MUTANTS = {
         ("lose-a-proposed-task", 41, "only a part of a plan is added", _lose_a_proposed_task),
         ("keep-the-faults-back", 41, "an agent is not told what to correct", _keep_the_faults_back),
         ("correct-for-ever", 21, "corrections have no bound", _correct_for_ever),
+    ),
+    **_of(
+        Guarantee.STAYS_REMOVED,
+        ("overlook-a-rewrite", 7, "a rewritten branch is merged like any other", history_bugs.overlook_a_rewrite),
+        ("merge-with-ancestors", 7, "a submission brings the commits below it", history_bugs.merge_with_ancestors),
+    ),
+    **_of(
+        Guarantee.APPLIED_ONCE,
+        ("lose-carried-work", 7, "a rebuild leaves out the last task", history_bugs.lose_carried_work),
+        ("overlook-copies", 23, "a squash or a cherry-pick takes nothing", history_bugs.overlook_copies),
+    ),
+    **_of(
+        Guarantee.FOLLOWS,
+        ("stay-after-a-squash", 23, "a branch with copies of work is not followed", history_bugs.stay_after_a_squash),
     ),
     **_of(
         Guarantee.LABELS,

@@ -87,8 +87,7 @@ class Person(_Steps):
         world, parent = self._world, self._world.branches[BASE]
         if amend and self._objects.commits[parent].parents:
             parent = self._objects.base_of(parent)
-        world.branches[BASE] = self._commit(parent, work)
-        world.base_tips.append(world.branches[BASE])
+        world.move_base(self._commit(parent, work))
 
     # --- the target ---------------------------------------------------------------------------------------------------
 
@@ -124,7 +123,7 @@ class Person(_Steps):
         """Delete the branch, and so give up all that it has ever had."""
         world = self._world
         world.branches.pop(TARGET, None)
-        world.deleted |= self._objects.history(*world.tips)
+        world.deleted |= self._objects.with_originals(self._objects.history(*world.tips))
         world.foreign.clear()
 
     async def reset(self, commits: int, *, drop: bool) -> None:
@@ -135,7 +134,7 @@ class Person(_Steps):
             return
         commit, given_up = self._before(tip, commits), tip if objects.contains(tip, recorded) else recorded
         lost = objects.history(given_up) - objects.history(commit, *world.base_tips)
-        tasks = [name for name, task in world.board.tasks.items() if task.commit in lost]
+        tasks = [name for name, task in world.board.tasks.items() if task.commit in objects.with_originals(lost)]
         world.resetting = Reset(commit, frozenset(lost))
         world.note("user", f"resets the target from {given_up[:8]} to {commit[:8]}, without [{' '.join(tasks)}]")
         how = {"previous": recorded, "discarded": given_up, "tasks": tasks, "reason": "a bad night", "drop": drop}

@@ -4,7 +4,8 @@ It is a ``Plan`` like that of the nodes alone, with further kinds of steps, so i
 Each seed enables a random few kinds of trouble. Every third one is about the merge queue: it has bursts of accepted
 tasks and much trouble for mergers, and leaves the pools in peace. In another third, a person steers the agents;
 half of those have no faults. Every fourth seed that is not about the merge queue also has priorities, labels, file
-hints and two kinds of agents, and every fifth a plan file and goals.
+hints and two kinds of agents, and every fifth a plan file and goals. In place of all that, one seed in eight has a
+user who squashes, rebases and rewrites their branch.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 import msgspec
 
 from chaos.simulation import plan as plans
+from chaos.simulation.agents.rewriting import WAYS, WAYS_TO_TAKE
 from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Trait, Work
 from chaos.simulation.plan import Draft, Http, Plan, Step
 
@@ -258,8 +260,62 @@ def _planning(draft: Draft) -> None:
         draft.add("goal", f"g{number}", at=0.0, faulty_proposals=faulty, auto_accept=auto_accept)
 
 
+# --- the user's branch ------------------------------------------------------------------------------------------------
+
+_WHILE_REWRITING = (
+    *(
+        "mergers are killed and restarted",
+        "mergers are stopped with Ctrl-C",
+        "mergers freeze",
+        "git's answers are lost",
+    ),
+    *("pools are killed and restarted", "a person takes tasks back"),
+)
+
+
+def is_about_history(seed: int) -> bool:
+    """Whether the user of this seed squashes, rebases and rewrites."""
+    return seed % 16 in (7, 14)
+
+
+def _history(draft: Draft) -> None:
+    """Tasks come all the time. The user types a few git commands in a row, or one between two calls of a merger."""
+    chance = draft.chance
+    approvals = chance.choice([0, 0, 1])
+    draft.add("rules", at=0.0, approvals=approvals, tries=3)
+    for number, role in enumerate(["work", "review"][: 1 + approvals]):
+        draft.add("pool", f"p{number}", at=0.0, role=role, adapter=True, machine=0, count=2, lease=60)
+    is_local = chance.random() < 0.7
+    for number, machine in enumerate([0] if is_local else chance.choice([[0], [0, 1]])):
+        draft.add("merger", f"m{number}", at=0.0, machine=machine)
+    if is_local:
+        draft.add("no_remote", at=0.0)
+    for number in draft.times(5, 8):
+        at = draft.between(0.0, 0.8 * plans.SECONDS) if number > 1 else 0.0
+        draft.add("task", f"t{number}", at=at, trait="plain", needs=[], shares_a_file=chance.random() < 0.25)
+    for _ in range(2):
+        draft.add("use_git", at=0.0, how="commit")
+    for _ in draft.times(5, 10):
+        at = draft.between(0.1, 1.0) * plans.SECONDS
+        if chance.random() < 0.3:
+            call, later = chance.choice(CALLS), chance.randrange(CALLS_LATER)
+            draft.add("use_git", at=at, how=chance.choice(WAYS), at_call=call, calls=later)
+        else:
+            take = chance.choice(WAYS_TO_TAKE)
+            for how in chance.choice([[take, "correct"], *(chance.choices(WAYS, k=count) for count in (1, 2, 3))]):
+                draft.add("use_git", at=at, how=how)
+    for _ in draft.times(3, 8):
+        draft.add("answer", at=draft.between(0.2, 1.0) * plans.SECONDS)
+    for kind in (*((KINDS | MERGE_KINDS)[name] for name in _WHILE_REWRITING), plans.KINDS["restarts"]):
+        if chance.random() < 0.3:
+            kind(draft)
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
+    if is_about_history(seed):
+        _history(draft := Draft(seed, 1))
+        return with_steps(seed, 1, Http(), _stretched(draft))
     nodes, is_about_merges, is_steered = nodes if seed % 5 == 4 else 1, seed % 3 == 1, seed % 3 == 2
     draft = Draft(seed, nodes)
     chance = draft.chance
@@ -282,9 +338,12 @@ def make(seed: int, nodes: int = 3) -> Plan:
         _route(draft, seed)
     if not is_about_merges and seed % 10 in (1, 4):
         _planning(draft)
-    steps = (msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps)
     http = Http(*(round(chance.uniform(0.0, 0.1), 3) if lossy else 0.0 for _ in range(3)))
-    return with_steps(seed, nodes, http, steps)
+    return with_steps(seed, nodes, http, _stretched(draft))
+
+
+def _stretched(draft: Draft) -> list[Step]:
+    return [msgspec.structs.replace(step, at=round(step.at * STRETCH, 3)) for step in draft.steps]
 
 
 def with_steps(seed: int, nodes: int, http: Http, steps: Iterable[Step]) -> Plan:

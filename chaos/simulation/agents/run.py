@@ -19,6 +19,7 @@ import msgspec
 from chaos.simulation.agents.checks import AgentChecks
 from chaos.simulation.agents.defects import CHECK
 from chaos.simulation.agents.faults import AgentFaults
+from chaos.simulation.agents.history_checks import FOLLOW_SECONDS, HistoryChecks
 from chaos.simulation.agents.merge_checks import MergeChecks
 from chaos.simulation.agents.mergers import MergerTerminal
 from chaos.simulation.agents.nodes import LicenseOnly, Nodes
@@ -29,6 +30,7 @@ from chaos.simulation.agents.planning import Planning
 from chaos.simulation.agents.planning_checks import PlanningChecks
 from chaos.simulation.agents.pools import PoolTerminal
 from chaos.simulation.agents.processes import Machine, Process, Terminal
+from chaos.simulation.agents.rewriting import OWNER, Rewriter
 from chaos.simulation.agents.steering import Steering
 from chaos.simulation.agents.steering_checks import SteeringChecks, is_day_spent
 from chaos.simulation.agents.truth import (
@@ -101,6 +103,10 @@ class AgentSimulation(Simulation):
         self._agent_faults = AgentFaults(world, self._terminals)
         self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
         self._merge_checks = MergeChecks(world, self._checks.broken)
+        self._uses_git = any(step.do == "use_git" for step in plan.steps)
+        self._history_checks = HistoryChecks(world, self._checks.broken, is_on=self._uses_git)
+        self._merge_checks.on_moved.append(self._history_checks.on_move)
+        self._rewriter = Rewriter(world, self._nodes, self._history_checks)
         self._steering = Steering(world, self._person, self._start)
         self._steering_checks = SteeringChecks(world, self._checks.broken)
         self._sync = SyncTerminal(world, self._nodes, SYNC, self._machines[0], PlanFile(world))
@@ -155,6 +161,8 @@ class AgentSimulation(Simulation):
         losses, self._context.losses = self._context.losses, Http()
         self._nodes.wake(RECOVERY_SECONDS)
         await self._register([AUTHOR, APPROVER], AGENT_ROLES)
+        if self._uses_git:
+            await self._register([OWNER], ("operator",))
         for step in self._context.plan.steps:
             how = step.with_
             match step.do:
@@ -215,6 +223,9 @@ class AgentSimulation(Simulation):
         """Let a fault strike a merger, or let the person act, between two of that merger's calls."""
         if self._agent_faults.perform(step, merger):
             return
+        if step.do == "use_git":
+            self._perform(step)
+            return
         world, person, how = self._world, self._person, step.with_
         accepted = sorted(world.accepted, key=lambda name: world.board.tasks[name].since_ms)
         chosen = [self._context.chance.pick(accepted[:3], "task", step.at)] if accepted else []
@@ -266,6 +277,10 @@ class AgentSimulation(Simulation):
                 pass  # set before the run began
             case "burst":
                 self._start(self._burst(step))
+            case "use_git":
+                self._rewriter.use_git(step.with_["how"])
+            case "answer":
+                self._start(self._rewriter.answer())
             case "pool" | "merger":
                 next(each for each in self._terminals if each.name == step.to).start()
             case "habit":
@@ -312,11 +327,15 @@ class AgentSimulation(Simulation):
             world.boards.append(Seen(region.rules, dict(sorted(region.entries.entries()))))
             if any(record.transition_name == "TARGET_RESET" for record in records):
                 world.on_reset()
+            if any(record.transition_name == "TARGET_REBUILT" for record in records):
+                world.rebuilds.append(world.queue.commit)
+                world.note("log", f"the target is rebuilt as {world.queue.commit[:8]}")
             for sentence in news(before, world.board):
                 world.note("log", sentence)
             self._guarantees.on_entry(before, records)
             self._steering_checks.on_entry(before, usage_before, records)
             self._merge_checks.on_entry(before)
+            self._history_checks.on_entry()
             self._planning_checks.on_entry(before, records)
             for listener in world.on_board:
                 self._loop.call_soon(listener, context=Variables())  # it must not die with this node
@@ -349,6 +368,10 @@ class AgentSimulation(Simulation):
             if not helped and self._needy():
                 await self._watch(QUIET_SECONDS)
                 await self._come_to_rest()
+            if self._history_checks.need():
+                await self._rewriter.answer()
+                await self._watch(FOLLOW_SECONDS)
+                continue
             self._guarantees.at_rest()
             if self._merge_checks.cannot_be_restored():
                 await self._person.reset(0, drop=False)
@@ -392,7 +415,11 @@ class AgentSimulation(Simulation):
     def _is_at_rest(self) -> bool:
         """Whether the board tells the user that only they can help, or a command that never works waits for them."""
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
-        if any(run.is_running for run in self._world.runs) or not self._merge_checks.is_settled():
+        if any(run.is_running for run in self._world.runs):
+            return False
+        if self._history_checks.need():
+            return True
+        if not (self._merge_checks.is_settled() and self._history_checks.is_settled()):
             return False
         if any(self._planning_checks.differences()):
             return False
@@ -429,6 +456,7 @@ class AgentSimulation(Simulation):
             self._guarantees.now_and_then()
             self._steering_checks.now_and_then()
             self._planning_checks.now_and_then()
+            self._history_checks.now_and_then()
             if self._checks.violation is not None:
                 raise self._checks.violation
             if condition():
@@ -449,9 +477,10 @@ class AgentSimulation(Simulation):
             + self._merge_checks.counts
             + self._steering_checks.counts
             + self._planning_checks.counts
+            + self._history_checks.counts
             + Counter({"check": len(world.check_runs)})
         )
-        faults = Counter(result.faults) + self._agent_faults.counts + self._actions
+        faults = Counter(result.faults) + self._agent_faults.counts + self._actions + self._rewriter.counts
         result = msgspec.structs.replace(result, simulated_s=round(result.simulated_s - self._skipped_seconds, 3))
         return msgspec.structs.replace(result, told=dict(sorted(told.items())), faults=dict(sorted(faults.items())))
 

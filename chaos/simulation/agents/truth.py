@@ -42,6 +42,9 @@ class Guarantee(StrEnum):
     LABELS = "only an agent with its labels takes a task"
     PLAN_FOLLOWED = "the board follows the plan"
     GOALS = "a goal adds only the accepted plan"
+    FOLLOWS = "agents get the user's commits, or a need says why not"
+    STAYS_REMOVED = "what the user has removed stays out"
+    APPLIED_ONCE = "no change is lost or applied twice"
 
 
 class Work(StrEnum):
@@ -243,8 +246,10 @@ class World:
         self.base_tips = [self.branches[BASE]]
         self.tips: list[str] = []
         """Each commit at which the target has been, in turn. ``base_tips`` are those of the base branch."""
+        self.reflog = [self.branches[BASE]]
+        """The ``base_tips`` that git still remembers."""
         self.clones = [
-            Clone(self.objects, self.branches, each, reflogs={BASE: self.base_tips}) for each in range(MACHINES)
+            Clone(self.objects, self.branches, each, reflogs={BASE: self.reflog}) for each in range(MACHINES)
         ]
         self.boards = [Seen(TaskRules(), {})]
         """As each entry of the log has left it."""
@@ -276,6 +281,10 @@ class World:
         self.resetting: Reset | None = None
         """The reset that the person is asking for. ``resets`` are those in the log."""
         self.resets: list[Reset] = []
+        self.rebuilds: list[str] = []
+        """The commits that the log has recorded for a rebuilt target."""
+        self.filtered: set[str] = set()
+        """The commits that the user's purges have written."""
         self.foreign: set[str] = set()
         """The commits that the person has put on the target, and has not given up since."""
         self.deleted: set[str] = set()
@@ -314,6 +323,12 @@ class World:
     def calm_seconds(self, since: float) -> float:
         """For how long there has been no fault, counted from ``since`` at the earliest."""
         return self.now - max(since, self.troubled_until)
+
+    def move_base(self, commit: str) -> None:
+        """Move the user's branch."""
+        self.branches[BASE] = commit
+        self.base_tips.append(commit)
+        self.reflog.append(commit)
 
     def on_new_tip(self) -> None:
         """Note that the target has moved."""

@@ -1,0 +1,109 @@
+"""What a user may expect of the target, given what they have done to their branch.
+
+It knows only commits and lines of files, and nothing of how SWOOSH follows a branch. The simulation uses it with its
+fake of git, and tests/agents/test_following_property.py with the real one.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Set
+from typing import NamedTuple
+
+from chaos.simulation.agents.truth import Guarantee
+from swoosh.state import RebuildChoice
+
+
+class Line(NamedTuple):
+    """A line of a file. Nobody writes the same one twice."""
+
+    path: str
+    text: str
+
+
+class Tip(NamedTuple):
+    """What a branch has: the user's own ``commits`` in its history, and how often each line is in its files."""
+
+    commits: Set[str]
+    lines: Counter[Line]
+
+
+class Expectations:
+    """Is told what the user does, and says what is wrong with a target that has had time to follow."""
+
+    def __init__(self, base: Tip) -> None:
+        self.base = base
+        self._removed_commits: set[str] = set()
+        self._removed: set[Line] = set()
+        """Lines that the user has taken out of their history, or has declined."""
+        self._deleted: set[Line] = set()
+        """Lines that an ordinary commit of the user has deleted."""
+        self._work: set[Line] = set()
+        self._seen: set[Line] = set()
+        """Lines that the user's branch had when the target followed it."""
+        self._unsure: set[Line] = set()
+        """Work that may be on the target or not, since the user may have undone taking it before a merger looked."""
+
+    def on_work(self, lines: Set[Line]) -> None:
+        """A submission adds these lines. If the user had removed one, an agent has written it anew."""
+        self._unsure |= lines & (self._removed | self._deleted)
+        self._work |= lines
+
+    def on_base_moved(self, new: Tip, *, is_rewrite: bool) -> None:
+        """The user has changed their branch."""
+        old, self.base = self.base, new
+        self._removed_commits = (self._removed_commits | old.commits) - new.commits
+        (self._removed if is_rewrite else self._deleted).update(old.lines)
+        for lines in (self._removed, self._deleted, self._unsure):
+            lines.difference_update(new.lines)
+        if is_rewrite:
+            self._unsure |= (self._removed | self._deleted) & self._work - self._seen
+
+    def on_followed(self, base: Tip) -> None:
+        """The target has got this commit of the user's branch."""
+        self._seen.update(base.lines)
+
+    def on_answer(self, choice: RebuildChoice, lines: Set[Line]) -> None:
+        """The user has said what becomes of the work with these lines."""
+        self._unsure -= lines
+        if choice is RebuildChoice.KEEP:
+            for each in (self._removed, self._deleted, self._seen):
+                each.difference_update(lines)
+        else:
+            self._removed |= lines - self.base.lines.keys()
+
+    @property
+    def unwanted(self) -> set[Line]:
+        """The lines that must not come back by themselves."""
+        return (self._removed | self._deleted) - self._unsure
+
+    def is_outdated(self, target: Tip) -> bool:
+        """Whether merging the target would bring back what the user has removed."""
+        return bool(self._removed_commits & target.commits or self._removed - self._unsure & target.lines.keys())
+
+    def returned(self, old: Tip, new: Tip) -> set[str]:
+        """The removed commits that a move of the target brings to it."""
+        return self._removed_commits & new.commits - old.commits
+
+    def faults(self, target: Tip, merged: Mapping[str, Set[Line]]) -> Iterator[tuple[Guarantee, str]]:
+        """How the target differs from the user's branch plus the lines of the ``merged`` tasks that they want."""
+        has, unwanted = target.lines.keys(), self._removed | self._deleted
+        if missing := sorted(self.base.commits - target.commits):
+            yield Guarantee.FOLLOWS, f"the target lacks the user's commits {missing}"
+        if back := sorted(self._removed_commits & target.commits):
+            yield Guarantee.STAYS_REMOVED, f"the target has the removed commits {back}"
+        if extra := has & self._removed - self._unsure:
+            yield Guarantee.STAYS_REMOVED, f"the target has the removed {_named(extra)}"
+        if extra := has & self._deleted - self._unsure:
+            yield Guarantee.APPLIED_ONCE, f"the target offers {_named(extra)} again, which the user took and deleted"
+        if twice := {line for line, count in target.lines.items() if count > 1}:
+            yield Guarantee.APPLIED_ONCE, f"the target has {_named(twice)} twice"
+        for name, lines in merged.items():
+            if lost := lines - unwanted - has:
+                yield Guarantee.APPLIED_ONCE, f"{name} is merged, but the target lacks {_named(lost)}"
+        if lost := self.base.lines.keys() - has:
+            yield Guarantee.FOLLOWS, f"the target lacks the user's {_named(lost)}"
+
+
+def _named(lines: Set[Line]) -> str:
+    return ", ".join(f"'{each.text}' in {each.path}" for each in sorted(lines))

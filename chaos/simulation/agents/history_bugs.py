@@ -1,0 +1,55 @@
+"""Bugs in how the target follows the user's branch. The simulation and the property test with real git must find each.
+
+Each function plants one. ``patch`` is called as ``wrap`` is; a test passes one that it can undo.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from chaos.simulation.mutants import wrap
+from cluster.agents.merging import batches, comparing
+from cluster.agents.policy.following import decision
+from cluster.agents.policy.following.taken import Found
+from cluster.agents.policy.following.work import Histories
+
+Patch = Callable[[Any, str, Callable[[Any], Any]], None]
+
+
+def overlook_a_rewrite(patch: Patch = wrap) -> None:
+    """A rewritten branch is merged like any other."""
+    patch(Histories, "removed", lambda _: [])
+
+
+def merge_with_ancestors(patch: Patch = wrap) -> None:
+    """A submission brings the commits below it."""
+
+    async def own_change(*_: object) -> None:
+        return None
+
+    patch(batches, "own_change", lambda _: own_change)
+
+
+def lose_carried_work(patch: Patch = wrap) -> None:
+    """A rebuild leaves out the last task."""
+    _decide(patch, lambda step: replace(step, work=step.work[:-1]) if isinstance(step, decision.Rebuild) else step)
+
+
+def overlook_copies(patch: Patch = wrap) -> None:
+    """A squash or a cherry-pick takes nothing."""
+
+    async def search(*_: object) -> Found:
+        return Found({}, set())
+
+    patch(comparing.Comparer, "_search", lambda _: search)
+
+
+def stay_after_a_squash(patch: Patch = wrap) -> None:
+    """A branch with copies of work is not followed."""
+    _decide(patch, lambda step: decision.Stay() if isinstance(step, decision.MergeCopies) else step)
+
+
+def _decide(patch: Patch, change: Callable[[decision.Decision], decision.Decision]) -> None:
+    patch(decision, "decide", lambda original: lambda *more, **how: change(original(*more, **how)))

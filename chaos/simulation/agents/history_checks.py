@@ -1,0 +1,125 @@
+"""The guarantees about the user's branch, as checks: the target follows it, what they have removed stays out, and each
+change is there once. expectations.py says what the target must have.
+
+Following takes time. So a difference counts when it has lasted for a while without faults, and no need explains it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+
+from chaos.simulation.agents.expectations import Expectations, Line, Tip
+from chaos.simulation.agents.git import lines
+from chaos.simulation.agents.merge_repository import PERSON
+from chaos.simulation.agents.truth import BASE, TARGET, Guarantee, World
+from cluster.agents.merging.follower import NOT_FOLLOWED
+from cluster.agents.policy.merge_problems import Problem
+from swoosh.state import Following, RebuildChoice, TaskState
+
+REBUILT, TAKEN, ANSWERED = "rebuilt target", "work that was taken as a copy", "answer about work in doubt"
+FOLLOW_SECONDS = 150.0
+"""A look at a remote, a check that was under way, and a few more."""
+STEPS_MAX = 50
+"""How often mergers may change the record of the user's branch while the user does nothing."""
+
+
+class HistoryChecks:
+    """The checks of one run. They hold only if ``is_on``: nobody but the ``Rewriter`` touches the branches."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None], *, is_on: bool) -> None:
+        self._world, self._objects, self._broken, self._is_on = world, world.objects, broken, is_on
+        self._expected = Expectations(self._tip(world.branches[BASE]))
+        self._had: set[Line] = set()
+        """All lines that the user's branch has ever had."""
+        self._left: set[str] = set()
+        """The user's commits that the target has had and lost."""
+        self._submissions: set[str] = set()
+        self._following, self._version_then = Following(), 0
+        self._since = 0.0
+        """When the user last did something, or all was well."""
+        self.counts: Counter[str] = Counter()
+
+    def on_base_moved(self, old: str, new: str) -> None:
+        """The user has changed their branch."""
+        self._expected.on_base_moved(self._tip(new), is_rewrite=not self._objects.contains(new, old))
+        self._had.update(self._expected.base.lines)
+        self._on_user()
+
+    def on_move(self, merger: str, old: str, new: str) -> None:
+        """A merger has moved the target. It may not know of the latest rewrite yet, but it forgets none."""
+        if not (self._is_on and old):
+            return
+        before, after = self._tip(old), self._tip(new)
+        if back := self._expected.returned(before, after) & self._left:
+            self._broken(Guarantee.STAYS_REMOVED, f"{merger} has brought back the removed commits {sorted(back)}")
+        self._left |= before.commits - after.commits
+
+    def on_entry(self) -> None:
+        """Note what an entry of the log says about submissions and the user's answers."""
+        world, old, new = self._world, self._following, self._world.queue.following or Following()
+        self._following = new
+        if not self._is_on:
+            return
+        for submission in world.submissions.keys() - self._submissions:
+            self._submissions.add(submission)
+            self._expected.on_work(self._added(submission))
+        for answer in (each for each in new.answers if each not in old.answers):
+            world.note("user", f"answers {answer.choice} for {answer.task or answer.commit[:8]}")
+            self._expected.on_answer(RebuildChoice(answer.choice), self._added(answer.commit))
+            self.counts[ANSWERED] += 1
+        if new.requested and (new.answers, True) != (old.answers, old.requested):
+            self._on_user()
+        if new.commit != old.commit:
+            self._expected.on_followed(self._tip(new.commit))
+        self.counts[REBUILT] = len(world.rebuilds)
+        self.counts[TAKEN] = sum(bool(task.taken) for task in world.board.tasks.values())
+        if new.version > self._version_then + STEPS_MAX:
+            self._broken(Guarantee.PROGRESS, "mergers record the user's branch again and again")
+
+    def now_and_then(self) -> None:
+        """Without a need, the target must be as the user expects it."""
+        fault = next(self._faults(), None)
+        if fault is None or self.need():
+            self._since = self._world.now
+        elif self._world.calm_seconds(self._since) > FOLLOW_SECONDS:
+            self._broken(*fault)
+
+    def is_settled(self) -> bool:
+        """Whether the target has followed."""
+        is_recorded = self._following.commit == self._world.branches[BASE] and not self._following.requested
+        return not self._is_on or (is_recorded and not any(self._faults()))
+
+    def need(self) -> Problem | None:
+        """The need that says why the target does not follow the user's newest commit."""
+        world = self._world
+        codes = (each.code for each in world.queue.warnings or () if each.commit == world.branches[BASE])
+        return next((Problem(code) for code in codes if code in NOT_FOLLOWED), None) if self._is_on else None
+
+    def is_target_outdated(self) -> bool:
+        """Whether the target has something that the user has removed."""
+        return self._expected.is_outdated(self._tip(self._world.branches[TARGET]))
+
+    def is_new(self, commit: str) -> bool:
+        """Whether the user's branch has never had a line that this commit adds."""
+        return self._had.isdisjoint(self._added(commit))
+
+    def _on_user(self) -> None:
+        self._since, self._version_then = self._world.now, self._following.version
+
+    def _faults(self) -> Iterator[tuple[Guarantee, str]]:
+        board, tip = self._world.board, self._world.branches.get(TARGET)
+        if self._is_on and tip:
+            merged = {name: self._added(board.tasks[name].commit) for name in board.in_state(TaskState.MERGED)}
+            yield from self._expected.faults(self._tip(tip), merged)
+
+    def _tip(self, commit: str) -> Tip:
+        objects = self._objects
+        own = {each for each in objects.history(commit) if objects.commits[each].author == PERSON}
+        return Tip(own, self._lines(commit))
+
+    def _lines(self, commit: str) -> Counter[Line]:
+        return Counter(Line(path, text) for path, each in self._objects.files(commit).items() for text in lines(each))
+
+    def _added(self, commit: str) -> set[Line]:
+        return self._lines(commit).keys() - self._lines(self._objects.base_of(commit)).keys()

@@ -1,0 +1,199 @@
+"""A user who takes the agents' work in all the ways that git has, rewrites their branch, and answers questions.
+
+A step `do: use_git, how: squash` is the method `_do_squash`. A command that meets a conflict is aborted.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
+from itertools import count
+from typing import NoReturn, TypeVar
+
+from chaos.simulation.agents.git import CHANGELOG, Tree, appended, changed_paths, merged_files
+from chaos.simulation.agents.history_checks import HistoryChecks
+from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
+from chaos.simulation.agents.nodes import Nodes
+from chaos.simulation.agents.truth import BASE, PROJECT, TARGET, World, key_of
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.merging.answering import request_rebuild
+from cluster.agents.policy.merge_problems import Problem
+from swoosh.client import Board, Unavailable
+from swoosh.state import RebuildChoice
+
+OWNER = "owner"
+"""The key with which the user types `swoosh target rebuild`."""
+WAYS_TO_TAKE = ("merge", "squash", "squash_and_edit", "rebase", "cherry_pick")
+WAYS_TO_REWRITE = ("amend", "reset", "drop", "purge", "purge_everywhere")
+WAYS = ("commit", "correct", *WAYS_TO_TAKE, *WAYS_TO_REWRITE)
+_MINE = "mine-"
+_T = TypeVar("_T")
+
+
+class Rewriter:
+    """The user's git commands. ``counts`` has those that have changed their branch."""
+
+    def __init__(self, world: World, nodes: Nodes, checks: HistoryChecks) -> None:
+        self._world, self._objects, self._nodes, self._checks = world, world.objects, nodes, checks
+        self._files, self._draws = count(1), count()
+        self.counts: Counter[str] = Counter()
+
+    def use_git(self, how: str) -> None:
+        """Change the base branch in one of the ``WAYS``. As the manual says, an outdated target is not taken whole."""
+        world, old = self._world, self._world.branches[BASE]
+        if how in WAYS_TO_TAKE and (TARGET not in world.branches or self._checks.is_target_outdated()):
+            return
+        new: str | None = getattr(self, f"_do_{how}")(old)
+        if new and new != old:
+            self.counts[f"user: {how}"] += 1
+            world.note("user", f"{how}: {BASE} goes from {old[:8]} to {new[:8]}, with {list(self._objects.files(new))}")
+            world.move_base(new)
+            self._checks.on_base_moved(old, new)
+            if how.startswith("purge"):
+                del world.reflog[:-1]
+
+    async def answer(self) -> None:
+        """Answer a merger's question with the real `swoosh target rebuild`. It refuses some of the choices."""
+        world = self._world
+        if (need := self._checks.need()) is None:
+            return
+        choices: list[RebuildChoice | None] = [self._pick([*RebuildChoice, RebuildChoice.KEEP]), RebuildChoice.REDO]
+        board = Board(self._nodes.client(f"{OWNER}/{next(self._draws)}", key_of(OWNER)), PROJECT)
+        repository = FakeMergeRepository(world.clones[0], lambda _: nullcontext(), _no_check)
+        for choice in [None, *choices] if need is Problem.BASE_REWRITTEN else [*choices, None]:
+            with suppress(ValueError, RepositoryError, Unavailable):
+                await request_rebuild(board, repository, choice)
+                return
+
+    # --- ordinary commits ---------------------------------------------------------------------------------------------
+
+    def _do_commit(self, tip: str) -> str:
+        return self._commit(self._with_new_file(self._objects.files(tip)), [tip])
+
+    def _do_correct(self, tip: str) -> str | None:
+        files = self._objects.files(tip)
+        taken = [path for path in files if path in self._world.board.tasks]
+        return self._commit(self._corrected(files, self._pick(taken)), [tip]) if taken else None
+
+    # --- taking work --------------------------------------------------------------------------------------------------
+
+    def _do_merge(self, tip: str) -> str | None:
+        objects, target = self._objects, self._world.branches[TARGET]
+        if objects.contains(tip, target) or objects.contains(target, tip):
+            return None if objects.contains(tip, target) else target
+        files = self._merged(tip)
+        return self._commit(files, [tip, target]) if files else None
+
+    def _do_squash(self, tip: str) -> str | None:
+        files = self._merged(tip)
+        return self._commit(files, [tip]) if files and files != self._objects.files(tip) else None
+
+    def _do_squash_and_edit(self, tip: str) -> str | None:
+        old, files = self._objects.files(tip), self._merged(tip)
+        taken = [path for path in changed_paths(old, files or old) if path in self._world.board.tasks]
+        return self._commit(self._corrected(files, self._pick(taken)), [tip]) if files and taken else None
+
+    def _do_rebase(self, tip: str) -> str | None:
+        return self._replayed(tip, self._on_offer(tip))
+
+    def _do_cherry_pick(self, tip: str) -> str | None:
+        return self._replayed(tip, [self._pick(offered)]) if (offered := self._on_offer(tip)) else None
+
+    def _merged(self, tip: str) -> Tree | None:
+        files, conflicts = self._objects.merge(tip, self._world.branches[TARGET])
+        return None if conflicts else files
+
+    def _on_offer(self, tip: str) -> list[str]:
+        """The commits with the work that the user has never had."""
+        commits = self._between(tip, self._world.branches[TARGET])
+        return [each for each in commits if self._objects.commits[each].author != PERSON and self._checks.is_new(each)]
+
+    # --- rewriting ----------------------------------------------------------------------------------------------------
+
+    def _do_amend(self, tip: str) -> str:
+        objects, parents = self._objects, self._objects.commits[tip].parents
+        before = objects.files(parents[0]) if parents else {}
+        files = {path: text for path, text in objects.files(tip).items() if path in before or _MINE not in path}
+        return self._commit(self._with_new_file(files), parents, objects.commits[tip].message)
+
+    def _do_reset(self, tip: str) -> str:
+        return self._pick(self._objects.first_parents(tip)[-4:])
+
+    def _do_drop(self, tip: str) -> str | None:
+        if not (commits := self._objects.first_parents(tip)[1:]):
+            return None
+        dropped = self._pick(commits)
+        return self._replayed(self._objects.base_of(dropped), self._between(dropped, tip))
+
+    def _do_purge(self, tip: str) -> str | None:
+        return self._purged(tip).get(tip)
+
+    def _do_purge_everywhere(self, tip: str) -> str | None:
+        world = self._world
+        if not (target := world.branches.get(TARGET)):
+            return None
+        copies = self._purged(tip, target)
+        if copies.get(target, target) != target:
+            world.branches[TARGET] = copies[target]
+            world.on_new_tip()
+        return copies.get(tip)
+
+    def _purged(self, tip: str, *others: str) -> dict[str, str]:
+        """The copy of each commit that `git filter-branch` makes when it removes one of the user's files."""
+        objects, copies = self._objects, dict[str, str]()
+        if not (mine := [path for path in objects.files(tip) if _MINE in path]):
+            return copies
+        secret = self._pick(mine)
+        for name in objects.oldest_first(objects.history(tip, *others)):
+            old = objects.commits[name]
+            files = {path: text for path, text in objects.files(name).items() if path != secret}
+            parents = tuple(copies[each] for each in old.parents)
+            if (files, parents) == (objects.files(name), old.parents):
+                copies[name] = name
+            else:
+                copies[name] = objects.commit(files, parents, old.author, old.message, dated=True)
+                objects.originals[copies[name]] = objects.original(name)
+                self._world.filtered.add(copies[name])
+        return copies
+
+    # --- shared -------------------------------------------------------------------------------------------------------
+
+    def _between(self, old: str, new: str) -> list[str]:
+        """The commits that `git rebase` would apply, in the order in which they were made."""
+        objects = self._objects
+        commits = objects.history(new) - objects.history(old)
+        return [name for name, each in objects.commits.items() if name in commits and len(each.parents) == 1]
+
+    def _replayed(self, tip: str, commits: Sequence[str]) -> str | None:
+        objects = self._objects
+        for each in commits:
+            ours = objects.files(tip)
+            files, conflicts = merged_files(
+                objects.files(objects.base_of(each)), ours, objects.files(each), by_entry=True
+            )
+            if conflicts:
+                return None
+            if files != ours:
+                tip = self._commit(files, [tip], objects.commits[each].message)
+        return tip
+
+    def _with_new_file(self, files: Tree) -> Tree:
+        name = f"{_MINE}{next(self._files)}"
+        more = {CHANGELOG: appended(files[CHANGELOG], f"{name} is new")} if self._pick([False, False, True]) else {}
+        return {**files, name: f"{name}\n", **more}
+
+    def _corrected(self, files: Tree, path: str) -> Tree:
+        """The user deletes a task's file, or writes it anew."""
+        others = {name: text for name, text in files.items() if name != path}
+        return self._pick([others, {**others, path: f"correction {next(self._files)}\n"}])
+
+    def _commit(self, files: Tree, parents: Sequence[str], message: str = "Go on") -> str:
+        return self._objects.commit(files, parents, PERSON, message, dated=True)
+
+    def _pick(self, among: Sequence[_T]) -> _T:
+        return self._world.context.chance.pick(among, "user's choice", next(self._draws))
+
+
+def _no_check(*_: object) -> NoReturn:
+    raise AssertionError("`swoosh target rebuild` runs no check")
