@@ -4,13 +4,13 @@ import json
 
 import pytest
 
-from cluster.agents.forges import http
 from cluster.agents.forges.address import address_of
 from cluster.agents.forges.base import RIGHTS_SECONDS
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.registry import forge_of
 from cluster.agents.forges.transport import NoAnswer
-from cluster.agents.policy.forge.items import CheckState
+from cluster.agents.policy.forge import logs
+from cluster.agents.policy.forge.items import CheckState, MayFail
 from cluster.runtime.clock import ManualClock
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
@@ -83,11 +83,11 @@ async def test_jobs_have_the_end_of_their_log(make):
     for state in ("pending", "success", "cancelled", "failure"):
         server.set_status(head, state, state, log=log)
     checks = await forge.checks(head)
-    states = [CheckState.PENDING, CheckState.PASSED, CheckState.NEUTRAL, CheckState.FAILED]
+    states = [CheckState.PENDING, CheckState.PASSED, CheckState.STOPPED, CheckState.FAILED]
     assert [each.state for each in checks] == states
     end = await forge.check_log(checks[-1])
-    assert len(end) <= http.LOG_BYTES
-    assert set(end.split("\n")[:-1]) == {"A line that fills the log"} and end.endswith("\n3 tests failed")
+    assert len(end) <= logs.LOG_CHARS
+    assert set(end.split("\n")[:-1]) == {logs.GAP, "A line that fills the log"} and end.endswith("\n3 tests failed")
 
 
 async def test_a_log_at_github_ends_with_its_error_and_is_fetched_without_the_token():
@@ -138,15 +138,15 @@ async def test_github_without_an_answer_about_edits_releases_nothing():
         await forge.may_be_edited_since(issue, server.now_ms)
 
 
-async def test_at_gitlab_a_job_that_may_fail_is_neutral_and_the_merged_result_counts_for_its_commit():
+async def test_at_gitlab_a_job_that_may_fail_is_marked_and_the_merged_result_counts_for_its_commit():
     server = GitLabServer()
     forge, head, result = server.client(), server.commit("ada", "work"), "f" * 40
     server.open_pull("ada", "work")
     server.merged_results[head] = result
     server.set_status(head, "failure", "lint", may_fail=True)
     server.set_status(result, "failure", "tests")
-    found = {each.name: each.state for each in await forge.checks(head)}
-    assert found == {"lint": CheckState.NEUTRAL, "tests": CheckState.FAILED}
+    found = {each.name: (each.state, each.may_fail) for each in await forge.checks(head)}
+    assert found == {"lint": (CheckState.FAILED, MayFail.YES), "tests": (CheckState.FAILED, MayFail.NO)}
 
     newer = server.commit("ada", "work")
     stale = reply_of(200, {"head_pipeline": {"sha": result}})

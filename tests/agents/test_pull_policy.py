@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from cluster.agents.policy.forge import check_polling, description
+from cluster.agents.policy.forge.checks import Below, standing
 from cluster.agents.policy.forge.comments import marked
 from cluster.agents.policy.forge.description import Evidence
 from cluster.agents.policy.forge.feedback import Discussion
@@ -35,6 +36,7 @@ from cluster.agents.policy.forge.pulls import (
     decide,
     for_unrecorded,
 )
+from cluster.agents.policy.forge.rules import BranchRules
 from cluster.agents.policy.replies import signal_in, summary_in
 from swoosh import limits
 from swoosh.state import BoardTask, Delivery, HandledEvents, LineComment, PullRequest, PullState, Wait
@@ -64,7 +66,8 @@ def request(*items, state="open", head=FIRST, logs=None):
         return tuple(each for each in items if isinstance(each, kind))
 
     said = Conversation(of(Event), of(Comment)), Reviews(of(Review), of(ReviewComment))
-    discussion = Discussion(*said, frozenset({"bot", "ada", "grace"}), of(ForgeCheck), logs or {})
+    checks = standing(of(ForgeCheck), BranchRules(), Below())
+    discussion = Discussion(*said, frozenset({"bot", "ada", "grace"}), checks, logs or {})
     return Request(replace(PULL, state=PullState(state), head=head), discussion)
 
 

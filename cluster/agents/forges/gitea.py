@@ -17,7 +17,7 @@ from cluster.agents.forges.base import (
 )
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.forge_type import ForgeType, IssueEvent
-from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, issue_event, last_line
+from cluster.agents.forges.github_style import GitHubStyleClient, author_of, comment_of, issue_event, quoted_lines
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.policy.forge.items import (
@@ -48,6 +48,7 @@ _VERDICTS = {
     "COMMENT": ReviewKind.COMMENTED,
 }
 _ACTIONS_JOB = re.compile(r"/actions/runs/\d+/jobs/\d+$")
+_ACTIONS_STATES = {"Has been cancelled": CheckState.STOPPED, "Has been skipped": CheckState.NEUTRAL}
 _EDIT_TIME = re.compile(r'datetime="([^"]+)"')
 
 
@@ -218,14 +219,14 @@ class Gitea(GitHubStyleClient):
                 verdicts.append(review)
             if each["comments_count"].number:
                 found = await self._http.get(f"/pulls/{number}/reviews/{each['id'].number}/comments")
-                comments += _review_comments(found.objects, review.at_ms)
+                comments += _review_comments(found.objects, each)
         return reviews(verdicts, comments)
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
         """Gitea Actions reports a job that was cancelled as failed, and one that was skipped as passed."""
         return [
-            replace(each, state=CheckState.NEUTRAL)
-            if _ACTIONS_JOB.search(each.url or "") and each.summary in ("Has been cancelled", "Has been skipped")
+            replace(each, state=_ACTIONS_STATES.get(each.summary, each.state))
+            if _ACTIONS_JOB.search(each.url or "")
             else each
             for each in await self._statuses(commit)
         ]
@@ -257,24 +258,34 @@ def _event(item: Document) -> Event | None:
     return Event(f"event-{item['id'].number}", kind, item["user"].login, item["created_at"].time_ms, label)
 
 
-def _review_comments(items: list[Document], submitted_ms: int) -> list[ReviewComment]:
-    """The comments of one review. Those on one line are a thread, of which only the first is marked as resolved."""
+def _review_comments(items: list[Document], review: Document) -> list[ReviewComment]:
+    """The comments of one review. Those on one line are a thread, of which only the first is marked as resolved.
+
+    A later reply is filed under the review that it answers, so it may have another author and no part in its verdict.
+    """
 
     def place(item: Document) -> tuple[str, int, int]:
         return item["path"].text, item["position"].number, item["original_position"].number
+
+    def is_optional(item: Document) -> bool:
+        is_own = author_of(item) == author_of(review) and item["created_at"].time_ms <= review["updated_at"].time_ms
+        return is_own and (review["state"].text == "APPROVED" or bool(review["dismissed"]))
 
     resolved = {place(each) for each in items if each["resolver"]}
     return [
         ReviewComment(
             id=f"comment-{each['id'].number}",
             by=author_of(each),
-            at_ms=max(each["created_at"].time_ms, submitted_ms),
+            at_ms=max(each["created_at"].time_ms, review["submitted_at"].time_ms),
             text=each["body"].text,
             file=each["path"].text,
             line=each["position"].number or each["original_position"].number,
-            quote=last_line(each["diff_hunk"].text),
+            quote=quoted_lines(each["diff_hunk"].text),
             removed=bool(each["original_position"].number and not each["position"].number),
             is_resolved=place(each) in resolved,
+            thread=repr((*place(each), quoted_lines(each["diff_hunk"].text))),
+            edited_ms=each["updated_at"].time_ms,
+            is_optional=is_optional(each),
         )
         for each in items
         if each["id"].number

@@ -21,17 +21,18 @@ from cluster.agents.forges.base import (
 )
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_names
-from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, issue_event, last_line
+from cluster.agents.forges.github_checks import check_runs
+from cluster.agents.forges.github_style import GitHubStyleClient, comment_of, issue_event, quoted_lines
 from cluster.agents.forges.http import Dialect, Rejected
 from cluster.agents.forges.interface import Forbidden, ForgeError, NotFound
 from cluster.agents.policy.forge.items import (
-    CheckState,
     Conversation,
     Event,
     EventKind,
     ForgeCheck,
     Issue,
     Pull,
+    RangeStart,
     Repository,
     Review,
     ReviewComment,
@@ -50,18 +51,13 @@ _EVENTS = {
     "unlabeled": EventKind.UNLABELLED,
     "closed": EventKind.CLOSED,
     "reopened": EventKind.REOPENED,
+    "added_to_merge_queue": EventKind.QUEUED,
+    "removed_from_merge_queue": EventKind.DEQUEUED,
 }
 _VERDICTS = {
     "APPROVED": ReviewKind.APPROVED,
     "CHANGES_REQUESTED": ReviewKind.CHANGES_REQUESTED,
     "COMMENTED": ReviewKind.COMMENTED,
-}
-_CONCLUSIONS = {
-    "": CheckState.PENDING,
-    "success": CheckState.PASSED,
-    "failure": CheckState.FAILED,
-    "timed_out": CheckState.FAILED,
-    "startup_failure": CheckState.FAILED,
 }
 _EDITS = """
 query($owner: String!, $name: String!, $number: Int!) {
@@ -90,7 +86,6 @@ _TO_READY = """
 mutation($id: ID!) { done: markPullRequestReadyForReview(input: {pullRequestId: $id}) { pullRequest { id } } }"""
 _NO_DRAFTS, _NO_RULESETS = "Draft pull requests are not supported", "Upgrade to GitHub"
 """What GitHub says about a private repository whose plan lacks the feature."""
-_UP_TO_LAST_ERROR = re.compile(r".*##\[error\][^\n]*", re.DOTALL)
 
 
 class GitHub(GitHubStyleClient):
@@ -283,24 +278,11 @@ class GitHub(GitHubStyleClient):
         return set()
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
-        statuses = await self._statuses(commit)
-        try:
-            runs = await self._http.items(f"/commits/{commit}/check-runs", member="check_runs")
-        except Forbidden:  # a fine-grained token cannot be given the permission Checks
-            return statuses + await self._actions_jobs(commit)
-        return statuses + [_check(each, is_job=each["app"]["slug"].text == "github-actions") for each in runs]
-
-    async def _actions_jobs(self, commit: str) -> list[ForgeCheck]:
-        jobs = []
-        for run in await self._http.items("/actions/runs", {"head_sha": commit}, member="workflow_runs"):
-            jobs += await self._http.items(f"/actions/runs/{run['id'].number}/jobs", member="jobs")
-        return [_check(each, is_job=True) for each in jobs]
+        return await self._statuses(commit) + await check_runs(self._http, commit)
 
     async def check_log(self, check: ForgeCheck) -> str | None:
         if check.id.startswith("job-"):
-            log = await self._job_log(number_in(check.id))
-            failed = _UP_TO_LAST_ERROR.match(log or "")  # the rest is the runner's cleaning up
-            return failed[0] if failed else log
+            return await self._job_log(number_in(check.id))
         if check.id.startswith("check-"):
             return (await self._http.find(f"/check-runs/{number_in(check.id)}"))["output"]["text"].text or None
         return None
@@ -311,30 +293,27 @@ def _is_app(login: str) -> bool:
 
 
 def _review_comment(item: Document, review: Document, resolved: set[str]) -> ReviewComment:
-    is_on_file = item["subject_type"].text == "file"
+    """Once its lines have changed, a comment has only their original numbers. Its part of the diff has only those."""
+    is_on_file, thread = item["subject_type"].text == "file", str(item["in_reply_to_id"].number or item["id"].number)
+    which = "" if item["line"] else "original_"
+    last, first = item[f"{which}line"].number, item[f"{which}start_line"].number
+    is_removed, starts_removed = item["side"].text == "LEFT", item["start_side"].text == "LEFT"
+    is_range = bool(first) and not is_on_file and (first, starts_removed) != (last, is_removed)
+    count = max(last - first + 1, 1) if is_range and starts_removed == is_removed else 1
     return ReviewComment(
         id=f"line-{item['id'].number}",
         by=item["user"].login,
         at_ms=max(item["created_at"].time_ms, review["submitted_at"].time_ms),
         text=item["body"].text,
         file=item["path"].text,
-        line=0 if is_on_file else item["line"].number or item["original_line"].number,
-        quote="" if is_on_file else last_line(item["diff_hunk"].text),
-        removed=item["side"].text == "LEFT",
-        is_resolved=str(item["in_reply_to_id"].number or item["id"].number) in resolved,
-    )
-
-
-def _check(run: Document, *, is_job: bool) -> ForgeCheck:
-    """A check run. That of a job of GitHub Actions has the job's id."""
-    output = run["output"]
-    return ForgeCheck(
-        id=f"{'job' if is_job else 'check'}-{run['id'].number}",
-        name=run["name"].text or "check",
-        state=_CONCLUSIONS.get(run["conclusion"].text, CheckState.NEUTRAL),
-        at_ms=run["completed_at"].time_ms or run["started_at"].time_ms,
-        summary="\n".join(filter(None, (output["title"].text, output["summary"].text))),
-        url=run["html_url"].text or None,
+        line=0 if is_on_file else last,
+        quote="" if is_on_file else quoted_lines(item["diff_hunk"].text, count),
+        removed=is_removed,
+        is_resolved=thread in resolved,
+        start=RangeStart(first, starts_removed) if is_range else None,
+        thread=thread,
+        edited_ms=item["updated_at"].time_ms,
+        is_optional=review["state"].text in ("APPROVED", "DISMISSED"),
     )
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
@@ -13,6 +12,7 @@ from cluster.agents.forges.forge_type import IssueEvent, label_names
 from cluster.agents.forges.http import Query
 from cluster.agents.forges.interface import NotFound
 from cluster.agents.policy.forge.items import CheckState, Comment, ForgeCheck, Issue, Pull, Repository
+from cluster.agents.policy.forge.logs import failed_steps
 from swoosh.state import PullState
 
 _STATUSES = {
@@ -21,7 +21,6 @@ _STATUSES = {
     "failure": CheckState.FAILED,
     "error": CheckState.FAILED,
 }
-_LOG_TIME = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
 
 
 class GitHubStyleClient(ForgeClient):
@@ -159,8 +158,8 @@ class GitHubStyleClient(ForgeClient):
         return f"{self._address.origin}{url}" if url.startswith("/") else url or None
 
     async def _job_log(self, job: int) -> str | None:
-        """The end of the log of a job of Actions, without the time that begins each line."""
-        return _LOG_TIME.sub("", await self._http.log(f"/actions/jobs/{job}/logs") or "") or None
+        """The steps of a job of Actions that have failed."""
+        return failed_steps(await self._http.log(f"/actions/jobs/{job}/logs") or "") or None
 
 
 def author_of(item: Document) -> str:
@@ -173,9 +172,14 @@ def comment_of(item: Document) -> Comment:
     return Comment(f"comment-{item['id'].number}", author_of(item), item["created_at"].time_ms, item["body"].text)
 
 
-def last_line(diff_hunk: str) -> str:
-    """The line of code that a review comment is about, which ends the comment's part of the diff."""
-    return diff_hunk.rstrip("\n").rpartition("\n")[2][1:] if "\n" in diff_hunk else ""
+def quoted_lines(diff_hunk: str, count: int = 1) -> str:
+    """The code that a review comment is about, which ends the comment's part of the diff.
+
+    Only lines on the side of the last one are counted.
+    """
+    rows = [each for each in diff_hunk.rstrip("\n").split("\n")[1:] if not each.startswith("\\")]
+    other_side = "+" if rows and rows[-1].startswith("-") else "-"
+    return "\n".join([each[1:] for each in rows if not each.startswith(other_side)][-count:])
 
 
 def issue_event(body: Document) -> IssueEvent:

@@ -6,16 +6,13 @@ is in English, whatever the language of the page.
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime
 from urllib.parse import quote
 
 from cluster.agents.forges.base import (
     LABEL_COLOR,
-    RIGHTS_SECONDS,
     ForgeClient,
     conversation,
     is_same_second_or_later,
@@ -25,10 +22,10 @@ from cluster.agents.forges.base import (
 )
 from cluster.agents.forges.documents import GHOST, Document
 from cluster.agents.forges.forge_type import ForgeType, IssueEvent, Run, label_names
-from cluster.agents.forges.http import Dialect, Query, Rejected
-from cluster.agents.forges.interface import Forbidden, NotFound
+from cluster.agents.forges.gitlab_checks import GitLabChecks
+from cluster.agents.forges.http import Dialect, ForgeHttp, Query, Rejected
+from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
 from cluster.agents.policy.forge.items import (
-    CheckState,
     Comment,
     Conversation,
     Event,
@@ -36,13 +33,16 @@ from cluster.agents.policy.forge.items import (
     ForgeCheck,
     Issue,
     Pull,
+    RangeStart,
     Repository,
     Review,
     ReviewComment,
     ReviewKind,
     Reviews,
 )
+from cluster.agents.policy.forge.logs import failed_script
 from cluster.agents.policy.forge.rules import BranchRules, RulesForbidden, Unread
+from cluster.runtime.clock import Clock
 from cluster.security.webhook_seals import Seal, SharedToken, StandardSignature, is_signing_token
 from swoosh.state import ForgeKind, PullState
 
@@ -56,13 +56,13 @@ _EVENTS = {
     "reopened": EventKind.REOPENED,
 }
 _PULL_STATES = {"merged": PullState.MERGED, "closed": PullState.CLOSED}
-_CHECK_STATES = {
-    "success": CheckState.PASSED,
-    "failed": CheckState.FAILED,
-    **dict.fromkeys(("canceled", "canceling", "skipped", "manual"), CheckState.NEUTRAL),
-}
 _VERDICT_NOTES = {ReviewKind.APPROVED: "approved this merge request", ReviewKind.CHANGES_REQUESTED: "requested changes"}
-_LOG_SECTION = re.compile(r"^section_(?:start|end):\S+$", re.MULTILINE)
+_TRAIN_NOTE = re.compile(
+    r"(?P<added>started a merge train|added this merge request to the merge train|enabled automatic add to merge train)"
+    r"|(?:removed this merge request from the|aborted automatic add to) merge train"
+    r"(?: because (?P<reason>.+?)\.?(?: \[Learn more\].*)?$)?",
+    re.DOTALL,
+)
 _EDIT_NOTE = re.compile(r"changed (?:the )?(?:title|description)|marked the (?:checklist item|task)")
 """An edit that also ticks a box gets only the note about the box."""
 
@@ -73,8 +73,10 @@ class GitLab(ForgeClient):
     HIDDEN_MS = 60_000  # a comment updates the time of its issue or merge request at most once a minute
     HIDDEN_STEP_MS = 10_000
     DRAFT_PREFIX, DRAFT_TITLE = "Draft: ", re.compile(r"^(?:(?:\[draft\]|\(draft\)|draft:)\s*)+", re.IGNORECASE)
-    _merged_results = (False, -math.inf)
-    """Whether pipelines run on the result of the merge, and until when that is taken to be so."""
+
+    def __init__(self, address: ForgeAddress, http: ForgeHttp, clock: Clock) -> None:
+        super().__init__(address, http, clock)
+        self._checks = GitLabChecks(address, http, clock)
 
     async def repository(self) -> Repository:
         found = self._whole(await self._http.get(""), "id")
@@ -129,7 +131,15 @@ class GitLab(ForgeClient):
         after = datetime.fromtimestamp(self._earliest_ms(since_ms) / 1000, UTC).isoformat(timespec="milliseconds")
         return {"updated_after": after.replace("+00:00", "Z"), "order_by": "updated_at", "sort": "desc"}
 
-    async def _conversation(self, item: str) -> Conversation:
+    async def _notes(self, item: str) -> list[tuple[Document, str | None]]:
+        """Each note, with the id of its thread if it is in one."""
+        return [
+            (note, None if thread["individual_note"] else thread["id"].text)
+            for thread in await self._http.items(f"{item}/discussions")
+            for note in thread["notes"].objects
+        ]
+
+    async def _conversation(self, item: str, notes: list[tuple[Document, str | None]]) -> Conversation:
         events = [
             Event(
                 id=f"{name}-{each['id'].number}",
@@ -143,11 +153,18 @@ class GitLab(ForgeClient):
             if (kind := _EVENTS.get(each["action"].text or each["state"].text)) and (name == "state" or each["label"])
         ]
         comments = (
-            Comment(f"comment-{each['id'].number}", _person(each), each["created_at"].time_ms, each["body"].text)
-            for each in await self._http.items(f"{item}/notes", _OLDEST_FIRST)
+            Comment(
+                id=f"comment-{each['id'].number}",
+                by=_person(each),
+                at_ms=each["created_at"].time_ms,
+                text=each["body"].text,
+                thread=thread,
+                edited_ms=each["updated_at"].time_ms if thread else 0,
+            )
+            for each, thread in notes
             if _is_comment(each) and not each["position"]
         )
-        return conversation(events, comments)
+        return conversation([*events, *filter(None, (_queue_event(each) for each, _ in notes))], comments)
 
     # --- issues -------------------------------------------------------------------------------------------------------
 
@@ -182,7 +199,8 @@ class GitLab(ForgeClient):
         )
 
     async def issue_conversation(self, number: int) -> Conversation:
-        return await self._conversation(f"/issues/{number}")
+        notes = await self._http.items(f"/issues/{number}/notes", _OLDEST_FIRST)
+        return await self._conversation(f"/issues/{number}", [(each, None) for each in notes])
 
     async def may_be_edited_since(self, issue: Issue, at_ms: int) -> bool:
         notes = await self._http.items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)
@@ -255,61 +273,30 @@ class GitLab(ForgeClient):
         await self._http.write("POST", f"/merge_requests/{number}/notes", body=text)
 
     async def pull_conversation(self, number: int) -> Conversation:
-        return await self._conversation(f"/merge_requests/{number}")
+        item = f"/merge_requests/{number}"
+        return await self._conversation(item, await self._notes(item))
 
     async def reviews(self, number: int) -> Reviews:
         """GitLab says who approves or requests changes now. The latest system note about that gives the id and time.
         The summary of a review is an ordinary comment."""
         item = f"/merge_requests/{number}"
-        threads = [each["notes"].objects for each in await self._http.items(f"{item}/discussions")]
+        every = await self._notes(item)
         approvers = (await self._http.get(f"{item}/approvals"))["approved_by"].objects
         objectors = [
             each for each in await self._http.items(f"{item}/reviewers") if each["state"].text == "requested_changes"
         ]
-        notes = [note for thread in threads for note in thread if note["system"]]
+        notes = [note for note, _ in every if note["system"]]
         verdicts = [_review(number, ReviewKind.APPROVED, each, notes) for each in approvers]
         verdicts += (_review(number, ReviewKind.CHANGES_REQUESTED, each, notes) for each in objectors)
-        lines = (note for thread in threads for note in thread if _is_comment(note) and note["position"])
-        return reviews(verdicts, map(_review_comment, lines))
+        approvals = [each for each in notes if each["body"].text == _VERDICT_NOTES[ReviewKind.APPROVED]]
+        lines = ((note, thread) for note, thread in every if _is_comment(note) and note["position"])
+        return reviews(verdicts, (_review_comment(note, thread, approvals) for note, thread in lines))
 
     async def checks(self, commit: str) -> list[ForgeCheck]:
-        """A commit's statuses include the jobs of its pipelines. Of those with one name, the newest counts."""
-        found = []
-        for tested in (commit, *await self._merged_result(commit)):
-            with suppress(NotFound):
-                found += await self._http.items(f"/repository/commits/{tested}/statuses")
-        newest = {each["name"].text: each for each in sorted(found, key=lambda each: each["id"].number)}
-        return list(map(self._check, newest.values()))
-
-    async def _merged_result(self, commit: str) -> list[str]:
-        """The trial merge of this commit on which a merge request's latest pipeline has run, if there is one."""
-        if self._merged_results[1] <= self._clock.monotonic():
-            is_enabled = bool((await self._http.get(""))["merge_pipelines_enabled"])
-            self._merged_results = (is_enabled, self._clock.monotonic() + RIGHTS_SECONDS)
-        if not self._merged_results[0]:
-            return []
-        for pull in (await self._http.find(f"/repository/commits/{commit}/merge_requests")).objects:
-            if pull["sha"].commit == commit and pull["state"].text == "opened":
-                pipeline = (await self._http.get(f"/merge_requests/{pull['iid'].number}"))["head_pipeline"]
-                if (tested := pipeline["sha"].commit) and tested != commit:
-                    parents = (await self._http.find(f"/repository/commits/{tested}"))["parent_ids"].strings
-                    return [tested] if commit in parents else []
-        return []
-
-    def _check(self, status: Document) -> ForgeCheck:
-        state, number = _CHECK_STATES.get(status["status"].text, CheckState.PENDING), status["id"].number
-        return ForgeCheck(
-            id=f"job-{number}",
-            name=status["name"].text or "status",
-            state=CheckState.NEUTRAL if state is CheckState.FAILED and status["allow_failure"] else state,
-            at_ms=status["finished_at"].time_ms or status["created_at"].time_ms,
-            summary=status["description"].text,
-            url=status["target_url"].text or f"{self._address.site}/{quote(self._address.path)}/-/jobs/{number}",
-        )
+        return await self._checks.of(commit)
 
     async def check_log(self, check: ForgeCheck) -> str | None:
-        log = await self._http.log(f"/jobs/{number_in(check.id)}/trace")
-        return _LOG_SECTION.sub("", log or "").strip() or None
+        return failed_script(await self._http.log(f"/jobs/{number_in(check.id)}/trace") or "") or None
 
 
 def _person(item: Document, member: str = "author") -> str:
@@ -332,19 +319,38 @@ def _review(number: int, kind: ReviewKind, reviewer: Document, notes: list[Docum
     return Review(f"review-{note['id'].number}", kind, user.login, note["created_at"].time_ms, "")
 
 
-def _review_comment(note: Document) -> ReviewComment:
-    position = note["position"]
-    new_line, old_line = position["new_line"].number, position["old_line"].number
+def _review_comment(note: Document, thread: str | None, approvals: list[Document]) -> ReviewComment:
+    """No note says which review it belongs to. The note of an approval follows the comments of its review."""
+    position, at_ms = note["position"], note["created_at"].time_ms
+    last, first = _line(position), _line(position["line_range"]["start"])
     return ReviewComment(
         id=f"comment-{note['id'].number}",
         by=_person(note),
-        at_ms=note["created_at"].time_ms,
+        at_ms=at_ms,
         text=note["body"].text,
         file=position["new_path"].text or position["old_path"].text,
-        line=new_line or old_line,
-        removed=bool(old_line and not new_line),
+        line=last.line,
+        removed=last.removed,
         is_resolved=bool(note["resolved"]),
+        start=first if first.line and first != last else None,
+        thread=thread,
+        edited_ms=note["updated_at"].time_ms,
+        is_optional=any(_person(each) == _person(note) and each["id"].number > note["id"].number for each in approvals),
     )
+
+
+def _line(position: Document) -> RangeStart:
+    new_line, old_line = position["new_line"].number, position["old_line"].number
+    return RangeStart(new_line or old_line, removed=bool(old_line and not new_line))
+
+
+def _queue_event(note: Document) -> Event | None:
+    """What a system note says about a merge train."""
+    found = _TRAIN_NOTE.match(note["body"].text) if note["system"] else None
+    if found is None:
+        return None
+    kind = EventKind.QUEUED if found["added"] else EventKind.DEQUEUED
+    return Event(f"train-{note['id'].number}", kind, _person(note), note["created_at"].time_ms, reason=found["reason"])
 
 
 def _authorization(token: str) -> dict[str, str]:

@@ -18,13 +18,13 @@ from cluster.agents.forges.backoff import THROTTLED_SECONDS, Backoff, is_exhaust
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.interface import Forbidden, ForgeAddress, ForgeError, NotFound, TokenRefused
 from cluster.agents.forges.transport import NoAnswer, Request, Send
-from cluster.agents.policy.text import as_shown, short_line
+from cluster.agents.policy.text import short_line
 from cluster.runtime.clock import Clock
 from swoosh.client.transport import Reply
 
 CACHE_BYTES_MAX, CACHE_ENTRIES_MAX = 32 << 20, 4_096
 PAGES_MAX = 1_000
-LOG_BYTES = 64 << 10
+LOG_BYTES = 16 << 20
 SERVER_ERRORS_MAX = 5
 """One HTTP 500 may be the fault of one item. After so many in a row, the forge counts as down."""
 HEADERS = {"Accept": "application/json", "User-Agent": "swoosh"}
@@ -161,7 +161,8 @@ class ForgeHttp:
         return "link" not in reply.headers and not (total.isdecimal() and so_far >= int(total))
 
     async def log(self, path: str) -> str | None:
-        """The end of a log, which may be stored on another host. None if it is gone, forbidden or too slow."""
+        """A log as it was written, or the end of a huge one. It may be stored on another host. None if it is gone,
+        forbidden or too slow."""
         url = self._url(path)
         try:
             reply = await self._authorized(Request("GET", url, {"Accept": "*/*"}, tail_bytes=LOG_BYTES))
@@ -177,7 +178,7 @@ class ForgeHttp:
             return None
         text = reply.body.decode(errors="replace")
         whole_lines = text.partition("\n")[2] if len(reply.body) >= LOG_BYTES else text
-        return (as_shown(whole_lines).strip() or None) if reply.status == 200 else None
+        return whole_lines if reply.status == 200 else None
 
     async def public(self, path: str) -> Document:
         """JSON from the forge's web pages, read without the token. Null if it is not public, or if the API is

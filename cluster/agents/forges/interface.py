@@ -186,5 +186,6 @@ class Forge(Protocol):
         ...
 
     async def check_log(self, check: ForgeCheck) -> str | None:
-        """The end of a check's log, if the forge itself has it. No address that a check names is ever fetched."""
+        """The part of a check's log that has its error, if the forge itself has the log. No address that a check names
+        is ever fetched."""
         ...

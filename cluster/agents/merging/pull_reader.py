@@ -10,10 +10,13 @@ from cluster.agents.credentials import HELD
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeError, ForgeUnusable, NotFound
 from cluster.agents.git.branches import task_branch
 from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.pull_checks import PullChecks
 from cluster.agents.policy.forge import check_polling, feedback
+from cluster.agents.policy.forge.checks import Standing, has_trouble
 from cluster.agents.policy.forge.feedback import Discussion
 from cluster.agents.policy.forge.items import Conversation, ForgeCheck, Pull, Reviews
 from cluster.agents.policy.forge.pulls import Request
+from cluster.agents.policy.forge.rules import RulesForbidden
 from cluster.agents.policy.scrubbing import Scrubber
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, PullRequest, PullState
@@ -29,7 +32,8 @@ T = TypeVar("T")
 class _Known:
     """A request as it was last read, while the log had the submission ``commit`` for it.
 
-    Unless it ``is_whole``, the token has lacked a right. It is then read again at its turn.
+    Unless it ``is_whole``, the token has lacked a right. It is then read again at its turn. ``checks`` are all those
+    of its head.
     """
 
     request: Request
@@ -37,11 +41,12 @@ class _Known:
     head_since: float
     checks_read_at: float
     is_whole: bool
+    checks: list[ForgeCheck]
 
     @property
     def checks_due_at(self) -> float | None:
         age = self.checks_read_at - self.head_since
-        seconds = check_polling.seconds_to_next_read(age, self.request.discussion.checks)
+        seconds = check_polling.seconds_to_next_read(age, self.checks)
         return None if seconds is None or self.request.pull.state != PullState.OPEN else self.checks_read_at + seconds
 
 
@@ -64,6 +69,7 @@ class PullReader:
         self._in_turn: int | None = None
         """The request whose turn it is to have its checks read."""
         self._refusals = 0
+        self._checks = PullChecks(forge, repository, clock, lambda commit: self._part(forge.checks(commit), []))
 
     @property
     def open_pulls(self) -> list[Pull]:
@@ -78,6 +84,7 @@ class PullReader:
         """Ask which requests have changed. Returns whether one from a task's branch has."""
         now, before = self._clock.monotonic(), dict(self._pulls)
         self._known = {number: each for number, each in self._known.items() if number in followed}
+        self._checks.keep_only([each.head for each in self.open_pulls])
         listed = [] if self._since_ms is None else await self._forge.changed_pulls(self._since_ms)
         since_ms = max([self._since_ms or 0, *(each.updated_ms for each in listed)])
         self._keep(listed)
@@ -92,6 +99,15 @@ class PullReader:
             self._in_turn = min(still_open, key=lambda number: self._known[number].checks_read_at, default=None)
             self._sweep_at = now + check_polling.SWEEP_SECONDS
         return any(number not in before or _version(before[number]) != _version(p) for number, p in self._pulls.items())
+
+    async def unread_rules(self, branch: str) -> RulesForbidden | None:
+        """Which rules of a base branch the token may not read. A failure to find that out holds up no feedback."""
+        try:
+            return (await self._checks.rules(branch)).forbidden
+        except ForgeUnusable:
+            raise
+        except ForgeError:
+            return None
 
     def is_listed(self, number: int) -> bool:
         """Whether a request was open or has changed since this helper started."""
@@ -118,20 +134,25 @@ class PullReader:
             self._in_turn = None
         is_current = known and (known.commit, _version(known.request.pull)) == (record.commit, _version(pull))
         if known and is_current and not fresh and (known.is_whole or not is_in_turn):
+            discussion = known.request.discussion
+            if is_in_turn and pull.state == PullState.OPEN:  # a merge queue may act without changing the request's time
+                discussion = await self._with_events(discussion, pull)
             if is_in_turn or now >= (known.checks_due_at or float("inf")):
                 known.checks_read_at = now
-                discussion = await self._with_checks(known.request.discussion, pull, task)
-                known.request = replace(known.request, discussion=discussion)
+                known.checks = await self._checks_of(pull, task)
+            discussion = await self._with_standing(discussion, pull, task, known.checks, fresh=False)
+            known.request = replace(known.request, discussion=discussion)
             return known.request
-        discussion = await self._with_checks(await self._discussion(pull), pull, task)
+        discussion, checks = await self._discussion(pull), await self._checks_of(pull, task)
+        discussion = await self._with_standing(discussion, pull, task, checks, fresh=fresh)
         if known:
             since = known.head_since if known.request.pull.head == pull.head else now
         elif task.since_ms >= self._started_ms:
             since = now
         else:
-            since = now - check_polling.age_at_first_sight(discussion.checks, self._clock.wall_us() // 1000)
+            since = now - check_polling.age_at_first_sight(checks, self._clock.wall_us() // 1000)
         request = Request(pull, discussion, known.request.posted if known else frozenset())
-        self._known[record.number] = _Known(request, record.commit, since, now, self._refusals == refusals)
+        self._known[record.number] = _Known(request, record.commit, since, now, self._refusals == refusals, checks)
         return request
 
     async def fresh(self, number: int) -> Pull | None:
@@ -164,17 +185,29 @@ class PullReader:
                 writers.add(login)
         return Discussion(conversation, reviews, frozenset(writers))
 
-    async def _with_checks(self, discussion: Discussion, pull: Pull, task: BoardTask) -> Discussion:
+    async def _with_events(self, discussion: Discussion, pull: Pull) -> Discussion:
+        """Comments stay as they were, since nothing is known about the rights of new authors."""
+        now = await self._part(self._forge.pull_conversation(pull.number), discussion.conversation)
+        return replace(discussion, conversation=replace(discussion.conversation, events=now.events))
+
+    async def _checks_of(self, pull: Pull, task: BoardTask) -> list[ForgeCheck]:
         if pull.state != PullState.OPEN or pull.head is None:
-            return discussion
-        checks: list[ForgeCheck] = await self._part(self._forge.checks(pull.head), [])
-        failed = feedback.failed_checks(task, checks)
-        if failed and not await self._is_newest(pull, task):
-            return replace(discussion, checks=(), logs={})
-        logs = {}
-        for each in failed[: feedback.LOGS_MAX]:
+            return []
+        checks = await self._checks.of(pull.head, seconds=0)
+        return [] if has_trouble(checks) and not await self._is_newest(pull, task) else checks
+
+    async def _with_standing(
+        self, discussion: Discussion, pull: Pull, task: BoardTask, checks: list[ForgeCheck], *, fresh: bool
+    ) -> Discussion:
+        """The base's checks can change how a request stands while its own stay the same."""
+        if not has_trouble(checks):
+            return replace(discussion, checks=Standing(), logs={})
+        branches = set(map(task_branch, task.after))
+        included = [each.head for each in self.open_pulls if each.branch in branches and each.head] if branches else []
+        standing, logs = await self._checks.standing(pull, checks, included, fresh=fresh), {}
+        for each in feedback.failed_checks(task, standing)[: feedback.LOGS_MAX]:
             logs[each.id] = discussion.logs[each.id] if each.id in discussion.logs else await self._log_of(each)
-        return replace(discussion, checks=tuple(checks), logs=logs)
+        return replace(discussion, checks=standing, logs=logs)
 
     async def _is_newest(self, pull: Pull, task: BoardTask) -> bool:
         """For a moment after a push, a forge still names the earlier commit as the request's newest."""

@@ -21,7 +21,8 @@ from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_log import PullLog
 from cluster.agents.merging.pull_reader import PullReader
-from cluster.agents.policy.forge import description, polling, pulls
+from cluster.agents.policy.forge import blockers, description, polling, pulls
+from cluster.agents.policy.forge.blockers import Blockers
 from cluster.agents.policy.forge.comments import marked
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Action, Close, Post, Record, ReportMerge, Request
@@ -67,7 +68,10 @@ class PullWatcher:
         """For each task, what the policy has last found nothing to do about."""
         self._failed: dict[int, tuple[str, float]] = {}
         """For each request that could not be followed: its task, and when it is tried again."""
-        self._is_cluster_away = False
+        self._blocked: dict[str, Blockers] = {}
+        """By task, what blocked each request when it was last read."""
+        self._blocked_warnings: set[tuple[str, str]] = set()
+        self._is_cluster_away = self._has_asked_for_rules = False
         self._merged_since: dict[int, float] = {}
         """When each merge that the remote does not show yet was first seen."""
 
@@ -127,6 +131,21 @@ class PullWatcher:
         warned = {each.task for each in queue.warnings or () if each.code == Problem.PULL_REQUEST_ERROR}
         for name in warned - {name for name, _ in self._failed.values()}:
             self._warnings.clear(Problem.PULL_REQUEST_ERROR, name)
+        self._blocked = {name: each for name, each in self._blocked.items() if name in followed}
+        self._warn_of_blockers(queue)
+        if followed and not self._has_asked_for_rules:
+            if unread := await self._reader.unread_rules(board.rules.base):
+                self._warnings.warn(MergeWarning(Problem.RULES_UNREAD, unread.message))
+            self._has_asked_for_rules = True
+
+    def _warn_of_blockers(self, queue: MergeQueue) -> None:
+        due = {each.key: each for each in blockers.warnings(self._blocked)}
+        recorded = {each.key for each in queue.warnings or () if each.code in blockers.CODES}
+        for code, name in (recorded | self._blocked_warnings) - due.keys():
+            self._warnings.clear(Problem(code), name)
+        for each in due.values():
+            self._warnings.warn(each, about=each.text)
+        self._blocked_warnings = set(due)
 
     async def _try(self, name: str, number: int, work: Callable[[], Awaitable[None]]) -> None:
         """Trouble with one request holds up no other."""
@@ -191,7 +210,13 @@ class PullWatcher:
                 return
 
     async def _read(self, name: str, task: BoardTask, *, fresh: bool) -> Request:
-        return await self._reader.read(name, task, fresh=fresh, with_feedback=self._board.takes_feedback)
+        """Read a task's request, and note what blocks it."""
+        request = await self._reader.read(name, task, fresh=fresh, with_feedback=self._board.takes_feedback)
+        if found := blockers.blockers_of(task, request):
+            self._blocked[name] = found
+        else:
+            self._blocked.pop(name, None)
+        return request
 
     async def _act(self, name: str, task: BoardTask, pull: Pull, action: Action) -> bool:
         """Carry out an action. Returns False if the task must wait for the next pass."""

@@ -55,6 +55,12 @@ class Problem(StrEnum):
     """The token may not read or answer all feedback."""
     PULL_REQUEST_ERROR = "pull_request_error"
     """One pull request cannot be followed."""
+    PULL_REQUEST_BLOCKED = "pull_request_blocked"
+    """A check at the forge was stopped or waits for approval, or the forge's merge queue has removed the request."""
+    BASE_CHECK_FAILS = "base_check_fails"
+    """A check that fails for pull requests fails on the base branch too."""
+    RULES_UNREAD = "rules_unread"
+    """The token may not read all rules of the base branch."""
     REWORK_UNMERGED = "rework_unmerged"
     """A pull request was merged while its task was being reworked."""
 
@@ -69,6 +75,8 @@ HEADINGS: dict[str, Heading] = {
     Problem.TARGET_AHEAD: Heading("Target", "The forge lacks work that is on the target", "merge"),
     Problem.REPOSITORY_ERROR: Heading("Repository", "The merger cannot use the repository", after_ms=GRACE_MS),
     Problem.FORGE_UNAVAILABLE: Heading("Forge", "Pull requests are not followed", after_ms=GRACE_MS),
+    Problem.PULL_REQUEST_BLOCKED: Heading("Pull request", "More pull requests are blocked", "merge"),
+    Problem.BASE_CHECK_FAILS: Heading("Forge", "A check fails on the base branch", "merge"),
     Problem.PULL_REQUEST_ERROR: Heading("Forge", "A pull request is not followed", after_ms=GRACE_MS),
 }
 """The warnings that are needs until a merger clears them. The report lists all others as warnings."""
@@ -79,6 +87,7 @@ EVENTS = frozenset(
         Problem.WORK_RESTORED,
         Problem.REWORK_UNMERGED,
         Problem.FORGE_RIGHTS,
+        Problem.RULES_UNREAD,
         Problem.KEYS_UNCERTIFIED,
     }
 )

@@ -3,11 +3,15 @@
 
 from __future__ import annotations
 
+import zlib
+
 from swoosh.state import ForgeKind
 from tests.helpers.forge_servers.server import Answer, ForgeServer, ms_of, route, time_of
 
 REPOSITORY_ID = 7
 _EVENTS = {"label": "labeled", "unlabel": "unlabeled", "close": "closed", "reopen": "reopened", "title": "renamed"}
+_EVENTS |= {"enqueue": "added_to_merge_queue", "dequeue": "removed_from_merge_queue"}
+_JOB_STATUSES = {"pending": "in_progress", "waiting": "waiting"}
 _STATES = {
     "approve": "APPROVED",
     "request_changes": "CHANGES_REQUESTED",
@@ -95,15 +99,17 @@ class GitHubServer(ForgeServer):
         event = {"id": entry.id, "actor": _user(entry.by), "created_at": time_of(entry.at_ms)}
         if entry.what == "comment":
             return event | {"event": "commented", "user": _user(entry.by), "body": entry.text}
-        return event | {"event": _EVENTS[entry.what]} | ({"label": {"name": entry.text}} if entry.text else {})
+        return (
+            event | {"event": _EVENTS[entry.what]} | ({"label": {"name": entry.text}} if "label" in entry.what else {})
+        )
 
     def _job(self, status):
-        is_done = status.state != "pending"
+        is_done = status.state not in _JOB_STATUSES
         return {
             "id": status.id,
             "name": status.name,
-            "status": "completed" if is_done else "in_progress",
-            "conclusion": status.state if is_done else None,
+            "status": _JOB_STATUSES.get(status.state, "completed"),
+            "conclusion": status.state.replace("timed_out", "cancelled") if is_done else None,
             "started_at": time_of(status.at_ms),
             "completed_at": time_of(status.at_ms) if is_done else None,
             "html_url": f"{self.url}/actions/runs/1/job/{status.id}",
@@ -198,6 +204,7 @@ class GitHubServer(ForgeServer):
                 {"isResolved": line.is_resolved, "comments": {"nodes": [{"fullDatabaseId": str(line.id)}]}}
                 for review in item.reviews
                 for line in review.lines
+                if not line.first
             ]
             return {"data": {"repository": {"pullRequest": {"reviewThreads": {"nodes": threads}}}}}
         last = {each.what: time_of(each.at_ms) for each in item.history}
@@ -309,13 +316,18 @@ class GitHubServer(ForgeServer):
                 "user": _user(review.by),
                 "body": each.text,
                 "created_at": time_of(review.at_ms),
+                "updated_at": time_of(max(review.at_ms, each.edited_ms)),
                 "path": each.file,
+                "start_line": each.start,
+                "original_start_line": each.start,
+                "start_side": each.start and "RIGHT",
                 "line": each.line,
                 "original_line": each.line,
                 "side": "RIGHT",
                 "subject_type": "line",
                 "diff_hunk": "@@ -0,0 +1,3 @@\n+one\n+two",
             }
+            | ({"in_reply_to_id": each.first} if each.first else {})
             for review in self.item(number, is_pull=True).reviews
             for each in review.lines
         )
@@ -325,6 +337,30 @@ class GitHubServer(ForgeServer):
 
     def _jobs(self, commit):
         return [each for each in self.statuses if each.commit == commit and each.log is not None]
+
+    def _run(self, number):
+        """A job that may fail does not fail its run."""
+        jobs = [each for each in self.statuses if each.run == number]
+        states = {each.state for each in jobs if not (each.may_fail and each.state == "failure")}
+        ends = {
+            "unapproved": "action_required",
+            "failure": "failure",
+            "cancelled": "cancelled",
+            "timed_out": "cancelled",
+        }
+        status = next((name for state, name in _JOB_STATUSES.items() if state in states), "completed")
+        conclusion = next((name for state, name in ends.items() if state in states), "success")
+        return {
+            "id": number,
+            "name": f"Workflow of {jobs[0].name}",
+            "workflow_id": zlib.crc32(jobs[0].name.encode()),
+            "check_suite_id": 5000 + number,
+            "event": "pull_request",
+            "status": status,
+            "conclusion": conclusion if status == "completed" else None,
+            "updated_at": time_of(jobs[-1].at_ms),
+            "html_url": f"{self.url}/actions/runs/{number}",
+        }
 
     @route("GET", r"~/commits/(\w+)/status")
     def get_status(self, call, commit):
@@ -341,16 +377,19 @@ class GitHubServer(ForgeServer):
         if self.is_fine_grained:
             raise Answer(403, {"message": _NO_PERMISSION}, x_accepted_github_permissions="checks=read")
         more = {"app": {"slug": "github-actions"}, "output": {"title": None, "summary": None, "text": None}}
-        self.paged(call, (self._job(each) | more for each in self._jobs(commit)), member="check_runs")
+        jobs = (each for each in self._jobs(commit) if each.state != "unapproved")
+        runs = (self._job(each) | more | {"check_suite": {"id": 5000 + each.run}} for each in jobs)
+        self.paged(call, runs, member="check_runs")
 
     @route("GET", "~/actions/runs")
     def get_runs(self, call):
-        runs = ({"id": each.id, "head_sha": each.commit} for each in self._jobs(call.query["head_sha"]))
-        self.paged(call, runs, member="workflow_runs")
+        runs = dict.fromkeys(each.run for each in self._jobs(call.query["head_sha"]))
+        self.paged(call, runs, self._run, member="workflow_runs")
 
     @route("GET", r"~/actions/runs/(\d+)/jobs")
     def get_jobs(self, call, run):
-        self.paged(call, (each for each in self.statuses if each.id == int(run)), self._job, member="jobs")
+        jobs = (each for each in self.statuses if each.run == int(run) and each.state != "unapproved")
+        self.paged(call, jobs, self._job, member="jobs")
 
     @route("GET", r"~/actions/jobs/(\d+)/logs")
     def get_log(self, call, job):

@@ -17,6 +17,7 @@ _ITEM = r"~/(issues|merge_requests)/(\d+)"
 _EDITS = {"title": "changed title from **one** to **another**", "text": "changed the description"}
 _VERDICTS = {"approve": "approved this merge request", "request_changes": "requested changes"}
 _STATUSES = {"pending": "running", "success": "success", "failure": "failed", "cancelled": "canceled"}
+_STATUSES |= {"timed_out": "failed", "waiting": "manual", "unapproved": "manual"}
 time_of = partial(server.time_of, timespec="milliseconds")
 
 
@@ -27,7 +28,14 @@ def _user(name):
 
 def _note(number, by, at_ms, body, *, system=False, **more):
     note = {"id": number, "author": _user(by), "created_at": time_of(at_ms), "body": body, "system": system}
-    return note | {"type": None, "internal": False} | more
+    return note | {"updated_at": time_of(at_ms), "type": None, "internal": False} | more
+
+
+def _train_note(entry):
+    because = f" because {entry.text}. [Learn more](https://forge.example/help/ci/pipelines/merge_trains)."
+    removed = f"removed this merge request from the merge train{because if entry.text else ''}"
+    body = "started a merge train" if entry.what == "enqueue" else removed
+    return _note(entry.id, entry.by, entry.at_ms, body, system=True)
 
 
 class GitLabServer(ForgeServer):
@@ -195,11 +203,17 @@ class GitLabServer(ForgeServer):
             for each in item.history
             if each.what in ("comment", *_EDITS)
         ]
+        notes += (_train_note(each) for each in item.history if each.what in ("enqueue", "dequeue"))
         for review in (each for each in item.reviews if each.what != "draft"):
             for each in review.lines:
                 position = {"position_type": "text", "old_line": None, "new_line": each.line}
                 position |= {"old_path": each.file, "new_path": each.file}
+                start, end = (
+                    {"type": "new", "old_line": None, "new_line": x} for x in (each.start or each.line, each.line)
+                )
+                position["line_range"] = {"start": start, "end": end}
                 more = {"type": "DiffNote", "position": position, "resolved": each.is_resolved}
+                more["updated_at"] = time_of(max(review.at_ms, each.edited_ms))
                 notes.append(_note(each.id, review.by, review.at_ms, each.text, **more))
             if review.text:
                 notes.append(_note(1_000_000 + review.id, review.by, review.at_ms, review.text))
@@ -238,9 +252,15 @@ class GitLabServer(ForgeServer):
 
     @route("GET", f"{_ITEM}/discussions")
     def get_discussions(self, call, kind, number):
-        self.paged(
-            call, ({"id": f"{each['id']:040x}", "notes": [each]} for each in self._notes(self._find(kind, number)))
+        item, threads = self._find(kind, number), {}
+        firsts = {line.id: line.first for review in item.reviews for line in review.lines}
+        for note in self._notes(item):
+            threads.setdefault(firsts.get(note["id"]) or note["id"], []).append(note)
+        discussions = (
+            {"id": f"{first:040x}", "individual_note": notes[0]["type"] is None, "notes": notes}
+            for first, notes in threads.items()
         )
+        self.paged(call, discussions)
 
     def _verdicts(self, number):
         """The latest review of each person who has approved or requested changes."""
@@ -289,10 +309,19 @@ class GitLabServer(ForgeServer):
         )
         self.paged(call, statuses)
 
-    @route("GET", r"~/jobs/(\d+)/trace")
-    def get_trace(self, call, job):
+    def _job(self, number):
         for each in self.statuses:
-            if each.id == int(job) and each.log is not None:
-                start, end = (f"section_{edge}:1:step_script\r\x1b[0K" for edge in ("start", "end"))
-                raise Answer(200, f"{start}{each.log}\n{end}".encode())
+            if each.id == int(number) and each.log is not None:
+                return each
         raise Answer(404, {"message": "404 Not found"})
+
+    @route("GET", r"~/jobs/(\d+)")
+    def get_job(self, call, number):
+        job = self._job(number)
+        reason = {"failure": "script_failure", "timed_out": "job_execution_timeout"}.get(job.state)
+        return {"id": job.id, "status": _STATUSES[job.state]} | ({"failure_reason": reason} if reason else {})
+
+    @route("GET", r"~/jobs/(\d+)/trace")
+    def get_trace(self, call, number):
+        start, end = (f"section_{edge}:1:step_script\r\x1b[0K" for edge in ("start", "end"))
+        raise Answer(200, f"{start}{self._job(number).log}\n{end}".encode())

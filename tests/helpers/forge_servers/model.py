@@ -17,7 +17,8 @@ from cluster.runtime.clock import ManualClock
 
 @dataclass
 class Entry:
-    """Something in the history of an item: `what` is comment, label, unlabel, close, reopen, title or text."""
+    """Something in the history of an item: `what` is comment, label, unlabel, close, reopen, title, text,
+    enqueue or dequeue."""
 
     id: int
     what: str
@@ -28,13 +29,16 @@ class Entry:
 
 @dataclass
 class Line:
-    """A review's comment on a line."""
+    """A review's comment on a line, or on those from `start` on. A reply has the id of its thread's `first` comment."""
 
     id: int
     file: str
     line: int
     text: str
+    start: int | None = None
+    first: int | None = None
     is_resolved: bool = False
+    edited_ms: int = 0
 
 
 @dataclass
@@ -75,7 +79,7 @@ class Item:
 
 @dataclass
 class Status:
-    """A commit status, or a job of the forge's own CI if it has a `log`."""
+    """A commit status, or a job of the forge's own CI if it has a `log`. Jobs with one `run` are of one workflow."""
 
     id: int
     commit: str
@@ -86,6 +90,7 @@ class Status:
     at_ms: int
     log: str | None = None
     may_fail: bool = False
+    run: int = 0
 
 
 @dataclass
@@ -247,17 +252,38 @@ class ForgeModel:
         return [each for each in self.items.values() if each.branch]
 
     def review(self, by, number, verdict, text="", lines=()):
-        """`verdict` is approve, request_changes or comment. Each of `lines` is a file, a line and a text."""
+        """`verdict` is approve, request_changes or comment. Each of `lines` is a file, a line, a text and perhaps the
+        line on which it starts."""
         self.follow_branches()
         item, comments = self.items[number], [Line(next(self._ids), *each) for each in lines]
         at_ms = self._touch(item, by_comment=True)
         item.reviews.append(Verdict(next(self._ids), verdict, by, at_ms, text, item.head, comments))
         return item.reviews[-1]
 
-    def set_status(self, commit, state, name="ci", summary="", url="", *, log=None, may_fail=False):
-        """`state` is pending, success, failure or cancelled. It replaces an earlier status of this name."""
-        self.statuses = [each for each in self.statuses if (each.commit, each.name) != (commit, name)]
-        self.statuses.append(Status(next(self._ids), commit, name, state, summary, url, self._step(), log, may_fail))
+    def reply(self, by, number, line, text):
+        """Answer in the thread of a review's `line`. As at GitHub, that is a review of its own."""
+        (reply,) = self.review(by, number, "comment", lines=[(line.file, line.line, text, line.start)]).lines
+        reply.first = line.first or line.id
+
+    def set_status(self, commit, state, name="ci", summary="", url="", *, log=None, may_fail=False, run=None):
+        """It replaces an earlier status of this name, unless that is of another `run`.
+
+        `state` is pending, success or failure. A job may also be cancelled, timed_out, waiting (for a person to let it
+        run) or unapproved (with all of its workflow).
+        """
+        number = next(self._ids)
+        kept = (
+            each for each in self.statuses if (each.commit, each.name) != (commit, name) or run not in (None, each.run)
+        )
+        new = Status(number, commit, name, state, summary, url, self._step(), log, may_fail, run or number)
+        self.statuses = [*kept, new]
+
+    def enqueue(self, by, number):
+        """Add a request to the merge queue. It is not documented that this changes its time, so here it does not."""
+        self.items[number].history.append(Entry(next(self._ids), "enqueue", by, self._step()))
+
+    def dequeue(self, by, number, reason=""):
+        self.items[number].history.append(Entry(next(self._ids), "dequeue", by, self._step(), reason))
 
     def merge(self, by, number, style="merge", *, delete_branch=False):
         """`style` is merge, squash or rebase. Returns the base's new commit."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from cluster.agents.policy.forge.items import Comment
+from cluster.agents.policy.forge.items import Comment, ReviewComment
 from swoosh import limits
 
 _MARKER = re.compile(r"<!-- swoosh:([\w .:-]+) -->")
@@ -35,7 +35,7 @@ class Command:
     text: str
 
 
-def command_of(comment: Comment) -> Command | None:
+def command_of(comment: Comment | ReviewComment) -> Command | None:
     """The command with which a comment begins, if it does."""
     found = _COMMAND.match(comment.text)
     return found and Command(bool(found["retry"]), comment.text[found.end() :].strip())

@@ -52,27 +52,39 @@ class EventKind(Enum):
     UNLABELLED = auto()
     CLOSED = auto()
     REOPENED = auto()
+    QUEUED = auto()
+    """It was added to the forge's merge queue, which GitLab calls a merge train."""
+    DEQUEUED = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """Something that ``by`` has done to an issue or a pull request. Only events about a label have a ``label``."""
+    """Something that ``by`` has done to an issue or a pull request. Only events about a label have a ``label``.
+
+    Only GitLab gives a ``reason``, for a removal from its merge queue.
+    """
 
     id: str
     kind: EventKind
     by: str
     at_ms: int
     label: str | None = None
+    reason: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Comment:
-    """A comment in the conversation of an issue or a pull request."""
+    """A comment in the conversation of an issue or a pull request.
+
+    Only at GitLab can it be in a ``thread``, and only then is ``edited_ms`` given.
+    """
 
     id: str
     by: str
     at_ms: int
     text: str
+    thread: str | None = None
+    edited_ms: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +145,23 @@ class Review:
 
 
 @dataclass(frozen=True, slots=True)
+class RangeStart:
+    """The first of several lines. With ``removed``, it is one of the file before the change."""
+
+    line: int
+    removed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class ReviewComment:
-    """A comment on a line of a pull request; on the whole file if ``line`` is 0. See ``swoosh.state.LineComment``."""
+    """A comment on a line of a pull request; on the whole file if ``line`` is 0. See ``swoosh.state.LineComment``.
+
+    Attributes:
+        start: where it begins, if it is on several lines. ``line`` is the last of them.
+        thread: is the same for a comment and the replies to it.
+        edited_ms: when it may last have been edited.
+        is_optional: it came with an approval, or with a review that was dismissed.
+    """
 
     id: str
     by: str
@@ -145,6 +172,10 @@ class ReviewComment:
     quote: str = ""
     removed: bool = False
     is_resolved: bool = False
+    start: RangeStart | None = None
+    thread: str | None = None
+    edited_ms: int = 0
+    is_optional: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,17 +187,32 @@ class Reviews:
 
 
 class CheckState(Enum):
-    """How a check at the forge stands. One that was skipped or cancelled is neutral."""
+    """How a check at the forge stands. One that was skipped is neutral."""
 
     PENDING = auto()
     PASSED = auto()
     FAILED = auto()
     NEUTRAL = auto()
+    STOPPED = auto()
+    """It has timed out, was cancelled, or could not run. GitHub Actions calls the first two the same."""
+    AWAITS_APPROVAL = auto()
+
+
+class MayFail(Enum):
+    """Whether a job is allowed to fail."""
+
+    NO = auto()
+    YES = auto()
+    NOT_YET_KNOWN = auto()
+    """GitHub shows it only when the job's workflow has ended."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForgeCheck:
-    """The latest run of one commit status, check run or CI job. A new run has a new ``id``."""
+    """The latest run of one commit status, check run or CI job. A new run has a new ``id``.
+
+    With ``is_workflow``, it stands for a whole workflow whose jobs have not been made.
+    """
 
     id: str
     name: str
@@ -174,3 +220,5 @@ class ForgeCheck:
     at_ms: int
     summary: str = ""
     url: str | None = None
+    may_fail: MayFail = MayFail.NO
+    is_workflow: bool = False

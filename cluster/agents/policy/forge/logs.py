@@ -1,0 +1,92 @@
+"""Finds the part of a CI job's log that has the error.
+
+The end of a log is rarely that part. After the step that has failed, a runner uploads files, prints the logs of
+services and cleans up. Within that step, many test runners go on for a long time after a failure.
+"""
+
+from __future__ import annotations
+
+import re
+
+from cluster.agents.policy.text import as_shown
+
+LOG_CHARS = 64 << 10
+"""The most that a forge's client gives of a log."""
+GAP = "[…]"
+_SEARCHED_CHARS, _LINE_CHARS = 1 << 20, 400
+_LINES_BEFORE, _LINES_AFTER = 3, 6
+_ACTIONS_TIME = re.compile(r"^\ufeff?\d{4}-\d\d-\d\dT[\d:.]+Z ?", re.MULTILINE)
+_ACTIONS_STEP, _ACTIONS_ERROR, _ACTIONS_CLEANUP = "##[group]Run ", "##[error]", "Post job cleanup."
+_GITEA_FAILURE = "Failure - Main "
+_GITLAB_TIME = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z \w\w[OE][ +]", re.MULTILINE)
+_GITLAB_SECTION = re.compile(r"section_(?:start|end):\d+:\S+\r?")
+_GITLAB_CLEANUP = re.compile(r"section_start:\d+:(?:after_script|\w+_on_failure|cleanup_file_variables)\b")
+_GITLAB_RESULT = re.compile(r"ERROR: Job failed.*")
+_ERROR = re.compile(
+    r"^\s{0,8}(?:--- FAIL|FAIL(?:ED|URE)?\b|ERROR\b|E {3}|not ok\b|panic:|Traceback |\[ERROR\]|##\[error\]|[✕✗✘●] )"
+    r"|\berror(?:\[\w+\]| [A-Z]+\d+)?: |\w(?:Error|Exception): |\bpanicked at | FAILED$"
+)
+
+
+def failed_steps(log: str) -> str:
+    """Of a log of GitHub Actions or Gitea Actions, the steps that have failed. All of it, if it marks none."""
+    main = log.partition(_ACTIONS_CLEANUP)[0]
+    marker = _ACTIONS_ERROR if _ACTIONS_ERROR in log else _GITEA_FAILURE
+    first, *steps = (main if marker in main else log).split(_ACTIONS_STEP)
+    failed = [_up_to(marker, each) for each in (first, *(f"Run {step}" for step in steps)) if marker in each]
+    return _fitted(_ACTIONS_TIME.sub("", ("\n".join(failed) or log)[-_SEARCHED_CHARS:]))
+
+
+def failed_script(log: str) -> str:
+    """Of a log of GitLab's runner, all before its cleaning up, and its last line."""
+    if cleanup := _GITLAB_CLEANUP.search(log):
+        log = "\n".join((log[: cleanup.start()], *_GITLAB_RESULT.findall(log, cleanup.start())[-1:]))
+    return _fitted(_GITLAB_SECTION.sub("", _GITLAB_TIME.sub("", log[-_SEARCHED_CHARS:])))
+
+
+def excerpt(text: str, chars: int) -> str:
+    """At most ``chars`` of a text: its end, and before that the first lines that look like errors, with their
+    neighbours. ``GAP`` stands for what is left out."""
+    if len(text) <= chars:
+        return text
+    lines, kept, size = [_shortened(each) for each in text.split("\n")], set[int](), len(GAP)
+
+    def keep(number: int, most: int) -> bool:
+        nonlocal size
+        if number not in kept:
+            is_apart = number - 1 not in kept and number + 1 not in kept
+            cost = len(lines[number]) + 1 + is_apart * (len(GAP) + 1)
+            if size + cost > most:
+                return False
+            size += cost
+            kept.add(number)
+        return True
+
+    from_end = range(len(lines) - 1, -1, -1)
+    near_errors = (
+        near
+        for number, line in enumerate(lines)
+        if _ERROR.search(line)
+        for near in (*range(number, number + _LINES_AFTER + 1), *range(number - 1, number - _LINES_BEFORE - 1, -1))
+        if 0 <= near < len(lines)
+    )
+    for numbers, most in ((from_end, chars * 2 // 5), (near_errors, chars), (from_end, chars)):
+        for number in numbers:
+            if not keep(number, most):
+                break
+    return "\n".join(lines[n] if n == 0 or n - 1 in kept else f"{GAP}\n{lines[n]}" for n in sorted(kept))
+
+
+def _up_to(marker: str, step: str) -> str:
+    """A step as far as the last line that has the marker."""
+    end = step.find("\n", step.rindex(marker))
+    return step if end < 0 else step[:end]
+
+
+def _fitted(log: str) -> str:
+    return excerpt("\n".join(filter(None, as_shown(log).split("\n"))), LOG_CHARS)
+
+
+def _shortened(line: str) -> str:
+    half = _LINE_CHARS // 2
+    return line if len(line) <= _LINE_CHARS else f"{line[:half]}{GAP}{line[-half:]}"
