@@ -217,6 +217,35 @@ def test_closing_drops_a_task_with_a_pull_request_unless_that_is_merged(followed
     assert followed.task().state == state
 
 
+def delivered_for_a_stranger(site):
+    site.labelled("eve")
+    site.start()
+    site.wait(15)
+    return site.deliver()
+
+
+@both_forges
+def test_a_stranger_who_closes_their_issue_leaves_its_pull_request_to_people_with_rights(site):
+    pull = delivered_for_a_stranger(site)
+    site.forge.close("eve", 1)
+    site.wait()
+    assert site.task().is_delivered and "The pull request stays open" in site.status()
+    site.does("pam", "TASK_DECLINED", number=pull, reason="Not wanted")
+    site.wait()
+    assert site.task().state == "DROPPED"
+
+
+def test_a_stranger_cannot_undo_a_members_closing_by_closing_again(site):
+    delivered_for_a_stranger(site)
+    site.kill()
+    site.forge.close("ada", 1)
+    site.forge.reopen("eve", 1)
+    site.forge.close("eve", 1)
+    site.start()
+    site.wait(15)
+    assert site.task().state == "DROPPED"
+
+
 def test_a_declined_task_is_not_dropped_if_its_request_was_merged_after_all(followed):
     pull = followed.deliver()
     followed.does("pam", "TASK_DECLINED", number=pull, reason="Not now")
@@ -285,9 +314,20 @@ def test_the_first_comment_with_rights_after_a_question_answers_it(followed):
     followed.wait(15)
     assert (followed.task().state, [each.answer for each in followed.task().answers]) == ("OPEN", [answer])
     assert messages(followed) == ["Written before the question was shown", "And add a notice"]
+    (quotation,) = followed.comments("answer")
+    assert "comment of ada as the answer" in quotation and "\n> MIT\n\nTo correct it, write another" in quotation
     followed.ask("Which year?")
     followed.wait(15)
     assert len(followed.comments("question")) == 2 and followed.task().state == "STUCK"
+
+
+def test_an_answer_that_was_not_given_at_the_issue_is_not_quoted_there(followed):
+    followed.ask("Which license?")
+    followed.wait(15)
+    followed.does("op", "TASK_ANSWERED", answer="The one in our private wiki")
+    followed.forge.comment("ada", 1, "MIT")
+    followed.wait(15)
+    assert (messages(followed), followed.comments("answer")) == (["MIT"], [])
 
 
 def test_a_running_agents_choices_are_answered_by_name_and_a_permission_is_not(followed):

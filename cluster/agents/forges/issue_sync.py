@@ -27,7 +27,7 @@ from cluster.agents.policy.forge.issue_view import IssueView
 from cluster.agents.policy.forge.issues import AddTask, EditTask, Steer, Step
 from cluster.agents.policy.forge.items import Comment
 from cluster.agents.policy.forge.polling import SECONDS_MIN, WriteAllowance, poll_seconds
-from cluster.agents.policy.forge.status_comment import AskQuestion, CloseIssue, Refusal, ShowStatus, Write
+from cluster.agents.policy.forge.status_comment import CloseIssue, PostComment, Refusal, ShowStatus, Write
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.text import listed, short_line
 from cluster.network.repositories import place
@@ -330,7 +330,7 @@ class IssueSync:
             now = self._clock.monotonic()
             self._allowance, issue.is_outdated = self._allowance.after_write(now), True
             match write:
-                case AskQuestion(text, _):
+                case PostComment(text, _):
                     await self._forge.comment_on_issue(issue.number, text)
                 case CloseIssue():
                     await self._forge.close_issue(issue.number)

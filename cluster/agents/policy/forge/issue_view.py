@@ -116,7 +116,12 @@ class IssueView:
         """The comments of people with rights, oldest first."""
         return [each for each in self.conversation.comments if each.by in self.writers and marker_of(each) is None]
 
+    @property
+    def own_comments(self) -> list[Comment]:
+        """SWOOSH's comments, oldest first. A stranger's copy of a marker means nothing."""
+        trusted = (each for each in self.conversation.comments if each.by in self.writers or each.by == self.user)
+        return [each for each in trusted if marker_of(each)]
+
     def own_comment(self, marker: str) -> Comment | None:
         """SWOOSH's comment with this marker. If two helpers have each posted one, it is the older."""
-        trusted = (each for each in self.conversation.comments if each.by in self.writers or each.by == self.user)
-        return next((each for each in trusted if marker_of(each) == marker), None)
+        return next((each for each in self.own_comments if marker_of(each) == marker), None)

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from cluster.agents.policy.choices import choice_named
-from cluster.agents.policy.forge.comments import command_of
+from cluster.agents.policy.forge.comments import command_of, marker_of
 from cluster.agents.policy.forge.issue_tasks import (
     CLOSED,
     REOPENED,
@@ -28,7 +28,7 @@ from cluster.agents.policy.forge.issue_tasks import (
     unmerged_pull,
 )
 from cluster.agents.policy.forge.issue_view import IssueView
-from cluster.agents.policy.forge.items import Comment, Event
+from cluster.agents.policy.forge.items import Comment, Event, EventKind
 from cluster.agents.policy.task_status import (
     Asked,
     Asking,
@@ -93,6 +93,7 @@ def steps(
     what = on_close(task, rules)
     may_drop = what is OnClose.DROP or (what is OnClose.DROP_UNLESS_MERGED and not is_pull_merged)
     if view:
+        may_drop = may_drop and not is_kept_for_its_pull(view, task)
         awaits_merge = is_pull_merged and unmerged_pull(task) and not task.is_finished
         if may_drop or not awaits_merge:
             yield from _closing_and_reopening(view, task, may_drop=may_drop)
@@ -131,6 +132,17 @@ def last_step(view: IssueView | None, task: BoardTask | None) -> Step | None:
 
 
 # --- closing and reopening --------------------------------------------------------------------------------------------
+
+
+def is_kept_for_its_pull(view: IssueView, task: BoardTask) -> bool:
+    """Whether only a stranger has closed their own issue, while its task has an open pull request.
+
+    People with rights decide about that. So the task also stays while the conversation does not show who it was.
+    """
+    if task.is_finished or not (task.open_pull_request and view.is_outside and view.counts_as_closed(task)):
+        return False
+    closings = (each for each in view.conversation.events if each.kind is EventKind.CLOSED)
+    return not _unhandled(task, *(each for each in closings if each.by != view.issue.author))
 
 
 def _closing_and_reopening(view: IssueView, task: BoardTask, *, may_drop: bool) -> Iterator[Step]:
@@ -205,6 +217,24 @@ def question_marker(task: BoardTask) -> str | None:
             return None
 
 
+def taken_answer(view: IssueView, task: BoardTask) -> tuple[Comment, str] | None:
+    """The comment that has answered the agent's last question in free words, and those words.
+
+    None if the answer came from elsewhere, or can no longer be corrected by the next comment.
+    """
+    if task.is_finished or question_marker(task):
+        return None
+    request, comments = task.request, view.conversation.comments
+    answers = [each.answer for each in (task.answers or ())[-1:]]
+    answers += [request.answer] if request and request.answer and not request.choices else []
+    questions = [each for each in view.own_comments if (marker_of(each) or "").startswith("question ")]
+    steering = view.steering_comments
+    for comment in comments[comments.index(questions[-1]) :] if questions else ():
+        if comment in steering and task.has_handled(comment.id, comment.at_ms) and _words(comment) in answers:
+            return comment, _words(comment)
+    return None
+
+
 def _comments(view: IssueView, task: BoardTask) -> Iterator[Step]:
     """A finished task takes only a retry. Other comments wait, in case that comes."""
     new = [each for each in view.steering_comments if not task.has_handled(each.id, each.at_ms)]
@@ -221,7 +251,7 @@ def _comments(view: IssueView, task: BoardTask) -> Iterator[Step]:
 
 def _for_comment(view: IssueView, task: BoardTask, comment: Comment) -> Steer:
     command, events = command_of(comment), {comment.id: comment.at_ms}
-    text = _fitted(command.text if command else comment.text)
+    text = _words(comment)
     if command and command.is_retry:
         if task.state == TaskState.STUCK or task.is_finished:
             return Steer(SteeringAction.RETRY, events, comment.by, text)
@@ -242,9 +272,10 @@ def _is_answer(task: BoardTask, text: str) -> bool:
     return not choices or choice_named(choices, text) is not None
 
 
-def _fitted(text: str) -> str:
-    """A comment as the log accepts it: without secrets, and not too long."""
-    whole = clean(text).strip()
+def _words(comment: Comment) -> str:
+    """A comment as the log accepts it: without its command and secrets, and not too long."""
+    command = command_of(comment)
+    whole = clean(command.text if command else comment.text).strip()
     return whole if len(whole) <= limits.TEXT_CHARS_MAX else whole[: limits.TEXT_CHARS_MAX - len(_CUT)] + _CUT
 
 

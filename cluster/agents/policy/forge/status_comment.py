@@ -1,4 +1,4 @@
-"""What SWOOSH writes on an issue: one status comment, and one comment for each question of an agent.
+"""What SWOOSH writes on an issue: one status comment, and a comment for each question of an agent and its answer.
 
 The status comment is edited in place, which notifies nobody; that is why a question gets its own. The text follows from
 the board and the issue alone, and has no times, usage or activity. So all helpers write the same, and only for news.
@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 
 STATUS = "status"
 """The marker of the status comment."""
+_ANSWER_CHARS = 600
 _WHO = "Only comments by people with write access count."
 
 
@@ -59,8 +60,8 @@ class Refusal:
 
 
 @dataclass(frozen=True, slots=True)
-class AskQuestion:
-    """Post an agent's question."""
+class PostComment:
+    """Post an agent's question, or what was taken as its answer."""
 
     text: str
     marker: str
@@ -79,7 +80,7 @@ class CloseIssue:
     """Close an issue that the merge of its pull request has left open."""
 
 
-Write = AskQuestion | ShowStatus | CloseIssue
+Write = PostComment | ShowStatus | CloseIssue
 
 
 def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] = ()) -> Iterator[Write]:
@@ -87,7 +88,9 @@ def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] 
     task, shown = board.tasks.get(name), view.own_comment(STATUS)
     if task and (marker := issues.question_marker(task)) and not view.own_comment(marker):
         paragraphs = ("**SWOOSH: the agent has a question.**", *_question(task))
-        yield AskQuestion(marked(marker, "\n\n".join(paragraphs)), marker)
+        yield PostComment(marked(marker, "\n\n".join(paragraphs)), marker)
+    if task and (answer := issues.taken_answer(view, task)) and not view.own_comment(taken := f"answer {answer[0].id}"):
+        yield PostComment(marked(taken, _answer(*answer)), taken)
     if shown or (view.issue.is_open and (task or view.is_labelled)):
         text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
@@ -98,7 +101,7 @@ def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] 
 
 def new_comment(write: Write) -> str | None:
     """The marker of the comment that a write adds. None if it can be repeated without harm."""
-    if isinstance(write, AskQuestion):
+    if isinstance(write, PostComment):
         return write.marker
     return STATUS if isinstance(write, ShowStatus) and write.comment is None else None
 
@@ -122,6 +125,8 @@ def _status(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal]
             yield block_quote(drop_warning(name, dependents))
     if task.pull_request:
         yield f"Pull request ({_line(task.pull_request.state)}): {_line(task.pull_request.url)}"
+    if issues.is_kept_for_its_pull(view, task):
+        yield "Its author has closed this issue. The pull request stays open: merge it, or close it to drop the task."
     yield from map(_refused, refusals)
     if not task.is_finished and not any(isinstance(each.step, issues.EditTask) for each in refusals):
         yield from _why_other_text(view, task)
@@ -176,6 +181,16 @@ def _question(task: BoardTask) -> Iterator[str]:
         yield f"Answer with a comment that has only one of these choices. {_WHO}"
     else:
         yield f"The next comment is taken as the answer. {_WHO}"
+
+
+def _answer(comment: Comment, words: str) -> str:
+    """The first comment after a question may have been meant for somebody else."""
+    shown = words if len(words) <= _ANSWER_CHARS else f"{words[:_ANSWER_CHARS]}…"
+    return (
+        f"**SWOOSH has given the agent this comment of {_line(comment.by)} as the answer.**\n\n{block_quote(shown)}\n\n"
+        "To correct it, write another comment, which the agent gets as a message. If the work is in a pull request by "
+        "then, request changes there."
+    )
 
 
 def _advice(view: IssueView, name: str, task: BoardTask, found: TaskStatus) -> str | None:
