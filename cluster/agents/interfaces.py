@@ -41,6 +41,10 @@ class SetupFailed(RepositoryError):
     """The setup command failed. The text has its last lines."""
 
 
+class SetupInterrupted(SetupFailed):
+    """A package manager was killed, did not end, or had no network. That says nothing about the work."""
+
+
 class MergeMissing(RepositoryError):
     """The base branch lacks the merge of a task that another one comes after. Only a person can change that."""
 

@@ -13,7 +13,7 @@ from cluster.agents import process
 from cluster.agents.evidence.reporting import Reporting, runners_for
 from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder
 from cluster.agents.git.merge import Version, stage
-from cluster.agents.interfaces import SetupFailed
+from cluster.agents.interfaces import SetupFailed, SetupInterrupted
 from cluster.agents.merging.check_output import running_file
 from cluster.agents.merging.checks import rewritten_files, sandbox_for_checks
 from cluster.agents.merging.interfaces import Conflict
@@ -72,6 +72,8 @@ class GitChecker:
             await workspaces.remove_strays()
             try:
                 workspace = await workspaces.open_clean("evidence", commit, rules)
+            except SetupInterrupted:
+                raise
             except SetupFailed as error:
                 result = RunResult(RunOutcome.BUILD_FAILED, output=text.clean(str(error)))
             else:
