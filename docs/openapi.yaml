@@ -589,7 +589,7 @@ paths:
     get:
       tags: [health]
       operationId: ready
-      summary: "Readiness probe, which passes if the node has caught up with the leader and is in contact with a majority"
+      summary: "Readiness probe, which passes if the node has caught up with the leader, can forward to it, and is in contact with a majority"
       security: [{}]
       parameters:
         - {name: max_lag, in: query, schema: {type: integer, minimum: 0}, description: "How many log entries the node may be behind"}
@@ -2168,6 +2168,29 @@ components:
         cluster_id: {type: string}
         insecure: {type: boolean}
         member_change: {$ref: "#/components/schemas/MemberChange"}
+        term: {type: integer}
+        elections:
+          type: array
+          description: The latest ten terms with a leader that the running members have seen, the newest first
+          items:
+            type: object
+            required: [term, leader, at_ms]
+            properties:
+              term: {type: integer}
+              leader: {type: string}
+              at_ms: {type: [integer, "null"], description: "Milliseconds since 1970; null if every member that answers has started since"}
+            additionalProperties: false
+        license:
+          type: [object, "null"]
+          description: Null before the first license
+          required: [id, status, valid_until, grace_until, is_renewed]
+          properties:
+            id: {type: string}
+            status: {type: string, description: "As its issuer has last reported it, such as `active` or `denied`"}
+            valid_until: {type: integer, description: Seconds since 1970}
+            grace_until: {type: integer, description: "When calls to outside systems stop, in seconds since 1970; 0 after a denial"}
+            is_renewed: {type: boolean, description: Whether a license authority renews it}
+          additionalProperties: false
         traffic:
           type: object
           description: Totals of this node since its start
@@ -2196,6 +2219,7 @@ components:
               applied_index: {type: integer}
               cluster_hash: {type: [string, "null"]}
               certificate_until: {type: [integer, "null"], description: Seconds since 1970}
+              caller_certificate_until: {type: [integer, "null"], description: "The same for the certificate that it shows to callers; null without TLS"}
               version: {type: string}
               trouble: {type: [string, "null"], description: "The problem that the node reports, or why it does not respond"}
             additionalProperties: false
@@ -2731,6 +2755,11 @@ components:
             period_s: {type: number}
           additionalProperties: false
         suspended: {type: [string, "null"], description: "The reason, while this node stores entries and votes but decides no proposals"}
+        caller_certificate_until: {type: [integer, "null"], description: "When the certificate for callers expires, in seconds since 1970; null without TLS"}
+        settings_differ:
+          type: object
+          description: "The settings that must be equal on all nodes and are not, each with the connected members that have another value than this node"
+          additionalProperties: {type: array, items: {type: string}}
         policy:
           type: object
           description: The policy that this node applies to requests

@@ -137,10 +137,22 @@ class Survey:
         return max(heard, default=0)
 
     def warnings(self) -> Iterator[str]:
-        """Where anybody can read what seems to need a token. That may be intended, so the verdict ignores it."""
+        """Settings that differ, and where anybody can read what seems to need a token. Both may be intended, so the
+        verdict ignores them."""
+        yield from self.differences()
         for readers, warning in _OPEN_READS:
             if nodes := sorted(node for node, report in self.reports.items() if report.get("readers") == readers):
                 yield f"Reads are open on {', '.join(nodes)}: {warning}"
+
+    def differences(self) -> Iterator[str]:
+        """Each setting that must be equal on all nodes and is not, as the node sees it that differs from most."""
+        said = {node: report.get("settings_differ", {}) for node, report in sorted(self.reports.items())}
+        for setting in sorted({setting for differing in said.values() for setting in differing}):
+            node = max(said, key=lambda node: len(said[node].get(setting, ())))
+            yield (
+                f"Settings differ: {node} has another {setting} than {' and '.join(said[node][setting])}. "
+                "Make it equal on all nodes; see docs/troubleshooting.md#settings-differ."
+            )
 
     def agreement(self) -> Agreement | None:
         """The largest group of verified nodes with the same hash at the same index; None if there is none."""
@@ -332,6 +344,8 @@ def health(connection: Connection, project: str) -> None:
         click.echo(found.verdict.name.lower())
     for endpoint, reason in found.silent.items():
         say(f"{endpoint} is silent: {reason}")
+    for difference in found.differences():
+        say(difference)
     if found.verdict:
         raise click.exceptions.Exit(int(found.verdict))
     if project != CLUSTER and all(report["state_hash"] is None for report in found.reports.values()):

@@ -83,6 +83,7 @@ async def get_health(request: web.Request) -> web.Response:
             "scrub": node.scrubber.document(),
             "suspended": raft.suspended,
             "policy": node.secret_check.document(),
+            "settings_differ": node.peer_checks.differences(),
             "outbound": node.outbound_rules.closed(None) or "open",
             "breakers": node.outbound_rules.resting(),
             "providers": troubles_of(node) if leads(node) else None,
@@ -94,8 +95,14 @@ async def get_health(request: web.Request) -> web.Response:
             "insecure": node.insecure,
             "readers": readers_of(node),
             "certificate_until": None if node.certificate is None else node.certificate.expires_at,
+            "caller_certificate_until": caller_certificate_until(node),
         }
     )
+
+
+def caller_certificate_until(node: Node) -> int | None:
+    """When the certificate for callers expires, in seconds since 1970; None if the node serves them without TLS."""
+    return None if node.caller_certificate is None else node.caller_certificate.expires_at
 
 
 def readers_of(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
@@ -167,6 +174,8 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         scrub_steps=node.scrubber.steps,
         peers_reachable={peer.id: peer.reachable for peer in peers},
         peers_lag={peer.id: peer.lag for peer in peers},
+        peers_forwardable={peer.id: peer.id not in node.peer_checks.unreachable for peer in peers if peer.reachable},
+        settings_differ={setting: len(others) for setting, others in node.peer_checks.settings().items()},
         watchers=watchers,
         disk_stalled_s=raft.stalled_s or 0.0,
         disk_free_bytes=node.disk.free_bytes,
@@ -177,7 +186,10 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         breakers_open=len(node.outbound_rules.resting()),
         outbound_calls=node.outbound_rules.counts,
         outboxes=outboxes_of(node) or {},
-        certificate_seconds_left=certificate_seconds_left(node),
+        certificate_seconds_left=_seconds_until(
+            node, None if node.certificate is None else node.certificate.expires_at
+        ),
+        caller_certificate_seconds_left=_seconds_until(node, caller_certificate_until(node)),
         log_writes_dropped=logs.dropped(),
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
         snapshot_check_running_s=node.snapshots.check_running_s,
@@ -188,9 +200,8 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
     )
 
 
-def certificate_seconds_left(node: Node) -> float | None:
-    """Seconds until this node's certificate expires; None if it has none."""
-    return None if node.certificate is None else node.certificate.expires_at - node.clock.wall_us() / 1e6
+def _seconds_until(node: Node, expires_at: int | None) -> float | None:
+    return None if expires_at is None else expires_at - node.clock.wall_us() / 1e6
 
 
 def status_of(node: Node, quorum: Quorum) -> str:
@@ -233,7 +244,8 @@ async def get_live(request: web.Request) -> web.Response:
 
 @routes.get("/health/ready")
 async def get_ready(request: web.Request) -> web.Response:
-    """The node has caught up, hears a majority, and is at most `max_lag` entries behind the commits it knows of."""
+    """The node has caught up, hears a majority, can forward to the leader, and is at most `max_lag` entries behind the
+    commits it knows of."""
     node = request.app[NODE]
     lag = node.raft.commit_index - node.raft.applied_index
     if "max_lag" in request.query and lag > number(request, "max_lag", 0):

@@ -21,6 +21,8 @@ from cluster.http import health, responses
 from cluster.http.request import METRICS, NODE, READ_THROTTLE
 from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
+from cluster.node import election_log
+from cluster.node.election_log import Election
 from cluster.node.node import Node
 from cluster.runtime.clock import within
 
@@ -39,7 +41,7 @@ _log = structlog.get_logger(__name__)
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What a member reports about itself. `certificate_until` is in seconds since 1970. `plugin_data` is what a plugin
+    """What a member reports about itself. Certificates end in seconds since 1970. `plugin_data` is what a plugin
     sends to the same plugin on the other members."""
 
     role: str
@@ -51,6 +53,8 @@ class Report(msgspec.Struct, frozen=True):
     version: str = ""
     trouble: str | None = None
     plugin_data: msgspec.Raw = msgspec.field(default=msgspec.Raw(EMPTY_MAP), name="calls")
+    caller_certificate_until: int | None = None
+    elections: tuple[Election, ...] = ()
 
 
 REPORT = PeerCall[str, Report]("/peer/report", None, Decoder(Report))
@@ -99,8 +103,11 @@ class MemberReports:
             cluster_hash=node.machine.cluster_hash if node.health.caught_up else None,
             certificate_until=None if node.certificate is None else node.certificate.expires_at,
             version=health.VERSION,
-            trouble="; ".join(filter(None, (node.health.reason, *_troubles_outside(node)))) or None,
+            trouble="; ".join(filter(None, (node.health.reason, *_differences(node), *_troubles_outside(node))))
+            or None,
             plugin_data=msgspec.Raw(self.plugin_data()),
+            caller_certificate_until=health.caller_certificate_until(node),
+            elections=tuple(node.elections.seen),
         )
 
     async def reports(self) -> dict[str, Report]:
@@ -149,6 +156,13 @@ class MemberReports:
             return [], f"cannot be reached: {error}"
 
 
+def _differences(node: Node) -> Iterator[str]:
+    """The settings that differ from those of other members. They do not make a node `degraded`: settings are changed
+    node by node, and a script that does so waits for each node to be healthy."""
+    for setting, others in node.peer_checks.differences().items():
+        yield f"{setting} differs from {' and '.join(others)}"
+
+
 def _troubles_outside(node: Node) -> Iterator[str]:
     """What is wrong with each outside system, while this node leads."""
     if health.leads(node):
@@ -191,6 +205,9 @@ async def document(app: web.Application) -> dict[str, Any]:
         "faults_left": quorum.faults_left,
         "node": node.config.node_id,
         "leader": node.raft.leader,
+        "term": node.raft.term,
+        "elections": election_log.latest(election for report in reports.values() for election in report.elections),
+        "license": _license(node),
         "index": node.machine.position.index,
         "cluster_id": node.machine.cluster_id,
         "insecure": node.insecure,
@@ -199,6 +216,12 @@ async def document(app: web.Application) -> dict[str, Any]:
         "member_change": node.member_change.document(),
         "members": rows(node, reports, member_reports.faults),
     }
+
+
+def _license(node: Node) -> dict[str, Any] | None:
+    """An authority issues short licenses and renews them, so their near end is no cause for a warning."""
+    license = node.license.document()
+    return license and {**license, "is_renewed": bool(node.config.file.kaching.url)}
 
 
 def summary(node: Node, status: str, faults_left: int) -> str:
@@ -216,6 +239,8 @@ def summary(node: Node, status: str, faults_left: int) -> str:
     spare = (
         f"{faults_left} more {'nodes' if faults_left > 1 else 'node'} may fail" if faults_left else "no node may fail"
     )
+    if status == "healthy" and (settings := node.peer_checks.differences()):
+        return f"The nodes differ in {', '.join(settings)}; {node.raft.leader} leads, {spare}"
     if status == "healthy":
         return f"{node.raft.leader} leads, all nodes are connected, {spare}"
     trouble = node.health.reason or missing or ("a node is rejoining" if node.raft.clock_ok else "the clock is wrong")
@@ -231,7 +256,7 @@ def rows(node: Node, reports: Mapping[str, Report], faults: Mapping[str, str]) -
     for member in sorted({*seen, *reports}):
         report = reports.get(member)
         known = msgspec.structs.asdict(report or Report("unknown", 0, 0, 0))
-        del known["plugin_data"]
+        del known["plugin_data"], known["elections"]
         found.append(
             {
                 "id": member,

@@ -23,6 +23,7 @@ from cluster.node.catch_up import FETCH, Fetched
 from cluster.node.forwarder import Ballot, Group
 from cluster.node.greetings import GREET, Greeting
 from cluster.node.node import Node
+from cluster.node.peer_checks import CHECK, Check, Checked
 from cluster.providers.hmmm_votes import Polled
 from cluster.raft import install
 from cluster.raft.install import Piece
@@ -84,6 +85,11 @@ async def greet(request: web.Request, peer: str, greeting: Greeting) -> Greeting
     return request.app[NODE].greetings.on_greeting(peer, greeting)
 
 
+async def check(request: web.Request, peer: str, question: Check) -> Checked:
+    """Show that this node can be reached, and compare settings."""
+    return request.app[NODE].peer_checks.on_check(peer, question)
+
+
 async def entries(request: web.Request, peer: str, applied: int) -> Fetched:
     """Hand out applied entries to a node that catches up."""
     return request.app[NODE].catch_up.hand_out(peer, applied)
@@ -98,6 +104,7 @@ CALLS: tuple[tuple[PeerCall[Any, Any], Handler], ...] = (
     (LOG, log),
     (GREET, greet),
     (FETCH, entries),
+    (CHECK, check),
     (members.REPORT, members.report_here),
     (records.REJECTIONS, records.rejections_here),
 )

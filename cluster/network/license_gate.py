@@ -13,10 +13,12 @@ committed state only.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from cluster.runtime.clock import Clock
 from swoosh import log_time
-from swoosh.facts import Known
+from swoosh.facts import Known, License
+from swoosh.guards import said
 from swoosh.hlc import duration_text
 from swoosh.machine import Applied, Machine
 from swoosh.regions.license import is_active, lapsed, open_until
@@ -63,6 +65,14 @@ class LicenseGate:
     def seconds_left(self) -> float:
         """Seconds until the grace period ends, if the license authority sends nothing new; never negative."""
         return max(0.0, (open_until(self._fact, self._grace_ms) - self._now_ms) / 1000)
+
+    def document(self) -> dict[str, Any] | None:
+        """The license and its ends, in seconds since 1970; None before the first one."""
+        if (fact := self._fact) is None:
+            return None
+        license = said(fact, License)
+        ends = {"valid_until": license.valid_until // 1000, "grace_until": open_until(fact, self._grace_ms) // 1000}
+        return {"id": license.license_id, "status": license.status, **ends}
 
     @property
     def _fact(self) -> Known | None:

@@ -39,7 +39,7 @@ from cluster.runtime.clock import Clock
 from cluster.security.tls import HTTP_PROTOCOL, Credentials, PeerName, client_context
 from swoosh.client import transport
 from swoosh.client.retry import asked_for
-from swoosh.client.transport import cause, resolver, told_apart
+from swoosh.client.transport import cause, resolver, told_apart, untrusted
 
 CONNECTIONS_PER_PEER = 128
 """Connections to one peer. Forwarded requests cannot use them all, so other messages always get one."""
@@ -113,7 +113,7 @@ class PeerHttp:
 def _connection_error_text(error: Exception) -> str:
     """Why a member cannot be reached, as the operating system or TLS reports it."""
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
-        return getattr(error.certificate_error, "verify_message", str(error))
+        return untrusted(error)
     if type(error) is aiohttp.ClientConnectorError and error.os_error.errno:
         return os.strerror(error.os_error.errno).lower()
     return f"{type(error).__name__} {cause(error)}"

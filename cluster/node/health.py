@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 import structlog
 
+from cluster.node.peer_checks import PeerChecks
 from cluster.node.trouble_log import TroubleLog
 from cluster.proposals.disk_check import Disk
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
@@ -20,6 +21,9 @@ CHECK_SECONDS = 0.5
 CATCH_UP_SECONDS = 5.0
 ADMISSION_SECONDS = 0.1
 """How often a node without a vote looks whether it has got one."""
+LEADERLESS_ELECTIONS = 5
+"""A node that hears a majority stays ready for this many election timeouts without a leader. After that, the others
+probably have one from which it is cut off."""
 
 _log = structlog.get_logger(__name__)
 
@@ -31,10 +35,13 @@ class Health:
         election_max: the longest election timeout, in seconds.
     """
 
-    def __init__(self, raft: Raft, disk: Disk, installer: Installer, clock: Clock, *, election_max: float) -> None:
-        self._raft, self._disk, self._installer, self._clock = raft, disk, installer, clock
+    def __init__(
+        self, raft: Raft, disk: Disk, installer: Installer, checks: PeerChecks, clock: Clock, *, election_max: float
+    ) -> None:
+        self._raft, self._disk, self._installer, self._checks, self._clock = raft, disk, installer, checks, clock
         self._silence_max_s = 2 * election_max + CHECK_SECONDS
-        self._heard_at = self._current_at = float("-inf")
+        self._leaderless_max_s = LEADERLESS_ELECTIONS * election_max
+        self._heard_at = self._current_at = self._led_at = float("-inf")
         self._caught_up = False
         self._trouble_log = TroubleLog(clock)
         self.stopping = False
@@ -59,7 +66,7 @@ class Health:
             try:
                 await self._raft.reads.catch_up(self._clock.monotonic() + CATCH_UP_SECONDS)
                 self._caught_up = True
-                self._heard_at = self._current_at = asked_at  # a leader has confirmed since then that it leads
+                self._heard_at = self._current_at = self._led_at = asked_at  # a leader has confirmed since then
                 self.recovery_s = self._clock.monotonic() - started_at
                 _log.info("ready", recovery_s=round(self.recovery_s, 3), index=self._raft.applied_index)
             except (NotLeader, NoQuorum):
@@ -68,6 +75,7 @@ class Health:
     def check(self) -> None:
         """Remember when the node was last up to date and in contact with a majority, and log problems that last."""
         self.age_s()
+        self._leaderless_s()
         self._trouble_log.note(self.reason)
 
     @property
@@ -92,6 +100,10 @@ class Health:
             reasons.append(self._disk.trouble or "")
         if self._silent_s() > self._silence_max_s:
             reasons.append("no majority heard")
+        elif self._caught_up and self._leaderless_s() > self._leaderless_max_s:
+            reasons.append("no leader heard")
+        if (leader := self._raft.leader) and (why := self._checks.unreachable.get(leader)):
+            reasons.append(f"cannot forward to the leader, {leader}: {why}")
         return reasons
 
     @property
@@ -120,6 +132,12 @@ class Health:
         """Seconds since this node last had contact with a majority."""
         self._heard_at = max(self._heard_at, self._raft.majority_at())
         return self._uptime() - self._heard_at
+
+    def _leaderless_s(self) -> float:
+        """Seconds since this node last led, or heard a leader."""
+        if self._raft.hears_leader():
+            self._led_at = self._uptime()
+        return self._uptime() - self._led_at
 
     def _uptime(self) -> float:
         """Seconds on a clock that keeps running while the machine is suspended."""

@@ -24,6 +24,7 @@ from cluster.node.automatic_votes import AutomaticVotes
 from cluster.node.background import BackgroundTasks
 from cluster.node.catch_up import CatchUp
 from cluster.node.change_readiness import ChangeReadiness
+from cluster.node.election_log import ElectionLog
 from cluster.node.forwarder import Forwarder
 from cluster.node.greetings import Greetings
 from cluster.node.health import CHECK_SECONDS, Health
@@ -32,6 +33,7 @@ from cluster.node.leader_work import LeaderWork
 from cluster.node.log_clock import LogClock
 from cluster.node.look_back import LookBack
 from cluster.node.parts import PACE, Pace, Parts
+from cluster.node.peer_checks import PeerChecks
 from cluster.node.plugin import Plugin
 from cluster.node.reader import Reader
 from cluster.node.refusal_log import RefusalLog
@@ -107,6 +109,7 @@ class Node:
         """
         clock = self.clock = parts.clock
         self.config, self.certificate, self._parts, self._key = config, parts.certificate, parts, parts.key
+        self.caller_certificate, self.elections = parts.caller_certificate, ElectionLog(config.node_id, clock)
         self._background = BackgroundTasks()
         self.spawn = self._background.spawn
         self._check_timer: Handle | None = None
@@ -118,7 +121,7 @@ class Node:
         earlier = genesis_document.earlier_ids(genesis)
         self.admission = Admission(machine, insecure=self.insecure, earlier=earlier)
         self.votes = Votes(machine)
-        gate = LicenseGate(machine, clock, earlier)
+        gate = self.license = LicenseGate(machine, clock, earlier)
         self.outbound_rules = integrations_setup.outbound_rules(config, clock, gate)
         self._make_providers = make_providers
         self.plugins: Sequence[Plugin] = ()
@@ -129,7 +132,8 @@ class Node:
         self._genesis, self._members = genesis, machine.registry.cluster.members
         self.addresses = AddressBook(config) if parts.addresses is None else parts.addresses
         self.installer = installer(config, (), parts.place, parts.peers, clock)
-        self._forwarder = Forwarder(parts.peers, clock)
+        self.peer_checks = PeerChecks(config, parts.peers, clock, parts.entropy, self.spawn)
+        self._forwarder = Forwarder(self.peer_checks, clock)
         self.raft = self._consensus(genesis, chart, quota, pace)
         self.checkpoints = Checkpoints(
             *(self.raft, machine, store, self._proposals, clock),
@@ -218,12 +222,14 @@ class Node:
         self.member_change = ChangeReadiness(machine, self.greetings.answer_of, self._builds, skew_max_us)
 
     def _health(self, gate: LicenseGate) -> Health:
-        health = Health(self.raft, self.disk, self.installer, self.clock, election_max=self.config.timing.election_max)
+        election_max = self.config.timing.election_max
+        health = Health(self.raft, self.disk, self.installer, self.peer_checks, self.clock, election_max=election_max)
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
             lambda: self.raft.clock_trouble or gate.trouble(),  # a wrong clock lets every license look expired
             lambda: None if self.certificate is None else self.certificate.trouble(),
             lambda: key_trouble(self._key.principal, self.machine.registry, self.config) if health.caught_up else None,
+            lambda: self.peer_checks.trouble(self.raft.leader),
         ]
         return health
 
@@ -247,7 +253,7 @@ class Node:
     def _add_listeners(self, gate: LicenseGate, quota: ProjectQuota) -> None:
         """Build the parts that react to applied entries and to changes of leader."""
         raft, config, clock = self.raft, self.config, self.clock
-        self._unfit = UnfitLeader(config.node_id, self.disk, gate, lambda: self.providers, clock)
+        self._unfit = UnfitLeader(config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock)
         self._work = LeaderWork(clock, self.spawn, raft.waiting, boots_default=not self.insecure)
         self._automatic_votes = AutomaticVotes(self.signer, self.submitter.poll)
         self.on_leader: list[Callable[[], None]] = []
@@ -276,6 +282,7 @@ class Node:
             self.snapshots.run(self.machine),
             self._compact(),
             self.greetings.run(),
+            self.peer_checks.run(self.raft.hellos),
             self.catch_up.run(),
             self.installer.run(lambda: self.raft.applied_index),
             self.scrubber.run(),
@@ -298,6 +305,7 @@ class Node:
             return False
         self.config = config
         self.secret_check.scanner.use(config.policy)
+        self.peer_checks.use(config)
         self._quota.most = config.file.projects_per_signer
         self._providers = self._providers_for(config)
         self._begin_work()
@@ -437,6 +445,7 @@ class Node:
     def on_role(self, role: Role, term: int, leader: str | None) -> None:
         """React to a new role, term or leader: pending state is uncertain, and callers that wait for a leader may go
         on."""
+        self.elections.note(term, leader)
         self.machine.pending.clear()
         self._work.end()
         if role is Role.LEADER:

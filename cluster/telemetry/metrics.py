@@ -72,6 +72,8 @@ class Gauges(NamedTuple):
     scrub_steps: int = 0
     findings: Mapping[str, int] = {}
     policy_agrees: bool = True
+    peers_forwardable: Mapping[str, bool] = {}
+    settings_differ: Mapping[str, int] = {}
     outbound_open: bool = False
     outbound_seconds_left: float = 0.0
     breakers_open: int = 0
@@ -80,6 +82,7 @@ class Gauges(NamedTuple):
     outboxes: Mapping[str, Mapping[str, float]] = {}
     providers_counts: Mapping[str, Mapping[str, int]] = {}
     certificate_seconds_left: float | None = None
+    caller_certificate_seconds_left: float | None = None
     log_writes_dropped: int = 0
     backup_age_s: float = 0.0
     snapshot_check_running_s: float = 0.0
@@ -281,6 +284,10 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     reachable, lag = now.peers_reachable, {peer: now.peers_lag.get(peer, 0) for peer in now.peers_reachable}
     yield _family("swoosh_raft_peer_reachable", "1 while the peer is connected", ("peer",), reachable)
     yield _family("swoosh_raft_peer_lag", "Log entries that the peer lacks, on the leader", ("peer",), lag)
+    forwardable = "1 while this node could forward proposals to the connected peer"
+    yield _family("swoosh_peer_forwardable", forwardable, ("peer",), now.peers_forwardable)
+    differ = "Connected peers on which this setting has another value than on this node"
+    yield _family("swoosh_settings_differ", differ, ("setting",), now.settings_differ)
     findings = {verdict: now.findings.get(verdict, 0) for verdict in Verdict}
     yield _count("swoosh_policy_findings", "Policy findings in requests to this node", ("verdict",), findings)
     yield gauge("swoosh_policy_agrees", "1 while this node has the same policy as the leader", now.policy_agrees)
@@ -294,6 +301,9 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     if now.certificate_seconds_left is not None:
         until = now.certificate_seconds_left
         yield gauge("swoosh_certificate_left_seconds", "Time until this node's certificate expires", until)
+    if now.caller_certificate_seconds_left is not None:
+        expires = "Time until the certificate expires that this node shows to callers"
+        yield gauge("swoosh_caller_certificate_left_seconds", expires, now.caller_certificate_seconds_left)
     yield gauge("swoosh_outbound_breakers_open", "Outside addresses paused after repeated failures", now.breakers_open)
     systems = sorted({*SYSTEMS, *(system for system, _ in now.outbound_calls)})
     calls = {each: now.outbound_calls.get(each, 0) for each in product(systems, RESULTS)}

@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} runs but does not serve; its /health says why."
           runbook: docs/troubleshooting.md#a-node-is-behind
+      - alert: SwooshPeerUnreachable
+        expr: min by (job, peer) (swoosh_peer_forwardable) == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} takes part in consensus, but other nodes cannot forward proposals to it."
+          runbook: docs/troubleshooting.md#a-node-cannot-be-reached-at-its-address
       - alert: SwooshNoMajorityToLose
         expr: max by (job) (swoosh_raft_faults_left) < 1 and on (job) count by (job) (swoosh_raft_peer_reachable) > 0
         for: 30s
@@ -67,6 +74,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook: docs/troubleshooting.md#a-certificate-expires
+      - alert: SwooshCallerCertificateExpires
+        # Certificates that are renewed automatically are short-lived, so this alert comes later.
+        expr: swoosh_caller_certificate_left_seconds < 604800
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate that {{ $labels.instance }} shows to callers expires in {{ $value | humanizeDuration }}."
+          runbook: docs/tls.md
       - alert: SwooshDiskLow
         expr: swoosh_disk_free_bytes < 1073741824
         for: 1m
@@ -113,6 +127,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a policy file that differs from the cluster's active policy."
           runbook: docs/reference/policy.md#write-a-policy
+      - alert: SwooshSettingsDiffer
+        # Settings are changed node by node, which takes a while. The policy has its own alert.
+        expr: max by (job, setting) (swoosh_settings_differ{setting!="policy"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.setting }} is not the same on all nodes; `swoosh status` says where it differs."
+          runbook: docs/troubleshooting.md#settings-differ
       - alert: SwooshBackupOld
         expr: min by (job) (swoosh_backup_age_seconds) > 172800
         labels: {severity: warning}

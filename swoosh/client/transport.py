@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 CONNECT_SECONDS = 2.0
 _BY_GET = (301, 302, 303)
+_X509_NOT_VALID_NOW, _X509_OTHER_NAME = (9, 10), (62, 64)
+"""OpenSSL's codes for a certificate that is not yet valid or has expired, and for one of another host or address."""
 left_to_parent: list[object] = []
 """Connections and loops from before a fork. To release them here would disturb the parent, which still uses them."""
 
@@ -125,6 +127,21 @@ def is_quoting(error: Exception) -> bool:
     return type(error) in (aiohttp.ClientResponseError, aiohttp.ClientPayloadError)
 
 
+def untrusted(error: aiohttp.ClientConnectorCertificateError) -> str:
+    """That a server's certificate was refused, and why."""
+    why = getattr(error.certificate_error, "verify_message", None) or "it cannot be verified"
+    return f"its certificate is not trusted: {why.removesuffix('.')}"
+
+
+def _what_to_trust(error: aiohttp.ClientConnectorCertificateError) -> str:
+    code = getattr(error.certificate_error, "verify_code", None)
+    if code in _X509_NOT_VALID_NOW:
+        return "renew it, or correct this machine's clock"
+    if code in _X509_OTHER_NAME:
+        return "use an address that the certificate names"
+    return "if your own authority has issued it, set SSL_CERT_FILE to that authority's certificate"
+
+
 @contextmanager
 def told_apart(url: str) -> Iterator[None]:
     """Turns aiohttp's exceptions into NotSent or Lost, and keeps them as the cause."""
@@ -132,6 +149,11 @@ def told_apart(url: str) -> Iterator[None]:
 
     try:
         yield
+    except aiohttp.ClientConnectorCertificateError as error:
+        raise NotSent(f"{url}: {untrusted(error)}; {_what_to_trust(error)}") from error
+    except aiohttp.ClientConnectorSSLError as error:
+        why = getattr(error.os_error, "reason", None) or "no reason given"
+        raise NotSent(f"{url}: the TLS handshake failed ({why}); does this port speak plain HTTP?") from error
     except aiohttp.ClientConnectorError as error:
         raise NotSent(f"{url}: cannot connect") from error
     except aiohttp.ConnectionTimeoutError as error:

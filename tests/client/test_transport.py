@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
 
 import pytest
-from aiohttp import web
+from aiohttp import ClientSession, web
 
+from cluster.security import certificates
+from cluster.security.tls import PeerName, load_key
 from swoosh.client import Accepted, Client, Refused
-from swoosh.client.transport import HttpTransport, Lost, NotSent
+from swoosh.client.transport import HttpTransport, Lost, NotSent, told_apart
 from tests.helpers.script import CLUSTER_ID, KEY, accepted
 from tests.helpers.web import served
 
@@ -38,6 +42,36 @@ async def answering(answer: bytes | None) -> AsyncIterator[str]:
 async def test_a_closed_port_means_not_sent(transport: HttpTransport, unused_tcp_port: int) -> None:
     with pytest.raises(NotSent, match="cannot connect"):
         await transport.request("POST", f"http://127.0.0.1:{unused_tcp_port}/", headers={}, body=b"{}", timeout=5)
+
+
+@pytest.mark.parametrize(
+    ("is_trusted", "days", "name", "said"),
+    [
+        (False, 1, "n.c", "its certificate is not trusted: .*; if your own authority .* SSL_CERT_FILE"),
+        (True, -1, "n.c", "its certificate is not trusted: certificate has expired; renew it"),
+        (True, 1, "other", "its certificate is not trusted: Hostname mismatch.*; use an address that the certificate"),
+    ],
+)
+async def test_a_certificate_that_is_not_trusted_is_called_that(is_trusted, days, name, said):
+    now = datetime.now(UTC)
+    since = now - timedelta(days=2)
+    authority = certificates.make_authority("c", not_before=since, not_after=now + timedelta(days=1))
+    own = certificates.make_node(authority, PeerName("n", "c"), not_before=since, not_after=now + timedelta(days=days))
+    serving, trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    load_key(serving, own.certificate, own.key)
+    if is_trusted:
+        trusting.load_verify_locations(cadata=authority.certificate.decode())
+    listening = await asyncio.get_running_loop().create_server(asyncio.Protocol, "127.0.0.1", 0, ssl=serving)
+    async with listening, ClientSession() as session:
+        url = f"https://127.0.0.1:{listening.sockets[0].getsockname()[1]}/"
+        with pytest.raises(NotSent, match=said), told_apart(url):
+            await session.get(url, ssl=trusting, server_hostname=name)
+
+
+async def test_a_port_without_tls_is_called_that(transport):
+    async with served(web.Application()) as url:
+        with pytest.raises(NotSent, match=r"TLS handshake failed .* plain HTTP"):
+            await transport.request("GET", url.replace("http:", "https:"), headers={}, body=None, timeout=5)
 
 
 @pytest.mark.parametrize(("answer", "timeout"), [(b"", 5), (None, 0.1)], ids=["hung up", "silent"])

@@ -23,6 +23,8 @@ tests:
       - {series: 'swoosh_clock_ok{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_policy_agrees{job="swoosh", instance="a"}', values: 1x200}
+      - {series: 'swoosh_peer_forwardable{job="swoosh", instance="a", peer="b"}', values: 1x200}
+      - {series: 'swoosh_settings_differ{job="swoosh", instance="a", setting="whoosh.tokens"}', values: 0x200}
       - {series: 'swoosh_outbound_left_seconds{job="swoosh", instance="a"}', values: 90000x200}
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 4x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 2x200}
@@ -31,6 +33,40 @@ tests:
       - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="license"}', values: 1x200}
     promql_expr_test: &none
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: []}
+
+  - name: a token may be changed node by node, but not be forgotten on one
+    interval: 5s
+    input_series:
+      - {series: 'swoosh_settings_differ{job="swoosh", instance="a", setting="whoosh.tokens"}', values: 0x11 1x200}
+      - {series: 'swoosh_settings_differ{job="swoosh", instance="c", setting="whoosh.tokens"}', values: 0x11 2x200}
+      - {series: 'swoosh_settings_differ{job="swoosh", instance="a", setting="http.read_tokens"}', values: 0x11 1x55 0x140}
+      - {series: 'swoosh_settings_differ{job="swoosh", instance="a", setting="policy"}', values: 1x200}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 5m55s, exp_samples: []}
+      - expr: count by (alertname, setting) (ALERTS{alertstate="firing"})
+        eval_time: 6m5s
+        exp_samples: [{labels: '{alertname="SwooshSettingsDiffer", setting="whoosh.tokens"}', value: 1}]
+
+  - name: a node has moved, and one of the others was not told
+    interval: 5s
+    input_series:
+      - {series: 'swoosh_peer_forwardable{job="swoosh", instance="a", peer="c"}', values: 0x200}
+      - {series: 'swoosh_peer_forwardable{job="swoosh", instance="b", peer="c"}', values: 1x200}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 55s, exp_samples: []}
+      - expr: count by (alertname, peer) (ALERTS{alertstate="firing"})
+        eval_time: 65s
+        exp_samples: [{labels: '{alertname="SwooshPeerUnreachable", peer="c"}', value: 1}]
+
+  - name: a certificate for callers may be short-lived
+    interval: 5s
+    input_series:
+      - {series: 'swoosh_caller_certificate_left_seconds{job="swoosh", instance="a"}', values: 1728000x20}
+      - {series: 'swoosh_caller_certificate_left_seconds{job="swoosh", instance="b"}', values: 500000x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="SwooshCallerCertificateExpires", instance="b"}', value: 1}]
 
   - name: a license that is renewed may have a short grace
     interval: 5s

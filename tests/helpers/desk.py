@@ -14,13 +14,16 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from cluster.config.file import Http
+from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
+from cluster.node.election_log import ElectionLog
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.secret_check import SecretCheck
 from cluster.providers.hmmm_votes import Polled, Votes
 from cluster.providers.issue_settings import NO_SECRETS, Issues
+from cluster.providers.kaching import Terms
 from cluster.providers.provider import NodeSigner
 from cluster.providers.whoosh_settings import CLOSED, Whoosh
 from cluster.raft.driver import PeerStatus, Role
@@ -115,7 +118,7 @@ class Desk:
             trusted_proxies=tuple(map(ip_network, self.trusted_proxies)),
             whoosh=self.whoosh,
             issues=self.issues,
-            file=SimpleNamespace(http=Http(listen=":0", **rates)),
+            file=SimpleNamespace(http=Http(listen=":0", **rates), kaching=Terms()),
         )
         rows = genesis.initial_rows(self.genesis, CHART)
         self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {})
@@ -142,6 +145,9 @@ class Desk:
         self.raft = FakeRaft(self)
         self.disk = SimpleNamespace(trouble=None, free_bytes=1 << 40)
         self.certificate: Any = None
+        self.caller_certificate: Any = None
+        self.license, self.elections = LicenseGate(self.machine, self.clock), ElectionLog("n1", self.clock)
+        self.peer_checks = SimpleNamespace(unreachable={}, settings=dict, differences=dict)
         self.background: list[asyncio.Task[None]] = []
 
     @property

@@ -17,6 +17,7 @@ from tests.helpers.group import Group, accepted
 
 LIFE_MS = 600_000
 SOURCES = {"sources": ["ucxl://a"]}
+ALL_REACHED: Any = SimpleNamespace(better_leaders=list)
 
 
 class License:
@@ -85,7 +86,7 @@ def test_a_leader_is_patient_only_while_an_outage_lasts() -> None:
     gate: Any = SimpleNamespace(is_active=lambda: licensed)
     disk: Any = SimpleNamespace(is_low=False, is_stalled=False)
     provider: Any = SimpleNamespace(name="license", trouble="the authority does not answer")
-    unfit = UnfitLeader("n1", disk, gate, lambda: [provider], clock)
+    unfit = UnfitLeader("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
 
     def led_for() -> float:
         began = clock.monotonic()
@@ -105,7 +106,7 @@ def test_the_next_member_is_asked_if_one_cannot_take_over() -> None:
     clock = ManualClock()
     disk: Any = SimpleNamespace(is_low=True, is_stalled=False)
     gate: Any = SimpleNamespace(is_active=lambda: True)
-    unfit = UnfitLeader("n1", disk, gate, list, clock)
+    unfit = UnfitLeader("n1", disk, gate, list, ALL_REACHED, clock)
     unfit.began()
     asked = []
     for _ in range(3):

@@ -2,6 +2,7 @@
 // for the nodes itself if it hears nothing for three seconds. Its elements are in index.html.
 
 import { live, watch } from "./api.js";
+import { showChange, showElections, showEnds } from "./consensus.js";
 import { showTraffic } from "./curves.js";
 import { find, say } from "./dom.js";
 import { time } from "./format.js";
@@ -28,6 +29,9 @@ export function mount() {
     closeGate();
     overview.showVerdict(cluster.status, cluster.summary);
     overview.showMembers(cluster);
+    showChange(cluster.member_change);
+    showElections(cluster);
+    showEnds(cluster);
     showTraffic(cluster.traffic);
     if (cluster.status !== "cold") await showLists();
     answeredAt = Date.now();

@@ -1,5 +1,6 @@
 // The parts of the cluster view: the verdict, the nodes, the projects, and what was accepted lately.
 
+import { remaining } from "./consensus.js";
 import { element, find, render, say } from "./dom.js";
 import { time, words } from "./format.js";
 import { acceptedItem, fill, refusedItem } from "./lists.js";
@@ -10,9 +11,6 @@ const ROWS_MAX = 200;
 const ACCEPTED_SHOWN = 10;
 const REFUSED_SHOWN = 6;
 const REREAD_MS = 5_000; // a busy node shall not notice its readers
-const DAY_S = 86_400;
-const YEAR_DAYS = 365;
-const EXPIRES_SOON_DAYS = 30;
 export const VERDICTS = {
   healthy: "Healthy",
   degraded: "Degraded",
@@ -50,20 +48,13 @@ function memberRow(member) {
     element("td", { class: "role" }, role),
     element("td", {}, member.lag === null ? "–" : member.lag.toLocaleString()),
     element("td", { class: differs ? "bad" : "hash", title: member.cluster_hash ?? "" }, hashText(member, differs)),
-    expiry(member.certificate_until),
+    member.certificate_until === null ? element("td", {}, "–") : remaining("td", member.certificate_until),
   );
 }
 
 function hashText(member, differs) {
   const short = member.cluster_hash?.replace("sha256-", "").slice(0, 8) ?? "–";
   return differs ? `${short} differs` : short;
-}
-
-function expiry(until) {
-  if (until === null) return element("td", {}, "–");
-  const days = Math.floor((until - Date.now() / 1000) / DAY_S);
-  const text = days < 0 ? "expired" : days < 2 * YEAR_DAYS ? `${days} days` : `${Math.floor(days / YEAR_DAYS)} years`;
-  return element("td", { class: days < EXPIRES_SOON_DAYS ? "bad" : null }, text);
 }
 
 // --- projects --------------------------------------------------------------------------------------------------------

@@ -1,6 +1,7 @@
 """The cluster and statechart views of a node: live while the leader dies, clear about refusals, and deaf to markup."""
 
 import re
+from types import SimpleNamespace
 from urllib.parse import urlsplit
 
 import msgspec
@@ -38,6 +39,8 @@ async def test_the_page_of_a_real_cluster(found, page, watch):
     await page.goto(cluster.nodes[follower])
     await shows(page, "#verdict", f"{leader} leads, all nodes are connected, 1 more node may fail")
     await expect(page).to_have_title("Healthy – SWOOSH")
+    await shows(page, "#elections li:first-child", f"{leader} was elected")
+    await shows(page, "#ends", re.compile(r"License\s+36\d days.*between nodes\s+(9|10) years", re.DOTALL))
     await search(page)
     await assert_accessible(page)
     await a_refusal_is_explained(page)
@@ -164,6 +167,8 @@ async def the_leader_dies(cluster, page, leader):
     await shows(page, "#summary", f"{leader} cannot be reached; {successor} leads, no node may fail")
     await shows(page, "#members .leader", successor)
     await shows(page, "#members .away", leader)
+    await shows(page, "#term", f"led by {successor}")
+    await shows(page, "#elections ol", re.compile(f"{successor} was elected.*{leader} was elected", re.DOTALL))
     await go(page, "/p08")
     await shows(page, "#banners", f"Cluster: Degraded. {leader} cannot be reached")
     await page.get_by_role("link", name="See the nodes").click()
@@ -209,6 +214,32 @@ async def test_with_read_tokens_the_page_shows_nothing_without_one(page, context
         await expect(page.locator("#gate")).to_be_hidden()
         assert await page.evaluate("document.cookie + Object.keys(localStorage)") == ""
         assert not any("sesame" in address for address in addresses)
+
+
+async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
+    desk, day = Desk(), 86_400
+    now = desk.clock.wall_us() // 1_000_000
+    for term, leader in ((3, "n2"), (4, None), (5, "n1")):
+        desk.elections.note(term, leader)
+    change = {"stage": "catching_up", "members": ["n1", "n2", "n4"], "adding": ["n4"], "removing": ["n3"]}
+    change["waiting_for"] = {"n4": f"cannot be reached: {MARKUP}"}
+    license = {"id": "ours", "status": "active", "valid_until": now + 10 * day + 600, "grace_until": now + 11 * day}
+    desk.member_change.document, desk.license.document = lambda: change, lambda: license
+    desk.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600)
+    async with serving(desk, context) as url:
+        await page.goto(f"{url}#/cluster")
+        elections = [re.compile(r"Term 5: n1 was elected.*\d\d:\d\d"), re.compile("Term 3: n2 was elected.*unknown")]
+        await expect(page.locator("#elections li")).to_have_text(elections)
+        await shows(page, "#change", "It adds n4, and removes n3. The members will be n1, n2, and n4.")
+        await shows(page, "#change", f"n4 cannot be reached: {MARKUP}")
+        await shows(page, "#ends", re.compile(r"for callers\s+20 days"))
+        await expect(page.locator("#ends .bad")).to_have_text("10 days")
+        await assert_accessible(page)
+        change["stage"], license["valid_until"], license["grace_until"] = "sealed", now - day, now - 1
+        await shows(page, "#change", "it can only be finished")
+        await shows(page, "#ends", re.compile("expired.*Calls to outside systems have stopped", re.DOTALL))
+        change = None
+        await expect(page.locator("#change")).to_be_hidden()
 
 
 async def test_a_cold_node_says_why(page, context, watch):

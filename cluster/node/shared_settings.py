@@ -1,0 +1,78 @@
+"""The settings that must be equal on all nodes, and their keyed digests.
+
+A load balancer sends a caller to any node, so a token that one node has kept works for some of the requests. Nodes
+compare digests to notice that (peer_checks.py). The digests cover secrets, so they go only to other members, under a
+random key, and are never logged or shown. People see only the names of the settings that differ.
+
+What counts is a setting's meaning: not the name of its file, the order of its lines, or its comments.
+"""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+
+from cluster.config import Config
+from cluster.providers.system import System
+from swoosh.hashing import digest_bytes
+
+KEY_BYTES = 32
+
+
+def shared_settings(config: Config) -> dict[str, Any]:
+    """The values by their names in `swoosh.toml`. Releases compare the names that both know, so a value keeps its form
+    as long as it keeps its name."""
+    file, whoosh, issues = config.file, config.whoosh, config.issues
+    access = whoosh.access
+    keys = [(key.algorithm_name, key.key_id or "", key.Algorithm.to_jwk(key.key)) for key in access.provider.keys]
+    tables = {name: getattr(file, name) for name in file.__struct_fields__}
+    return {
+        "projects_per_signer": file.projects_per_signer,
+        "policy": config.policy.hash,
+        "http.readers": file.http.readers,
+        "http.read_tokens": sorted(set(map(str, config.read_tokens))) if file.http.read_tokens else None,
+        "whoosh.anonymous": sorted(access.anonymous),
+        "whoosh.tokens": {str(token): (who.name, sorted(who.roles), who.agent) for token, who in access.tokens.items()},
+        "whoosh.jwks": sorted(key for key in keys if not key[0].startswith("HS")),
+        "whoosh.jwt_secret": str(whoosh.jwt_secret),
+        "whoosh.issuer": whoosh.issuer,
+        "whoosh.audience": whoosh.audience,
+        "whoosh.gitea_secret": str(whoosh.gitea_secret),
+        "whoosh.origins": sorted(set(whoosh.origins)),
+        "whoosh.agents": sorted(set(whoosh.agents)),
+        "whoosh.discover": sorted(set(whoosh.discover)),
+        "whoosh.roles": list(whoosh.profiles.values()),  # a council's roles keep this order
+        "issues.label": issues.label,
+        "issues.authors": sorted(set(issues.authors)),
+        **{f"issues.{forge}_secret": str(secret) for forge, secret in issues.secrets.items()},
+        # Addresses and credentials of outside systems may differ. But whichever node leads must use the same systems.
+        **{name: table != type(table)() for name, table in tables.items() if isinstance(table, System)},
+    }
+
+
+class SettingDigests:
+    """The digests of one configuration."""
+
+    def __init__(self, config: Config) -> None:
+        values = shared_settings(config).items()
+        self._hashes = {
+            name: digest_bytes(msgspec.json.encode((name, value), order="sorted")) for name, value in values
+        }
+
+    @property
+    def names(self) -> list[str]:
+        """The settings that are compared."""
+        return list(self._hashes)
+
+    def under(self, key: bytes) -> dict[str, bytes]:
+        """The digest of each setting under this key."""
+        return {name: hmac.digest(key, hashed, "sha256") for name, hashed in self._hashes.items()}
+
+    def differing(self, key: bytes, theirs: Mapping[str, bytes]) -> tuple[str, ...]:
+        """The settings of which another node, using this key, has another digest."""
+        return tuple(
+            name for name, own in self.under(key).items() if not hmac.compare_digest(theirs.get(name, own), own)
+        )
