@@ -16,7 +16,8 @@ from tests.helpers.sealed import seal_for
 
 pytestmark = [needs("haproxy"), pytest.mark.extended, pytest.mark.timeout(300)]
 
-KEPT, REVOKED = f"ci admin {'k' * 32}\n", f"former admin {'r' * 32}\n"
+TOKEN = "k" * 32
+KEPT, REVOKED = f"ci admin {TOKEN}\n", f"former admin {'r' * 32}\n"
 WITHOUT_CHECKS = "7f8546bf"
 NUMBERS = count()
 
@@ -53,7 +54,7 @@ async def writes_work(cluster, balancer):
     """Wait until twelve writes in a row succeed, which the load balancer spreads over the nodes."""
 
     async def succeed():
-        async with aiohttp.ClientSession(headers={"Authorization": f"Bearer {KEPT.split()[-1]}"}) as session:
+        async with aiohttp.ClientSession(headers={"Authorization": f"Bearer {TOKEN}"}) as session:
             for _ in range(12):
                 agent = {"agent_id": f"agent-{next(NUMBERS)}"}
                 async with session.post(f"{balancer.url}/api/v1/agents/register", json=agent) as reply:
