@@ -127,7 +127,7 @@ MUTANTS = {
         "a node votes without having stored its new configuration", _instead(journal, "_put_epoch", _nothing), HANDS_OUT
     ),
     "vote-alone": Mutant("a new member votes before a majority holds the seal", _vote_alone, HANDS_OUT),
-    "begin-terms-anew": Mutant("the new members use a term of the old ones", _begin_terms_anew, HANDS_OUT),
+    "begin-terms-anew": Mutant("the new members use a term of the old ones", _begin_terms_anew, OLD_LEADER),
     "keep-the-seal": Mutant("a removed node does not hand out the seal", _keep_the_seal, HANDS_OUT),
     "cancel-after-the-seal": Mutant(
         "a sealed change can be cancelled",
