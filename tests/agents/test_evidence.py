@@ -108,6 +108,13 @@ async def test_work_goes_back_if_it_fails_its_base_passes_and_it_fails_again_alo
     assert checker.calls == ["base", "work", "base", "work alone"]
 
 
+async def test_a_base_that_has_failed_in_an_outage_does_not_excuse_later_work():
+    checker = Checker(base=[FAIL, FAIL, FAIL, PASS], work=[FAIL])
+    examiner, work = Examiner(checker, EvidenceMode.ON), Work("base", "work", Diff([CODE], RULES), RULES)
+    assert not isinstance(await examiner.examine(work), Failed)
+    assert isinstance(await examiner.examine(work), Failed)
+
+
 async def test_workers_share_one_run_of_their_base():
     checker = Checker()
     examiner = Examiner(checker, EvidenceMode.ON)

@@ -83,8 +83,8 @@ class Examiner:
     async def _check(self, work: Work) -> tuple[RunResult, RunResult]:
         """The results of the base and of the submission."""
         base, own = await self._known_base(work), await self._run(work, work.commit)
-        is_outdated = not base.passed and not base.starts and own.passed
-        if is_outdated or (own.failed and base.passed):
+        may_be_outdated = not base.passed and not base.starts  # it may have failed in an outage that is over
+        if (may_be_outdated and (own.passed or own.failed)) or (own.failed and base.passed):
             base = (await self._run_base(work)).after(base)
         if own.failed:
             own = (await self._run(work, work.commit, alone=base.passed)).repeating(own)
