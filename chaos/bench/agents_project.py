@@ -31,7 +31,7 @@ SERIAL = (sys.executable, "-P", str(Path(__file__).with_name("agents_serial.py")
 CHANGELOG = "CHANGELOG"
 LOOK_SECONDS = 0.1
 PATIENCE_SECONDS = 300.0
-"""For how long nothing may be merged."""
+"""For how long the tasks may make no progress."""
 _PERSON = ("-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "commit.gpgsign=false")
 
 
@@ -149,26 +149,30 @@ class Project:
 
     async def until_merged(self, count: int) -> int:
         """Wait until at least so many tasks are on the target, and return how many are."""
-        return await anext(merged async for merged in self._watch_target() if merged >= count)
+        patience = _Patience()
+        while (merged := self.merged()) < count:
+            if patience.is_over(merged):
+                raise self.trouble(f"nothing was merged for {PATIENCE_SECONDS:g} s, after {merged} tasks")
+            await asyncio.sleep(LOOK_SECONDS)
+        return merged
 
     async def until_none_is(self, *states: str) -> None:
         """Wait until no task is in one of these states. Each look costs the node a read of the board."""
+        patience = _Patience()
         async with self.board() as board:
-            async for _ in self._watch_target(5 * LOOK_SECONDS):
-                if not (await board.read()).in_state(*states):
-                    break
+            while left := len((await board.read()).in_state(*states)):
+                if patience.is_over(left):
+                    raise self.trouble(f"{left} tasks have stayed {' or '.join(states)} for {PATIENCE_SECONDS:g} s")
+                await asyncio.sleep(5 * LOOK_SECONDS)
 
-    async def _watch_target(self, pause: float = LOOK_SECONDS) -> AsyncIterator[int]:
-        """The number of merged tasks, again and again.
 
-        Raises:
-            Trouble: it has stayed the same for too long.
-        """
-        before, since = 0, time.monotonic()
-        while True:
-            yield (merged := self.merged())
-            if merged != before:
-                before, since = merged, time.monotonic()
-            elif time.monotonic() > since + PATIENCE_SECONDS:
-                raise self.trouble(f"nothing was merged for {PATIENCE_SECONDS:g} s, after {merged} tasks")
-            await asyncio.sleep(pause)
+class _Patience:
+    """Notices that a count has stayed the same for too long."""
+
+    def __init__(self) -> None:
+        self._count, self._since = 0, time.monotonic()
+
+    def is_over(self, count: int) -> bool:
+        if count != self._count:
+            self._count, self._since = count, time.monotonic()
+        return time.monotonic() > self._since + PATIENCE_SECONDS
