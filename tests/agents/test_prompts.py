@@ -282,6 +282,11 @@ def test_a_conflict_hides_nothing_else_that_is_left_to_do(more):
     assert "Use TOML" in told and "marked in: parser.py" in told and "> Adds a parser." in told
 
 
+def test_a_conflict_is_resolved_with_the_messages_that_an_earlier_run_has_had():
+    told = work(replace(CONFLICTED, messages=(TaskMessage(1, "Use TOML", "op", 0),), messages_read=1), MARKED)
+    assert told.startswith("# Resolve the conflicts") and "> Use TOML" in told
+
+
 def test_work_that_comes_back_is_told_why_once():
     task, follow_up = replace(TASK, reasons=("1 failed",)), prompts.FollowUp(0, problem="1 failed", summary="Adds it.")
     told = prompts.work("parser", Seen(TaskRules(), {"parser": task}), MARKED, Shell.ANY, follow_up).text

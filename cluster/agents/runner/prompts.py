@@ -164,7 +164,8 @@ def _conflict_job(task: BoardTask, rules: TaskRules, resumed: Resumed, shell: Sh
     job = [f"# Resolve the conflicts of: {task.title}", _RESOLVE, *_pushed(resumed), *_conflicts(resumed)]
     asked = [f"This is what the task asked for:\n{quoted(task.text.strip(), CONFLICT_TASK_CHARS)}"] * bool(task.text)
     endings = _ENDINGS if summary else f"{_SUMMARY}\n{_ENDINGS}"
-    return Prompt(_paragraphs(job, asked, _stranger(task), [endings], _acceptance(task), _check(rules.check, shell)))
+    told = (asked, _stranger(task), _messages(task))
+    return Prompt(_paragraphs(job, *told, [endings], _acceptance(task), _check(rules.check, shell)))
 
 
 def new_messages(messages: Sequence[TaskMessage], task: str = "your task") -> str:
