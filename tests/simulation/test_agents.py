@@ -4,6 +4,7 @@ import pytest
 
 from chaos.simulation import plan as plans
 from chaos.simulation.agents import plan as agent_plans
+from chaos.simulation.agents.evidence_checks import RESOLVED, SENT_BACK, TESTED
 from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
@@ -36,6 +37,20 @@ def test_the_target_follows_a_user_who_squashes_and_rewrites():
     result = run(agent_plans.make(62))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
     assert {REBUILT, TAKEN, ANSWERED} <= result.told.keys()
+
+
+@pytest.mark.parametrize(
+    ("seed", "seen"),
+    [
+        (33, {SENT_BACK}),
+        pytest.param(9, {SENT_BACK, RESOLVED, TESTED}, marks=pytest.mark.extended),
+        pytest.param(53, {TESTED}, marks=pytest.mark.extended),
+    ],
+)
+def test_workers_test_their_work_before_the_review_under_faults(seed, seen):
+    result = run(agent_plans.make(seed))
+    assert result.violation is None, "\n".join([*result.events, str(result.violation)])
+    assert seen <= result.told.keys()
 
 
 def test_each_guarantee_has_a_planted_bug():

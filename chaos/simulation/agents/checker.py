@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from chaos.simulation.agents.defects import defects, is_flaky
 from chaos.simulation.agents.repository import FakeRepository
-from chaos.simulation.agents.truth import World
+from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.policy.evidence.diff import Combination
 from cluster.agents.policy.evidence.results import RunResult
@@ -13,20 +13,24 @@ from swoosh.state import RunOutcome, TaskRules
 
 DISTURBED_SHARE, FLAKY_SHARE = 0.15, 0.5
 """How many of the runs fail by chance that are not made alone: usually, and with a flaky test."""
+_SETUP_FAILURE = "the package registry does not answer"
 
 
 class FakeChecker:
     """The checks of the process ``name``."""
 
-    def __init__(self, world: World, repository: FakeRepository, clock: Clock, name: str) -> None:
+    def __init__(self, world: World, repository: FakeRepository, clock: Clock, name: str, life: Life) -> None:
         self._world, self._repository, self._clock, self._name = world, repository, clock, name
-        self._clone, self._objects, self._runs = repository.clone, world.objects, 0
+        self._clone, self._objects, self._life, self._runs = repository.clone, world.objects, life, 0
 
     async def conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
         await self._repository.pause()
         if self._clone.is_remote_away:
             raise RemoteAway("the remote does not answer")
-        return self._objects.apply(self._clone.tip(rules), commit)[1]
+        conflicts = self._objects.apply(self._clone.tip(rules), commit)[1]
+        if conflicts and (run := self._author_of(commit)):
+            run.has_conflicted = True
+        return conflicts
 
     async def tree(self, commit: str) -> str:
         return self._objects.commits[commit].tree
@@ -43,12 +47,26 @@ class FakeChecker:
         draw = (self._name, self._runs)
         await self._repository.pause()
         if self._clone.is_disk_full:
+            self._record(commit, "the disk is full", alone=alone, has_started=False)
             raise RepositoryError("No space left on device; delete something")
         await self._clock.sleep(chance.between(*world.check_seconds, "own check", *draw))
         if self._clone.is_setup_broken:
-            return RunResult(RunOutcome.BUILD_FAILED, output="the package registry does not answer")
+            self._record(commit, _SETUP_FAILURE, alone=alone, has_started=False)
+            return RunResult(RunOutcome.BUILD_FAILED, output=_SETUP_FAILURE)
         failure = world.outage or ", ".join(sorted(defects(files, rules)))
         if not alone and chance.at("disturbed", *draw) < (FLAKY_SHARE if is_flaky(files) else DISTURBED_SHARE):
             failure = failure or "the port is in use"
-        world.note(self._name, f"tests {commit[:8]}{' alone' * alone}: {failure or 'passed'}")
+        self._record(commit, failure or None, alone=alone)
         return RunResult(RunOutcome.FAILED if failure else RunOutcome.PASSED, output=failure, starts=1)
+
+    def _record(self, commit: str, failure: str | None, *, alone: bool, has_started: bool = True) -> None:
+        check = OwnCheck(self._life, commit, alone, self._world.now, failure, has_started)
+        self._world.note(self._name, f"tests {commit[:8]}{' alone' * alone}: {failure or 'passed'}")
+        self._world.own_checks.append(check)
+        if run := self._author_of(commit):
+            run.checks.append(check)
+
+    def _author_of(self, commit: str) -> ProgramRun | None:
+        """The run whose work this is, if that was one of this process."""
+        author = self._objects.commits[commit].author
+        return next((run for run in reversed(self._world.runs) if run.agent == author and run.life is self._life), None)

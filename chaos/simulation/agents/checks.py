@@ -1,6 +1,7 @@
 """The guarantees of the agent layer, as checks. docs/reference/guarantees.md states them.
 
-merge_checks.py has those of merges, and steering_checks.py those of budgets and messages.
+merge_checks.py has those of merges, evidence_checks.py those of tests before the review, and steering_checks.py those
+of budgets and messages.
 
 They run after every entry of the log, at the start of every program, and before every workspace is deleted. They
 compare the log with what the fakes know, and never ask a driver what it believes.
@@ -12,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
+from chaos.simulation.agents.evidence_checks import has_come_back, has_failed_by_itself
 from chaos.simulation.agents.git import Link, Tree, added_lines, lines
 from chaos.simulation.agents.people import PERSON_KEYS
 from chaos.simulation.agents.repository import FakeWorkspace
@@ -151,7 +153,8 @@ class AgentChecks:
             return
         earlier = self._work(run.task, run.number)[:-1]
         task = self._world.board.tasks[run.task]
-        if any(each.is_running for each in earlier) or (not task.goal and len(earlier) > task.messages_sent):
+        reasons = task.messages_sent + sum(has_come_back(self._world, each) for each in earlier)
+        if any(each.is_running for each in earlier) or (not task.goal and len(earlier) > reasons):
             self._broken(Guarantee.ONE_OWNER, f"claim {run.number} on {run.task} has started a needless second program")
 
     def _on_publish(self, task: str, commit: str) -> None:
@@ -238,7 +241,7 @@ class AgentChecks:
         run = next(reversed(self._work(name, old.claims)), None)
         if run is not None and run.was_stopped:
             return "its program was stopped"
-        if run is not None and run.act in _TASKS_FAULT:
+        if run is not None and (run.act in _TASKS_FAULT or has_failed_by_itself(self._world, run)):
             return None
         if new.goal and len(self._work(name, old.claims)) > CORRECTIONS:
             return None

@@ -12,6 +12,7 @@ from typing import Any
 from chaos.simulation.agents import history_bugs
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
+from cluster.agents.evidence import examiner
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.merging import merger, target
 from cluster.agents.merging.batches import Batches
@@ -20,6 +21,7 @@ from cluster.agents.merging.reasons import Reasons
 from cluster.agents.merging.target import Progress, TargetKeeper
 from cluster.agents.policy import agent_requests, outcomes, queue, replies, scheduling, submission, supervision, sync
 from cluster.agents.policy.availability import Availability
+from cluster.agents.policy.evidence.conclusions import NOT_RUN
 from cluster.agents.policy.queue import Blame, Candidate, CheckBatch, CheckTarget, Decision, Land, Results
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.target import Commit, Drift, Remedy, Target
@@ -298,6 +300,20 @@ def _correct_for_ever() -> None:
     wrap(planning.Planning, "failure", lambda _: None)
 
 
+def _review_failing_work() -> None:
+    def make(original: Any) -> Any:
+        async def check(*given: object) -> object:
+            return NOT_RUN, (await original(*given))[1]
+
+        return check
+
+    wrap(examiner.Examiner, "_check", make)
+
+
+def _repeat_beside_others() -> None:
+    wrap(examiner.Examiner, "_run", lambda original: lambda *given, **_: original(*given, alone=False))
+
+
 def _of(guarantee: Guarantee, *bugs: tuple[str, int, str, Callable[[], None]]) -> dict[str, Mutant]:
     """Bugs that break this guarantee, each with its name, a seed that shows it, what it is, and what plants it."""
     return {name: Mutant(what, plant, kind=guarantee, seed=seed) for name, seed, what, plant in bugs}
@@ -326,6 +342,11 @@ MUTANTS = {
         ("forget-the-holds", 9, "a submission with a secret needs no person", _forget_the_holds),
     ),
     **_of(
+        Guarantee.TESTED_FIRST,
+        ("review-failing-work", 33, "work that fails its own check is submitted", _review_failing_work),
+        ("keep-the-output-back", 33, "the agent is not told why", _always(examiner, "_failed", examiner.Failed("no"))),
+    ),
+    **_of(
         Guarantee.CHECKED,
         ("land-one-more", 5665, "the task behind a batch that has passed lands with it", _land_one_more),
         ("land-one-less", 6625, "a batch that has passed lands without its last task", _land_one_less),
@@ -351,6 +372,7 @@ MUTANTS = {
         ("blame-after-one-failure", 373, "a task that has failed is not checked again", _blame_after_one_failure),
         ("blame-without-a-passing-parent", 3382, "the target is not checked alone", _blame_without_a_passing_parent),
         ("name-the-latest-task", 8458, "a task is said to fail with whatever was merged last", _name_the_latest_task),
+        ("repeat-beside-others", 83, "a worker's failed check is not repeated alone", _repeat_beside_others),
         ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
         ("charge-for-a-stop", 8, "a pause or a spent budget is a failure", _charge_for_a_stop),

@@ -4,8 +4,8 @@ It is a ``Plan`` like that of the nodes alone, with further kinds of steps, so i
 Each seed enables a random few kinds of trouble. Every third one is about the merge queue: it has bursts of accepted
 tasks and much trouble for mergers, and leaves the pools in peace. In another third, a person steers the agents;
 half of those have no faults. Every fourth seed that is not about the merge queue also has priorities, labels, file
-hints and two kinds of agents, and every fifth a plan file and goals. In place of all that, one seed in eight has a
-user who squashes, rebases and rewrites their branch.
+hints and two kinds of agents, and every fifth a plan file and goals. In three of ten, workers test their work before
+the review. In place of all that, one seed in eight has a user who squashes, rebases and rewrites their branch.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 
 from chaos.simulation import plan as plans
 from chaos.simulation.agents.rewriting import WAYS, WAYS_TO_TAKE
-from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Trait, Work
+from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Act, Trait, Work
 from chaos.simulation.plan import Draft, Http, Plan, Step
 
 SECONDS = 300.0
@@ -238,6 +238,27 @@ def _route(draft: Draft, seed: int) -> None:
     draft.steps = [routed(step) for step in draft.steps]
 
 
+# --- tests before the review ------------------------------------------------------------------------------------------
+
+
+def _test_first(draft: Draft, seed: int) -> None:
+    """Let most pools test their work before they submit it, and give them bugs, conflicts and outages to find."""
+    chance = random.Random(f"evidence/{seed}")
+
+    def changed(step: Step) -> Step:
+        more: dict[str, object] = {}
+        if step.do == "pool" and (step.to == "p0" or chance.random() < 0.7):
+            more = {"evidence": "on"}
+        elif step.do == "task" and chance.random() < 0.5:
+            more = {"shares_a_file": True}
+        return msgspec.structs.replace(step, with_=step.with_ | more)
+
+    draft.steps = [changed(step) for step in draft.steps]
+    draft.add("habit", Act.WRITE_BUG.value, at=0.0, share=0.35)
+    if chance.random() < 0.5:
+        MERGE_KINDS["every check fails for a while"](draft)
+
+
 # --- plan files and goals ---------------------------------------------------------------------------------------------
 
 
@@ -338,6 +359,8 @@ def make(seed: int, nodes: int = 3) -> Plan:
         _route(draft, seed)
     if not is_about_merges and seed % 10 in (1, 4):
         _planning(draft)
+    if not is_about_merges and seed % 10 in (3, 4, 9):
+        _test_first(draft, seed)
     http = Http(*(round(chance.uniform(0.0, 0.1), 3) if lossy else 0.0 for _ in range(3)))
     return with_steps(seed, nodes, http, _stretched(draft))
 

@@ -16,6 +16,7 @@ from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.interfaces import Identity, Job
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.runner.pool import Agent, Options, Pool
 from cluster.agents.runner.presence import announced
 from cluster.agents.runner.reviewer import Reviewer
@@ -39,6 +40,7 @@ class PoolTerminal(Terminal):
     has_adapter: bool
     kind: str | None = None
     labels: tuple[str, ...] = ()
+    evidence: EvidenceMode = EvidenceMode.OFF
     account: Account = field(default_factory=Account)
 
     @property
@@ -70,7 +72,7 @@ class PoolProcess(Process):
             chance, kinds = self._context.chance, [Telling.DURING_THE_RUN] * 2 + [Telling.AT_THE_END]
             self.life.telling = chance.pick(kinds, "tells its usage", terminal.name)
             self.life.takes_messages = chance.at("takes messages", terminal.name) < 0.5
-        self.life.labels = terminal.labels
+        self.life.labels, self.life.tests_first = terminal.labels, terminal.evidence is not EvidenceMode.OFF
         self._world.lives |= dict.fromkeys(terminal.agents, self.life)
         self.clone.running |= set(terminal.agents)
 
@@ -89,8 +91,8 @@ class PoolProcess(Process):
             FakeRepository(self.clone, self._git_call),
             SeededEntropy(f"{self._context.plan.seed}/{self._name}"),
         )
-        options = Options(terminal.lease, labels=terminal.labels)
-        examiner = Examiner(FakeChecker(self._world, repository, self.clock, self._name), options.evidence)
+        options = Options(terminal.lease, labels=terminal.labels, evidence=terminal.evidence)
+        examiner = Examiner(FakeChecker(self._world, repository, self.clock, self._name, self.life), options.evidence)
         pool = Pool(launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner)
         identities = [Identity(name, name, Path(name), kind=terminal.kind) for name in terminal.agents]
         kind = Reviewer if terminal.role is AttemptRole.REVIEW else Worker

@@ -160,7 +160,7 @@ class Program:
         finally:
             has_told_at_the_end = life.telling is Telling.AT_THE_END and not run.was_stopped
             self._final_usage = self._used() if has_told_at_the_end else self.usage
-            self.request = None
+            self.request, run.files_left = None, dict(workspace.files)
             run.ended, run.finished_meanwhile = world.now, world.finished_tasks - finished_before
 
     def _chance(self, what: str) -> float:

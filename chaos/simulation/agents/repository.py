@@ -26,7 +26,6 @@ from cluster.agents.interfaces import (
     Submission,
 )
 from cluster.agents.policy import submission as gate_rules
-from cluster.agents.policy.evidence.sources import is_source
 from cluster.agents.policy.submission import FileChange, Kind, Project
 from cluster.agents.policy.text import SHORT
 from swoosh.state import TaskRules
@@ -126,9 +125,6 @@ class FakeWorkspace:
 
     def unlink(self, name: str) -> None:
         self.files.pop(name, None)
-
-    async def ignored_sources(self) -> frozenset[str]:
-        return frozenset(path for path in self.files if path.startswith(IGNORED) and is_source(path))
 
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""

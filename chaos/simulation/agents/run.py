@@ -18,6 +18,7 @@ import msgspec
 
 from chaos.simulation.agents.checks import AgentChecks
 from chaos.simulation.agents.defects import CHECK
+from chaos.simulation.agents.evidence_checks import EvidenceChecks
 from chaos.simulation.agents.faults import AgentFaults
 from chaos.simulation.agents.history_checks import FOLLOW_SECONDS, HistoryChecks
 from chaos.simulation.agents.merge_checks import MergeChecks
@@ -55,6 +56,7 @@ from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy import scheduling, status
+from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.policy.news import news
 from cluster.agents.policy.routing import Workers, worker_pool
 from cluster.agents.receipts.registry import registration
@@ -102,6 +104,7 @@ class AgentSimulation(Simulation):
         self._agents: dict[str, str] = {}
         self._agent_faults = AgentFaults(world, self._terminals)
         self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
+        self._evidence_checks = EvidenceChecks(world, self._checks.broken)
         self._merge_checks = MergeChecks(world, self._checks.broken)
         self._uses_git = any(step.do == "use_git" for step in plan.steps)
         self._history_checks = HistoryChecks(world, self._checks.broken, is_on=self._uses_git)
@@ -204,10 +207,10 @@ class AgentSimulation(Simulation):
 
     async def _add_pool(
         self, name: str, machine: int, role: str, count: int, lease: float, adapter: bool,
-        kind: str | None = None, labels: Sequence[str] = (),
+        kind: str | None = None, labels: Sequence[str] = (), evidence: str = EvidenceMode.OFF,
     ) -> None:  # fmt: skip
-        where = (self._world, self._nodes, name, self._machines[machine])
-        terminal = PoolTerminal(*where, AttemptRole(role), count, lease, adapter, kind, tuple(labels))
+        where, mode = (self._world, self._nodes, name, self._machines[machine]), EvidenceMode(evidence)
+        terminal = PoolTerminal(*where, AttemptRole(role), count, lease, adapter, kind, tuple(labels), mode)
         await self._register(terminal.agents, AGENT_ROLES)
         self._terminals.append(terminal)
 
@@ -334,6 +337,7 @@ class AgentSimulation(Simulation):
                 world.note("log", sentence)
             self._guarantees.on_entry(before, records)
             self._steering_checks.on_entry(before, usage_before, records)
+            self._evidence_checks.on_entry(before)
             self._merge_checks.on_entry(before)
             self._history_checks.on_entry()
             self._planning_checks.on_entry(before, records)
@@ -474,6 +478,7 @@ class AgentSimulation(Simulation):
         told.update(f"task {task.state}" for task in world.board.tasks.values())
         told += (
             self._guarantees.counts
+            + self._evidence_checks.counts
             + self._merge_checks.counts
             + self._steering_checks.counts
             + self._planning_checks.counts

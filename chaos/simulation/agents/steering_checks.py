@@ -109,8 +109,10 @@ class SteeringChecks:
             self._broken(Guarantee.BUDGETS, f"{workspace.agent.name} begins to review {name}, although {why}")
 
     def _check_prompt(self, run: ProgramRun, task: BoardTask, attempt: int, messages: int) -> None:
-        """It has the messages so far, and the comments of the verdict before this attempt."""
-        verdicts = [each for each in task.past_verdicts or () if each.attempt < attempt]
+        """It has the messages so far, and the comments of the verdict before, unless only conflicts are left."""
+        earlier = self._runs(run.task, run.number)[:-1] if run.role is AttemptRole.WORK else []
+        only_resolves = any(each.has_conflicted for each in earlier[-1:])
+        verdicts = [each for each in task.past_verdicts or () if each.attempt < attempt and not only_resolves]
         texts = [each.text for each in task.messages or () if each.number <= messages]
         texts += [comment.text for last in verdicts[-1:] for comment in last.comments]
         if missing := [text for text in texts if text not in run.heard]:

@@ -32,6 +32,7 @@ class Guarantee(StrEnum):
     NOTHING_LOST = "nothing is lost"
     USERS_THINGS = "the user's things stay theirs"
     INDEPENDENT_APPROVAL = "independent approval"
+    TESTED_FIRST = "work is tested before its review"
     CHECKED = "checked"
     MERGED_ONCE = "merged once"
     TARGET_KEPT = "the log decides what the target is"
@@ -160,6 +161,7 @@ class Life:
         sleeps: when each sleep of its machine began.
         has_worked: its command has got going at least once.
         takes_messages: its programs take messages while they run.
+        tests_first: its workers test their work before they submit it.
     """
 
     machine: int
@@ -170,6 +172,19 @@ class Life:
     telling: Telling = Telling.NEVER
     takes_messages: bool = False
     labels: tuple[str, ...] = ()
+    tests_first: bool = False
+
+
+@dataclass(frozen=True, eq=False)
+class OwnCheck:
+    """A run of the project's check by a worker. ``failure`` is None if it has passed."""
+
+    life: Life
+    commit: str
+    alone: bool
+    ended: float
+    failure: str | None
+    has_started: bool = True
 
 
 @dataclass(eq=False)
@@ -178,7 +193,9 @@ class ProgramRun:
 
     Attributes:
         usage: what it has told of its usage by now.
-        files: those of its workspace when it began.
+        files, files_left: those of its workspace when it began, and when it ended.
+        checks: those of its work, before the review.
+        has_conflicted: its worker has found that the work no longer merges.
         heard: its prompt, and all that it was told since.
         written: the lines that it has written.
         asks: the text of the request for whose answer it waits.
@@ -198,6 +215,9 @@ class ProgramRun:
     usage: Callable[[], Usage]
     files: Mapping[str, str | Link]
     heard: str
+    files_left: Mapping[str, str | Link] = field(default_factory=dict)
+    checks: list[OwnCheck] = field(default_factory=list)
+    has_conflicted: bool = False
     written: list[str] = field(default_factory=list)
     asks: str | None = None
     was_stopped: bool = False
@@ -274,6 +294,7 @@ class World:
         self.breakdowns = [0] * MACHINES
         """For each machine, how often a command, the disk or the setup command has broken down."""
         self.check_runs: list[CheckRun] = []
+        self.own_checks: list[OwnCheck] = []
         self.outage: str | None = None
         """The name of the outage during which every check fails."""
         self.submissions: dict[str, str] = {}

@@ -1,0 +1,83 @@
+"""Checks what workers do between a run of their program and the review: they test the work, and may send it back."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+from chaos.simulation.agents.truth import Guarantee, ProgramRun, World
+from swoosh.client.tasks import Seen
+from swoosh.state import AttemptRole, BoardTask, RunKind, RunOutcome, TaskState
+
+SENT_BACK = "failing work that went back to its session"
+RESOLVED = "conflict that went back to its session"
+TESTED = "submission that passed its worker's check"
+
+
+def has_failed_by_itself(world: World, run: ProgramRun) -> bool:
+    """Whether the run's work has failed the check, its base has then passed, and the work has failed again alone."""
+    if len(run.checks) < 2:
+        return False
+    first, second = run.checks[-2:]
+    between = world.own_checks[world.own_checks.index(first) : world.own_checks.index(second)]
+    base = world.objects.base_of(second.commit)
+    base_passed = any(each.life is run.life and each.commit == base and not each.failure for each in between)
+    return bool(first.failure and second.failure) and second.alone and base_passed
+
+
+def has_come_back(world: World, run: ProgramRun) -> bool:
+    """Whether the run's work gives a reason for a further run in the same attempt."""
+    return run.has_conflicted or has_failed_by_itself(world, run)
+
+
+class EvidenceChecks:
+    """The checks of one run. ``broken`` notes a violation."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None]) -> None:
+        self._world, self._broken = world, broken
+        self.counts: Counter[str] = Counter()
+        world.on_run.append(self._on_run)
+
+    def on_entry(self, before: Seen) -> None:
+        """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
+        for name, new in self._world.board.tasks.items():
+            was_claimed = before.tasks.get(name, new).state == TaskState.CLAIMED
+            if was_claimed and new.commit and new.state in (TaskState.DONE, TaskState.ACCEPTED):
+                for run in self._runs(name, new.claims)[-1:]:
+                    if run.life.tests_first:
+                        self._on_submission(name, new, run)
+
+    def _on_submission(self, name: str, task: BoardTask, run: ProgramRun) -> None:
+        last = next((each for each in reversed(run.checks) if each.commit == task.commit), None)
+        if last is None:
+            self._broken(Guarantee.TESTED_FIRST, f"{run.agent} has submitted {name} without running the check")
+            return
+        said = next((each.outcome for each in task.runs or () if each.kind == RunKind.SUBMISSION), RunOutcome.NOT_RUN)
+        if (said in (RunOutcome.PASSED, RunOutcome.FLAKY)) == bool(last.failure):
+            self._broken(
+                Guarantee.TESTED_FIRST, f"the check of {name} is said to be {said}: {last.failure or 'passed'}"
+            )
+        if last.failure and not self._may_be_innocent(run, task.commit):
+            self._broken(Guarantee.TESTED_FIRST, f"{name} goes to its review, although it fails: {last.failure}")
+        self.counts[TESTED] += not last.failure
+
+    def _may_be_innocent(self, run: ProgramRun, commit: str) -> bool:
+        """Whether a check could not be made since the run began, or the base has failed since then."""
+        base = self._world.objects.base_of(commit)
+        since = [each for each in self._world.own_checks if each.life is run.life and each.ended > run.began]
+        return any(each.failure and (each.commit == base or not each.has_started) for each in since)
+
+    def _on_run(self, run: ProgramRun) -> None:
+        earlier = self._runs(run.task, run.number)[-2:-1] if run.role is AttemptRole.WORK else []
+        for before in earlier:
+            if has_failed_by_itself(self._world, before):
+                self.counts[SENT_BACK] += 1
+                if str(before.checks[-1].failure) not in run.heard:
+                    self._broken(Guarantee.TESTED_FIRST, f"{run.agent} is not told why {run.task} has come back")
+                if run.files != before.files_left:
+                    self._broken(Guarantee.TESTED_FIRST, f"{run.agent} does not find {run.task} as it has left it")
+            elif before.has_conflicted:
+                self.counts[RESOLVED] += 1
+
+    def _runs(self, task: str, number: int) -> list[ProgramRun]:
+        return [run for run in self._world.runs if (run.role, run.task, run.number) == (AttemptRole.WORK, task, number)]
