@@ -8,13 +8,12 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.git.command import GitError
+from cluster.agents.git.command import Git, GitError
 from cluster.agents.home import Home
 from cluster.agents.policy.mentions import mentioned_paths
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.text import named_files
-from cluster.agents.workspace.includes import INCLUDE_FILE, ignored_among, included_files
-from cluster.agents.workspace.source import Source
+from cluster.agents.workspace.includes import INCLUDE_FILE, ignored_among, included_among
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import Seen
@@ -73,18 +72,20 @@ class UnseenFiles:
 
     async def _lacking(self, paths: set[str], branch: str) -> set[str]:
         """Those that a workspace lacks. An ignored folder is left out: it is made by a build, as in the workspace."""
-        source = await Source.read(self._home.top, self._home.git_folder)
-        if not source.has_checkout:
+        if self._home.top == self._home.git_folder:
             return set()
-        committed = await source.git.entries("ls-tree", "-rtz", "--name-only", f"refs/heads/{branch}")
-        lacking = sorted(paths - {*committed, *await included_files(source)})
+        git = Git(self._home.top)
+        listing = ("--literal-pathspecs", "ls-tree", "-tz", "--name-only", f"refs/heads/{branch}", "--")
+        lacking = sorted(paths - set(await git.entries(*listing, *sorted(paths))))
+        if lacking:
+            lacking = sorted(set(lacking) - set(await included_among(git, lacking)))
         if not lacking:
             return set()
         # Git lists no file of a submodule here, nor one behind a link.
-        known = await source.git.entries("ls-files", "-zco", "--", *(f":(literal){path}" for path in lacking))
+        known = await git.entries("ls-files", "-zco", "--", *(f":(literal){path}" for path in lacking))
         files = set(lacking) & set(known)
         folders = {path for path in lacking if any(each.startswith(f"{path}/") for each in known)}
-        return files | (folders - set(await ignored_among(source.git, folders)))
+        return files | (folders - set(await ignored_among(git, folders)))
 
 
 def _version(task: BoardTask) -> int:

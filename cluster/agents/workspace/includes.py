@@ -64,11 +64,16 @@ async def copy_included(git: Git, source: Source) -> None:
 
 async def included_files(source: Source) -> list[str]:
     """The ignored files of the user's checkout that a workspace gets."""
-    if not (source.top / INCLUDE_FILE).is_file():
+    return await included_among(source.git, ())
+
+
+async def included_among(git: Git, paths: Sequence[str]) -> list[str]:
+    """Those of the ``included_files`` that are at or below these paths. Without any, the whole checkout is searched."""
+    if not (git.folder / INCLUDE_FILE).is_file():
         return []
     words = ("--others", "--ignored", f"--exclude-from={INCLUDE_FILE}", "--", f":(exclude){IN_CHECKOUT}")
-    named = await source.git.entries("ls-files", "-z", *words)
-    return await ignored_among(source.git, named)
+    named = await git.entries("ls-files", "-z", *words, *(f":(literal){path}" for path in paths))
+    return await ignored_among(git, named)
 
 
 async def _copy_as_ignored(git: Git, source: Source, names: Sequence[str]) -> None:
@@ -84,7 +89,13 @@ async def _copy_as_ignored(git: Git, source: Source, names: Sequence[str]) -> No
 
 
 def exclude(workspace: Path, names: Sequence[str]) -> None:
-    """Have git ignore these files of a workspace.
+    """Have git ignore these files of a workspace. Raises OSError as ``exclude_patterns`` does."""
+    patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in names)
+    exclude_patterns(workspace, [f"/{pattern}" for pattern in patterns])
+
+
+def exclude_patterns(workspace: Path, patterns: Sequence[str]) -> None:
+    """Have git ignore the files of a workspace that fit these patterns.
 
     Raises:
         OSError: a command there has replaced git's list with a link, which could lead to a file of the user's.
@@ -92,9 +103,8 @@ def exclude(workspace: Path, names: Sequence[str]) -> None:
     file = workspace.resolve() / ".git" / "info" / "exclude"
     if file.resolve() != file:
         raise OSError(f"{file} is a link; change the setup command so that it leaves this file in its place")
-    patterns = (re.sub(r"[\\*?\[ ]", r"\\\g<0>", name).replace("\n", "?") for name in names)
     with file.open("ab") as rules:
-        rules.writelines(os.fsencode(f"\n/{pattern}\n") for pattern in patterns)
+        rules.writelines(os.fsencode(f"\n{pattern}\n") for pattern in patterns)
 
 
 async def ignored_among(git: Git, paths: Collection[str]) -> list[str]:
