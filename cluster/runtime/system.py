@@ -159,6 +159,11 @@ def copy_file(origin: Path, target: Path) -> None:
         shutil.copyfile(origin, target)
 
 
+def tree_copier() -> tuple[str, ...]:
+    """How the command begins that copies a folder with its links, modes and times, and shares blocks if it can."""
+    return ("cp", "-a", "--reflink=auto") if IS_LINUX else ("cp", "-pRPc")
+
+
 def _clone(origin: Path, target: Path) -> bool:
     if IS_LINUX:
         with suppress(OSError), origin.open("rb") as source, target.open("wb") as copy:

@@ -16,6 +16,7 @@ from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import Seen
 from swoosh.state import BoardTask, PlanOrigin, TaskRules
 from tests.helpers.gits import Repository
+from tests.helpers.scripted_claude import script
 
 START = Start(Rights.COLLEAGUE, BoardOptions(), merges=True, tries_rules=True, finds_check=True)
 RULES = TaskRules("main", "swoosh/merged")
@@ -121,3 +122,21 @@ async def test_files_that_tasks_name_are_reported_until_they_are_committed(atlas
     atlas.git("commit", "-m", "Add the specs")
     await unseen.look(board)
     assert not unseen.notices()
+
+
+async def test_a_missing_package_manager_stops_the_start(atlas, monkeypatch):
+    monkeypatch.setattr(trial.shutil, "which", lambda _: None)
+    atlas.git("rm", "Makefile")
+    atlas.commit({"build.zig": ""})
+    with pytest.raises(SetupFailed, match=r"`zig build test`, as build\.zig shows, but zig is not on your PATH"):
+        await start(atlas)
+
+
+async def test_another_way_to_run_the_tests_is_tried(atlas, tmp_path, monkeypatch):
+    script(tmp_path / "bin" / "tox", "exit 1")
+    script(tmp_path / "bin" / "python3", "exit 0")
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
+    atlas.git("rm", "Makefile")
+    atlas.commit({"tox.ini": "[testenv]\n[pytest]\n"})
+    tried = await start(atlas, no)
+    assert (tried.rules.check, tried.rules.setup or None, tried.warnings) == ("python3 -m pytest", None, ())

@@ -4,40 +4,60 @@ import json
 
 import pytest
 
-from cluster.agents.policy.usual_check import FILES_READ, usual_check
+from cluster.agents.policy.ecosystems.detection import is_read, usual_checks
+from cluster.agents.policy.ecosystems.model import ProjectFiles
+from cluster.agents.policy.ecosystems.setups import known_setup
 
 JEST = json.dumps({"scripts": {"test": "jest"}, "devDependencies": {"jest": "30"}})
 PLACEHOLDER = json.dumps({"scripts": {"test": 'echo "Error: no test specified" && exit 1'}})
 PYTEST = "[tool.pytest.ini_options]\n"
+CTEST = {"CMakeLists.txt": 'option(ATLAS_BUILD_TESTS "Build the tests" OFF)\nenable_testing()\n'}
+EXAMPLE = "EXAMPLE = demo\ntest: $(EXAMPLE)\n\t./$(EXAMPLE)\n\n$(EXAMPLE): test.c\n\t$(CC) test.c\n"
+IN_VENV = ".venv/bin/python -m pytest"
 
 
-def found_in(files):
-    return usual_check(files.keys(), {name: text for name, text in files.items() if name in FILES_READ})
+def all_found_in(files, missing=()):
+    paths = {*files, *(path.split("/")[0] for path in files)}
+    contents = {name: text for name, text in files.items() if is_read(name)}
+    return usual_checks(ProjectFiles(paths, contents), lambda program: program not in missing)
+
+
+def found_in(files, missing=()):
+    return next(iter(all_found_in(files, missing)), None)
 
 
 @pytest.mark.parametrize(
     ("files", "command", "setup"),
     [
-        ({"Makefile": "build:\n\tcc\ntest: build\n\t./run\n", "go.mod": ""}, "make test", None),
+        ({"Makefile": "build:\n\tcc\ntest: build\n\t./run\n", "run": "", "go.mod": ""}, "make test", None),
         ({"Makefile": "lint test:\n\t./run\n"}, "make test", None),
         ({"Makefile": "check:\n\tlint\n", "justfile": "test *flags:\n  run\n"}, "just test", None),
         ({"GNUmakefile": "check::\n\t./run\n", "Makefile": "test:\n"}, "make check", None),
         ({"Makefile": "test:\n\tnpx jest\n", "package-lock.json": ""}, "make test", "npm ci"),
         ({"Makefile": "test:\n\tgo test\n", "package-lock.json": ""}, "make test", None),
+        ({"Makefile": "GO ?= go\ntest: unit\nunit:\n\t$(GO) test ./...\n", "go.mod": ""}, "make test", "go list"),
+        ({"Makefile": "test:\n\tpytest\n", "uv.lock": "", "pyproject.toml": PYTEST}, "make test", "uv sync"),
+        ({"Makefile": "test: venv\n\tvenv/bin/pytest\n", "requirements.txt": "", "conftest.py": ""}, "make test", None),
+        ({"Makefile": "check:\n\tuv run ruff check\n", "uv.lock": "", "pyproject.toml": PYTEST}, "uv run pytest", "uv"),
+        ({"Makefile": EXAMPLE, "test.c": "", **CTEST}, "cmake -B", "cmake -B cmake-build -S . -DATLAS_BUILD_TESTS=ON"),
+        ({"Makefile": "test:\n\tcd build && ctest\n", **CTEST}, "make test", None),
         ({"package.json": JEST, "package-lock.json": ""}, "npm test", "npm ci"),
         ({"package.json": JEST}, "npm test", "npm install --no-package-lock"),
-        ({"package.json": '{"scripts": {"test": "node --test"}}'}, "npm test", None),
         ({"package.json": JEST, "pnpm-lock.yaml": ""}, "pnpm test", "pnpm install --frozen-lockfile"),
-        ({"package.json": JEST, "yarn.lock": ""}, "yarn test", "yarn install --frozen-lockfile"),
+        ({"package.json": JEST, "yarn.lock": ""}, "yarn test", "yarn install --no-progress --frozen-lockfile"),
         ({"package.json": JEST, "yarn.lock": "", ".yarnrc.yml": ""}, "yarn test", "yarn install --immutable"),
         ({"package.json": JEST, "bun.lock": ""}, "bun run test", "bun install --frozen-lockfile"),
-        ({"package.json": PLACEHOLDER, "Cargo.toml": ""}, "cargo test", None),
+        ({"package.json": PLACEHOLDER, "Cargo.toml": ""}, "cargo test", "cargo fetch"),
         ({"pyproject.toml": PYTEST}, "python3 -m pytest", None),
-        ({"pyproject.toml": 'dev = ["pytest"]', "uv.lock": "", "tox.ini": "[testenv]"}, "uv run pytest", None),
-        ({"pyproject.toml": PYTEST, "poetry.lock": ""}, "poetry run pytest", "poetry install --no-interaction"),
-        ({"tox.ini": "[tox]\n[testenv]\n[pytest]\n"}, "tox -e py", None),
+        ({"pyproject.toml": 'dev = ["pytest"]', "uv.lock": "", "tox.ini": "[testenv]"}, "uv run pytest", "uv sync"),
+        ({"pyproject.toml": PYTEST, "poetry.lock": ""}, "poetry run pytest", "poetry install"),
+        ({"tox.ini": "[tox]\n[testenv]\n[pytest]\n"}, "tox -e py", "tox --notest"),
+        ({"requirements.txt": "", "tests/unit/test_parser.py": ""}, IN_VENV, "install -r requirements.txt pytest"),
+        ({"requirements/dev.txt": "a --hash=sha256:0", "conftest.py": ""}, IN_VENV, "install -r requirements/dev.txt"),
+        ({"pyproject.toml": PYTEST + '[project.optional-dependencies]\ntest = ["pytest"]'}, IN_VENV, "-e '.[test]'"),
+        ({"pyproject.toml": PYTEST + '[dependency-groups]\ntests = ["pytest"]'}, IN_VENV, "--group tests"),
         ({"tests/test_parser.py": ""}, "python3 -m pytest", None),
-        ({"tests/test_bindings.py": "", "go.mod": ""}, "go test ./...", None),
+        ({"tests/test_bindings.py": "", "go.mod": ""}, "go test ./...", "go list"),
         ({"pom.xml": "", "mvnw": ""}, "./mvnw --batch-mode test", None),
         ({"build.gradle.kts": "", "gradlew": ""}, "./gradlew test", None),
         ({"mix.exs": ""}, "mix test", "mix deps.get"),
@@ -46,8 +66,53 @@ def found_in(files):
 )
 def test_a_check_is_found_with_the_setup_that_it_needs(files, command, setup):
     found = found_in(files)
-    assert (found.command, found.setup) == (command, setup)
-    assert found.source in files
+    assert found.command.startswith(command) and found.source in files
+    assert (setup in found.setup and known_setup(found.setup)) if setup else found.setup is None
+
+
+def test_a_target_gets_the_setup_of_each_language():
+    files = {"Makefile": "test:\n\tuv run pytest\n\tnpm test\n", "uv.lock": "", "package-lock.json": ""}
+    assert known_setup(found_in(files).setup).folders == ["node_modules", ".venv"]
+
+
+@pytest.mark.parametrize(
+    ("manager", "missing", "command", "ignored"),
+    [
+        ("", [], "pnpm test", "package-lock.json"),
+        ("", ["pnpm"], "npm test", "pnpm-lock.yaml"),
+        ("npm@11.0.0", [], "npm test", "pnpm-lock.yaml"),
+        ("pnpm@10.0.0", ["pnpm"], "pnpm test", "package-lock.json"),
+    ],
+)
+def test_of_two_lock_files_the_named_or_installed_one_counts(manager, missing, command, ignored):
+    manifest = json.dumps({"scripts": {"test": "jest"}, "packageManager": manager})
+    (found,) = all_found_in({"package.json": manifest, "package-lock.json": "", "pnpm-lock.yaml": ""}, missing)
+    assert (found.command, found.ignored_locks) == (command, (ignored,))
+    assert bool(found.missing) == (command.split()[0] in missing)
+
+
+def test_python_without_a_lock_file_has_several_ways():
+    found = all_found_in({"tox.ini": "[testenv]\n[pytest]", "setup.py": ""}, ["tox"])
+    assert [(each.command, each.missing) for each in found] == [
+        ("tox -e py", ("tox",)),
+        ("python3 -m pytest", ()),
+        (IN_VENV, ()),
+    ]
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "",
+        "npm ci",
+        "poetry install --no-interaction",
+        "npm install --no-package-lock",
+        "npm ci --no-fund --no-audit --no-progress && npm run build",
+        "npm ci --no-fund --no-audit --no-progress; make",
+    ],
+)
+def test_a_setup_of_the_user_or_of_an_earlier_version_is_not_taken_for_a_known_one(command):
+    assert known_setup(command) is None
 
 
 @pytest.mark.parametrize(

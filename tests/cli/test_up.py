@@ -16,7 +16,7 @@ from cluster.agents.local.membership import Join, join
 from cluster.agents.local.monitor import Log, Monitor
 from cluster.agents.local.node_ports import choose_base_port
 from cluster.agents.local.project import check_new_base
-from cluster.agents.local.trial import find_check
+from cluster.agents.local.trial import find_checks
 from cluster.agents.names import hold
 from cluster.agents.policy.report import RunRecord
 from cluster.agents.policy.target import TARGET
@@ -101,7 +101,7 @@ async def test_the_check_is_found_in_committed_files_only(tmp_path: Path) -> Non
     atlas = Repository(tmp_path / "atlas")
     commit = atlas.commit({"tests/test_parser.py": "", "justfile/readme": "test:\n"})
     (atlas.path / "Makefile").write_text("test:\n")
-    found = await find_check(await home_of(atlas.path), commit)
+    (found,) = await find_checks(await home_of(atlas.path), commit)
     assert (found.command, found.source) == ("python3 -m pytest", "tests/test_parser.py")
 
 

@@ -18,7 +18,7 @@ needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a 
 def give_all(directory: Path, user: int) -> None:
     """Make a user and its group the owner of a directory and everything in it."""
     for path in (directory, *directory.rglob("*")):
-        os.chown(path, user, user)
+        os.chown(path, user, user, follow_symlinks=False)
 
 
 @contextmanager

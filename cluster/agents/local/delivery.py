@@ -19,6 +19,7 @@ from cluster.agents.forges.issue_sync import IssueSync
 from cluster.agents.local import project
 from cluster.agents.local.forge_use import ForgeUse, is_of_forge_option
 from cluster.agents.local.sharing import share_branches
+from cluster.agents.merging.checks import remember_seconds
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.merger import Merger
 from cluster.agents.policy.forge.polling import poll_seconds
@@ -72,6 +73,7 @@ class Deliverer:
 
     async def run(self, rule: Delivery | None, *, compare_first: bool) -> None:
         """Work until this is cancelled. ``rule`` is the one that the user has been told of."""
+        remember_seconds(self._use.home, self._check_seconds)
         while True:
             self._rule, forge = rule, self._forge(rule)
             merger = self._merger = Merger(

@@ -6,25 +6,35 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import shutil
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from itertools import chain, repeat
 
 from msgspec.structs import replace
 
 from cluster.agents.git.branches import Branches
-from cluster.agents.git.command import git, succeeds
+from cluster.agents.git.command import Git, succeeds
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local import passed_trial
 from cluster.agents.merging.interfaces import CheckResult, Conflict
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.merging.trial_run import Progress, Trial, trial_run
+from cluster.agents.policy.ecosystems.detection import UsualCheck, is_read, usual_checks
+from cluster.agents.policy.ecosystems.model import ProjectFiles
 from cluster.agents.policy.rules import RuleOptions
 from cluster.agents.policy.start import Start
-from cluster.agents.policy.text import clean, short_line
-from cluster.agents.policy.trial import Consequence, consequence, fails_already, target_broken, unchecked
-from cluster.agents.policy.usual_check import FILES_READ, UsualCheck, usual_check
+from cluster.agents.policy.text import clean, listed, short_line
+from cluster.agents.policy.trial import (
+    Consequence,
+    announcement,
+    consequence,
+    fails_already,
+    not_installed,
+    target_broken,
+    unchecked,
+)
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.together import end_all
@@ -46,6 +56,19 @@ class TriedRules:
 
 
 @dataclass(frozen=True, slots=True)
+class _Outcome:
+    """What came of trying some rules. If the check has failed with the agents' work, it was tried without that too."""
+
+    rules: TaskRules
+    trial: Trial | SetupFailed
+    passes_on_branch: bool
+
+    @property
+    def works(self) -> bool:
+        return self.passes_on_branch or (isinstance(self.trial, Trial) and self.trial.check.passed)
+
+
+@dataclass(frozen=True, slots=True)
 class Trials:
     """Makes the trial runs of one start. ``confirm`` asks the user a question, if one is present."""
 
@@ -58,34 +81,70 @@ class Trials:
         """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
 
         Raises:
-            SetupFailed: the setup command fails, so no agent could work.
+            SetupFailed: the setup command fails or its program is missing, so no agent could work.
             RepositoryError: no workspace can be made.
             ValueError: the check fails, and the user does not want to go on without it.
         """
         home, commit = self.workspaces.home, await first_commit(self.workspaces, rules)
         own = await _without_agents_work(home, rules, commit)
         needs_check = start.finds_check and not rules.check
-        found = await find_check(home, own) if needs_check else None
+        found = await find_checks(home, own) if needs_check else []
         if needs_check and not found and own != commit:
-            found = await find_check(home, commit)
-        tried = _with_found(rules, found, start.options.rules, self.say) if found else rules
-        try:
-            trial = await self._trial(commit, tried)
-        except SetupFailed as error:
+            found = await find_checks(home, commit)
+        outcome = await (
+            self._first_that_works(found, rules, start.options.rules, commit, own)
+            if found
+            else self._outcome(rules, commit, own)
+        )
+        tried, trial = outcome.rules, outcome.trial
+        if isinstance(trial, SetupFailed):
             advice = "Fix the cause, name another command with --setup 'COMMAND', or go without one: --setup ''"
             if own != commit and await self._passes(own, replace(tried, check="")):
                 advice = target_broken(tried, str(tried.setup))
-            raise SetupFailed(f"{error}\nNo agent was started. {advice}") from None
+            raise SetupFailed(f"{trial}\nNo agent was started. {advice}")
         result = TriedRules(tried, trial.warnings)
         if needs_check and not found:
             result = TriedRules(tried, (f"{unchecked(rules)}, {_NONE_FOUND}", *trial.warnings))
         elif not trial.check.passed:
-            passes = own != commit and await self._passes(own, tried)
-            decided = consequence(passes_on_branch=passes, is_new=bool(found), can_ask=self.confirm is not None)
+            passes, can_ask = outcome.passes_on_branch, self.confirm is not None
+            decided = consequence(passes_on_branch=passes, is_new=bool(found), can_ask=can_ask)
             result = await self._after_failure(decided, tried, trial)
         for warning in result.warnings:
             self.say(f"Warning: {warning}")
         return result
+
+    async def _first_that_works(
+        self, found: Sequence[UsualCheck], rules: TaskRules, options: RuleOptions, commit: str, own: str
+    ) -> _Outcome:
+        """Try the ways to run the tests. If none works, the outcome is that of the first."""
+        chooses_setup = not rules.setup and options.setup is None
+        failed: list[_Outcome] = []
+        for each in found:
+            if each.missing and chooses_setup:
+                if each is not found[-1]:
+                    self.say(f"`{each.command}` cannot run, because {listed(each.missing)} is not installed.")
+                continue
+            setup = each.setup if each.setup and chooses_setup else rules.setup
+            tried = replace(rules, check=each.command, setup=setup)
+            if any(tried == outcome.rules for outcome in failed):
+                continue
+            if failed:
+                self.say("That has failed. There is another way to run these tests.")
+            for line in announcement(each, with_setup=chooses_setup):
+                self.say(line)
+            if (outcome := await self._outcome(tried, commit, own)).works:
+                return outcome
+            failed.append(outcome)
+        if found[0].missing and chooses_setup:
+            raise SetupFailed(not_installed(found[0]))
+        return failed[0]
+
+    async def _outcome(self, rules: TaskRules, commit: str, own: str) -> _Outcome:
+        try:
+            trial = await self._trial(commit, rules)
+        except SetupFailed as error:
+            return _Outcome(rules, error, passes_on_branch=False)
+        return _Outcome(rules, trial, not trial.check.passed and own != commit and await self._passes(own, rules))
 
     async def _after_failure(self, decided: Consequence, rules: TaskRules, trial: Trial) -> TriedRules:
         failure, (_, *others) = trial.check.text, trial.warnings
@@ -172,18 +231,11 @@ async def first_commit(workspaces: Workspaces, rules: TaskRules) -> str:
     return newest if isinstance(merged, Conflict) else merged.commit
 
 
-async def find_check(home: Home, commit: str) -> UsualCheck | None:
-    """The usual test command of the repository at this commit."""
-    paths = set(
-        (await git(home.git_folder, "ls-tree", "-z", "--name-only", commit, ".", "test/", "tests/")).split("\0")
-    )
-    contents = {name: await git(home.git_folder, "show", f"{commit}:{name}") for name in FILES_READ if name in paths}
-    return usual_check(paths, contents)
-
-
-def _with_found(rules: TaskRules, found: UsualCheck, options: RuleOptions, say: Callable[[str], None]) -> TaskRules:
-    say(f"Check: `{found.command}`, found in {found.source}. Change it with --check 'COMMAND', or --check '' for none.")
-    if found.setup and not rules.setup and options.setup is None:
-        say(f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none.")
-        return replace(rules, check=found.command, setup=found.setup)
-    return replace(rules, check=found.command)
+async def find_checks(home: Home, commit: str) -> list[UsualCheck]:
+    """The usual test commands of the repository at this commit, the likeliest first."""
+    repository = Git(home.git_folder)
+    entries = [line.partition("\t") for line in await repository.entries("ls-tree", "-rtz", commit)]
+    blobs = {path: about.split()[2] for about, _, path in entries if " blob " in about and is_read(path)}
+    contents = {path: await repository("cat-file", "blob", blob) for path, blob in blobs.items()}
+    files = ProjectFiles({path for _, _, path in entries}, contents)
+    return usual_checks(files, lambda program: shutil.which(program) is not None)

@@ -23,9 +23,9 @@ from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.home import Home, home_of
 from cluster.agents.interfaces import Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
+from cluster.agents.merging.checks import seconds_for_checks
 from cluster.agents.policy import outcomes, supervision
 from cluster.agents.policy.evidence.conclusions import EvidenceMode
-from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.runs import Unavailability
 from cluster.agents.runner.attempt import Attempt, ClaimLost, NotAccepted
 from cluster.agents.runner.connection import Connection
@@ -202,7 +202,8 @@ async def joined(where: Path, word: str, clock: Clock, *, exactly: bool = False)
     home = await home_of(where)
     member, folder = home.membership(), home.folder / "agents"
     repository = GitRepository(Workspaces(home, clock, SandboxMode.OFF, root=_root(home, word)))
-    examiner = Examiner(GitChecker(Workspaces(home, clock, SandboxMode.OFF), CHECK_SECONDS), EvidenceMode.OFF)
+    checker = GitChecker(Workspaces(home, clock, SandboxMode.OFF), seconds_for_checks(home))
+    examiner = Examiner(checker, EvidenceMode.OFF)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(client_of(home, home.key(), POLICY))
         if home.identity is not None:  # `swoosh agent` has started this agent: it has its key, and its one task

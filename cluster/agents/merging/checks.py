@@ -1,7 +1,7 @@
 """Runs the project's setup command and check on a commit, each time in a new workspace.
 
-Nothing survives from one check to the next but the caches that the user names, and those only after a pass: a command
-that failed or was stopped may have left them half written, and the next task would be blamed for that.
+Of what a check writes in its workspace, nothing survives but the caches that the user names, and those only after a
+pass: a command that failed or was stopped may have left them half written, and the next task would be blamed for that.
 """
 
 from __future__ import annotations
@@ -17,14 +17,15 @@ from cluster.agents.merging.caches import Caches
 from cluster.agents.merging.check_output import keep_output, running_file
 from cluster.agents.merging.interfaces import CheckResult, CheckStatus, OnStart
 from cluster.agents.merging.turns import Turns
+from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.process import Output, run
 from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.workspace import SETUP_SECONDS, GitWorkspace
+from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 from swoosh.text import legible
 
 _LINES, _CHARS = 30, 3_000
-_SANDBOX_FILE = "check-sandbox"
+_SANDBOX_FILE, _SECONDS_FILE = "check-sandbox", "check-seconds"
 _NOT_FOUND = 127
 """The shell's exit code for a program that does not exist."""
 
@@ -76,18 +77,26 @@ async def run_commands(
     *,
     on_line: Callable[[str], None] | None = None,
 ) -> CheckResult:
-    """Run a setup command and, if that succeeds, a check. Either may be empty. Their output is kept."""
+    """Run a setup command and, if that succeeds, a check. Either may be empty. Their output is kept.
+
+    Raises:
+        SetupInterrupted: the setup has failed for a reason that says nothing about the files.
+    """
     status, text, outputs = CheckStatus.PASSED, "", dict[Path, str]()
     steps = (
-        (setup, SETUP_SECONDS, CheckStatus.SETUP_FAILED, f"the setup command `{setup}`"),
-        (command, seconds, CheckStatus.FAILED, f"`{command}`"),
+        (setup, CheckStatus.SETUP_FAILED, f"the setup command `{setup}`"),
+        (command, CheckStatus.FAILED, f"`{command}`"),
     )
-    for script, limit, failure, name in steps:
+    for script, failure, name in steps:
         if not script:
             continue
         output = Output(running_file(workspaces.home, f"{workspace.folder.name}-{len(outputs)}"), on_line)
         outputs[output.path] = script
-        ended = await run(workspace.command(("sh", "-c", script)), output=output, seconds=limit, clock=workspaces.clock)
+        if failure is CheckStatus.SETUP_FAILED:
+            ended = await workspace.set_up(script, output)
+        else:
+            words = workspace.command(("sh", "-c", script))
+            ended = await run(words, output=output, seconds=seconds, clock=workspaces.clock)
         if not ended.succeeded:
             is_missing = failure is CheckStatus.FAILED and ended.code == _NOT_FOUND
             status = CheckStatus.PROGRAM_MISSING if is_missing else failure
@@ -109,9 +118,26 @@ async def rewritten_files(workspace: GitWorkspace) -> tuple[str, ...]:
 def remember_sandbox(home: Home, mode: SandboxMode) -> None:
     """Note the sandbox of the merge queue's checks, for the workers in other processes."""
     if sandbox_for_checks(home, SandboxMode.OFF) is not mode:
-        draft = home.folder / f"{_SANDBOX_FILE}.new"
-        draft.write_text(mode.value)
-        draft.replace(home.folder / _SANDBOX_FILE)
+        _note(home.folder / _SANDBOX_FILE, mode.value)
+
+
+def remember_seconds(home: Home, seconds: float) -> None:
+    """Note how long a check may take, for the agents that work through MCP."""
+    if seconds_for_checks(home) != seconds:
+        _note(home.folder / _SECONDS_FILE, str(seconds))
+
+
+def seconds_for_checks(home: Home) -> float:
+    """The ``--check-timeout`` of the last `swoosh up`."""
+    with suppress(FileNotFoundError, ValueError):
+        return float((home.folder / _SECONDS_FILE).read_text())
+    return CHECK_SECONDS
+
+
+def _note(file: Path, text: str) -> None:
+    draft = file.with_suffix(".new")
+    draft.write_text(text)
+    draft.replace(file)
 
 
 def sandbox_for_checks(home: Home, own: SandboxMode) -> SandboxMode:

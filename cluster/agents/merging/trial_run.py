@@ -32,7 +32,7 @@ class Trial:
 
 @dataclass(slots=True)
 class Progress:
-    """What a trial run is doing, and the last line that its check has printed."""
+    """What a trial run is doing, and the last line that its setup or check has printed."""
 
     step: str = "making a workspace"
     line: str | None = None
@@ -56,7 +56,7 @@ async def trial_run(workspaces: Workspaces, commit: str, rules: TaskRules, secon
         at_first = await _unignored(workspace)
         unusable = Caches(workspaces.root, workspace.folder, rules.caches or ()).unusable
         progress.begin(f"running `{rules.setup}`")
-        await workspace.run_setup(rules)
+        await workspace.run_setup(rules, progress.printed)
         after_setup = await _unignored(workspace)
         progress.begin(f"running `{rules.check}`")
         result = await run_commands(workspaces, workspace, "", rules.check, seconds, on_line=progress.printed)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from enum import Enum, auto
 
+from cluster.agents.policy.ecosystems.detection import UsualCheck
+from cluster.agents.policy.text import listed
 from swoosh.state import TaskRules
 
 
@@ -26,6 +29,28 @@ def consequence(*, passes_on_branch: bool, is_new: bool, can_ask: bool) -> Conse
     if not is_new:
         return Consequence.KEEP
     return Consequence.ASK if can_ask else Consequence.DROP
+
+
+def announcement(found: UsualCheck, *, with_setup: bool) -> Iterator[str]:
+    """What the user is told about a detected check."""
+    how = "Change it with --check 'COMMAND', or --check '' for none."
+    yield f"Check: `{found.command}`, found in {found.source}. {how}"
+    if found.setup and with_setup:
+        yield f"Setup: `{found.setup}`, which it needs. Change it with --setup 'COMMAND', or --setup '' for none."
+    if found.ignored_locks and with_setup:
+        yield (
+            f"The project has lock files of several package managers. SWOOSH neither installs nor updates "
+            f"{listed(found.ignored_locks)}. Delete the one that you do not use, or choose with --check and --setup."
+        )
+
+
+def not_installed(found: UsualCheck) -> str:
+    """Why a detected check cannot be tried."""
+    return (
+        f"this project is tested with `{found.command}`, as {found.source} shows, but {listed(found.missing)} is not "
+        "on your PATH. No agent was started. Install it, name other commands with --check and --setup, or go without "
+        "a check: --check ''"
+    )
 
 
 def unchecked(rules: TaskRules) -> str:

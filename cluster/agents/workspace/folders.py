@@ -43,6 +43,24 @@ def _link_target(link: Path, folder: Path, checkout: Path) -> Path:
     return place  # ../shared/.env is not beside a workspace
 
 
+async def copy_tree(origin: str, target: Path) -> None:
+    """Copy a file or folder as it is, by reflink if possible. Another process does it, as for ``delete``.
+
+    Raises:
+        OSError: not all was copied.
+    """
+    process = await asyncio.create_subprocess_exec(
+        *system.tree_copier(), "--", origin, target, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
+    )
+    try:
+        if await process.wait():
+            raise OSError(f"{origin} cannot be copied to {target}")
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+
+
 def make_accessible(folder: Path, *, files: bool = False) -> None:
     """Give the owner full access to all folders below this one, and with ``files`` read access to all files."""
     if folder.is_symlink():

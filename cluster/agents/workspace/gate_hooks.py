@@ -204,7 +204,7 @@ class Hooks:
     async def _run(self, name: str, *arguments: str) -> None:
         if name not in await self.present():
             return
-        command = self._workspace.command(hook_command(await self._hooks_folder() / name, *arguments))
+        command = self._workspace.command(hook_command(await self._hooks_folder() / name, *arguments), is_hook=True)
         variables = {name: value for name, value in self._signed.items() if not name.startswith("GIT_CONFIG")}
         variables |= {"GIT_EDITOR": ":", "GIT_INDEX_FILE": ".git/index"}
         command = replace(command, environment={**command.environment, **variables})

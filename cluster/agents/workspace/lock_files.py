@@ -1,17 +1,95 @@
-"""Updates lock files with their own tools, in the sandbox of a workspace."""
+"""Updates lock files with their own tools, in the sandbox of a workspace.
+
+An agent without a network can only edit a manifest. So SWOOSH does the rest for every agent whose work changes
+dependencies; if the agent has done it already, the tool changes nothing.
+"""
 
 from __future__ import annotations
 
+import re
 import shlex
-from typing import TYPE_CHECKING
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Protocol
 
-from cluster.agents.policy.ecosystems.locks import LockFile
+from cluster.agents.git.command import Git
+from cluster.agents.interfaces import SetupFailed
+from cluster.agents.policy.ecosystems.files import MANIFESTS
+from cluster.agents.policy.ecosystems.locks import LockFile, changes_dependencies, locks_of
+from cluster.agents.policy.paths import matches
+from cluster.agents.workspace.private import NO_HOOKS
 
-if TYPE_CHECKING:
-    from cluster.agents.workspace.workspace import GitWorkspace
+_BYTES_MAX = 64 << 20
+_CONFLICT = re.compile(rb"^<{7} ", re.MULTILINE)
 
 
-async def update_lock_file(workspace: GitWorkspace, lock: LockFile) -> None:
+class Sandboxed(Protocol):
+    """The part of ``GitWorkspace`` that an update needs. The methods are described there."""
+
+    @property
+    def base(self) -> str: ...
+
+    def read(self, name: str, bytes_max: int) -> bytes | None: ...
+
+    async def git(self, *words: str) -> str: ...
+
+    async def run_step(self, what: str, words: Sequence[str]) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class DependencyChanges:
+    """The manifests in which some work changes dependencies, their lock files, and all files that it changes."""
+
+    manifests: list[str]
+    locks: list[LockFile]
+    changed: list[str]
+
+
+async def dependency_changes(git: Git, before: str, after: str, commands: str = "") -> DependencyChanges:
+    """Compare two trees. ``commands`` are the project's, and decide between two lock files."""
+
+    async def text(tree: str, path: str) -> str:
+        blob = await git.resolve(f"{tree}:{path}")
+        return await git("cat-file", "-p", blob) if blob else ""
+
+    changed = await git.entries("diff-tree", "-r", "-z", "--name-only", before, after)
+    manifests = [
+        path
+        for path in changed
+        if matches(MANIFESTS, path) and changes_dependencies(path, await text(before, path), await text(after, path))
+    ]
+    paths = set(await git.entries("ls-tree", "-r", "-z", "--name-only", after)) if manifests else set[str]()
+    return DependencyChanges(manifests, locks_of(manifests, paths, commands), changed)
+
+
+async def update_lock_files(workspace: Sandboxed, changes: DependencyChanges, commands: str) -> list[str]:
+    """Make the lock files fit an agent's manifests. Returns those that were changed.
+
+    A failure is left to the check if the agent has written the lock file itself, or the project's ``commands`` do not
+    use that tool.
+
+    Raises:
+        SetupFailed: a tool has failed.
+    """
+    updated = []
+    for lock in changes.locks:
+        if shutil.which(lock.ecosystem.program) is None:
+            continue
+        old = workspace.read(lock.path, _BYTES_MAX) or b""
+        if has_conflict := bool(_CONFLICT.search(old)):
+            await workspace.git(*NO_HOOKS, "--literal-pathspecs", "checkout", workspace.base, "--", lock.path)
+        try:
+            await update_lock_file(workspace, lock)
+        except SetupFailed:
+            if lock.ecosystem.is_used_by(commands) and (has_conflict or lock.path not in changes.changed):
+                raise
+        if workspace.read(lock.path, _BYTES_MAX) != old:
+            updated.append(lock.path)
+    return updated
+
+
+async def update_lock_file(workspace: Sandboxed, lock: LockFile) -> None:
     """Make a lock file fit the manifests as they lie in the workspace. Nothing is staged.
 
     The versions in it stay as far as they can. So after a conflict, first give it the content of one side.

@@ -9,27 +9,40 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 
 from cluster.agents.git.command import Git, inherited, signing_as
 from cluster.agents.git.settings import Setting
 from cluster.agents.home import Home
-from cluster.agents.interfaces import Command, Identity, RepositoryError, Resumed, SandboxMode, Saved, SetupFailed
+from cluster.agents.interfaces import (
+    Command,
+    Identity,
+    RepositoryError,
+    Resumed,
+    SandboxMode,
+    Saved,
+    SetupFailed,
+    SetupInterrupted,
+)
+from cluster.agents.policy.ecosystems.setups import ADVICE, KnownSetup, interruption, known_setup
 from cluster.agents.policy.rules import NOTIFY_VARIABLE
+from cluster.agents.policy.runs import Exit
 from cluster.agents.process import Output, run
 from cluster.agents.workspace import agent_settings, includes, ports, private
 from cluster.agents.workspace.folders import delete
 from cluster.agents.workspace.ignored import ignored_sources
 from cluster.agents.workspace.location import choose_root
+from cluster.agents.workspace.lock_files import dependency_changes, update_lock_files
 from cluster.agents.workspace.python_path import python_path
 from cluster.agents.workspace.records import Record, Records, Start
 from cluster.agents.workspace.resume import Earlier, resume
 from cluster.agents.workspace.sandbox import Sandbox
 from cluster.agents.workspace.saving import Saver
+from cluster.agents.workspace.setup import Installation, variables_for
 from cluster.agents.workspace.snapshot import differences, files_as_tree
 from cluster.agents.workspace.source import Source
 from cluster.agents.workspace.submodules import check_out_submodules
@@ -50,6 +63,7 @@ class GitWorkspace:
         self._records, self.record = Records(home), record
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
+        self._setup: KnownSetup | None = None
         self._is_removed = False
         self._resumed_files: dict[str, int | None] = {}
         """When each file of the resumed work was last written before the agent started."""
@@ -100,14 +114,17 @@ class GitWorkspace:
             caches.create()
         return caches
 
-    def command(self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()) -> Command:
+    def command(
+        self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = (), is_hook: bool = False
+    ) -> Command:
         """How to run a program here. A strict sandbox also lets it write those of ``writable`` that exist.
 
-        No sandbox shows it the paths ``hidden``.
+        No sandbox shows it the paths ``hidden``. A check gets ``CI``, since some test runners otherwise wait for
+        changes. A hook does not, since some would skip their work.
         """
         removed = (*self._sandbox.removed_variables, NOTIFY_VARIABLE)
         environment = {
-            **({} if self.record.agent else {"CI": "true"}),  # some test runners otherwise wait for changes
+            **({} if self.record.agent or is_hook else {"CI": "true"}),
             **self._tool_caches.applied_to({name: value for name, value in inherited().items() if name not in removed}),
             **signing_as(self.record.author),
             **self._port_variables,
@@ -115,6 +132,8 @@ class GitWorkspace:
             **dict.fromkeys(("PWD", "OLDPWD", "SWOOSH_FOLDER"), str(self.folder)),
             "GIT_CEILING_DIRECTORIES": str(self.folder.parent),
         }
+        if self._setup:
+            environment = variables_for(self._setup, self.folder, environment)
         sandbox = replace(self._sandbox, caches=(self._tool_caches.folder,))
         return Command(sandbox.wrap(words, writable, hidden), self.folder, environment)
 
@@ -150,14 +169,55 @@ class GitWorkspace:
             await git("clean", "--quiet", "-ffd")
             await check_out_submodules(git, self._source)
 
-    async def run_setup(self, rules: TaskRules) -> None:
+    async def run_setup(self, rules: TaskRules, on_line: Callable[[str], None] | None = None) -> None:
         """Run the project's setup command, if it has one.
 
         Raises:
             SetupFailed: it failed, or took too long.
         """
         if rules.setup:
-            await self.run_step(f"the setup command `{rules.setup}`", ("sh", "-c", rules.setup))
+            with self._explained("cannot be made"):
+                output = self._log(on_line)
+                if not (ended := await self.set_up(rules.setup, output)).succeeded:
+                    raise SetupFailed(_failure(f"the setup command `{rules.setup}`", ended, output))
+
+    async def set_up(self, script: str, output: Output) -> Exit:
+        """Run a setup command. Of one that SWOOSH has chosen, an earlier result may be copied instead.
+
+        Raises:
+            SetupInterrupted: such a command has failed for a reason that says nothing about the files.
+        """
+        is_first, self._setup = self._setup is None, known_setup(script)
+        command = self.command(("sh", "-c", script))
+        if self._setup is None:
+            return await self._run(command, output)
+        command = replace(command, environment={"CI": "true", **command.environment})  # checks use the result too
+        parts = (self._setup, self.record, self._git(), choose_root(self._home), self._clock, output)
+        installation = Installation(*parts, partial(self._run, command, output))
+        ended = await installation.install(SETUP_SECONDS, is_untouched=is_first)
+        _raise_if_interrupted(f"the setup command `{script}`", ended, output)
+        return ended
+
+    async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
+        """See ``Workspace.update_dependencies``."""
+        changes = await dependency_changes(self._source.git, self.base, saved.tree, _commands(rules))
+        if not changes.manifests or (start := self.record.start) is None:
+            return False
+        with self._explained("cannot be used"):
+            updated = await update_lock_files(self, changes, _commands(rules))
+            set_up = dict(start.set_up)
+            if rules.setup and (updated or not changes.locks):
+                before = await files_as_tree(self._git(), self.scratch, self.base)
+                with suppress(SetupFailed):  # the check reports that
+                    await self.run_setup(rules)
+                after = await files_as_tree(self._git(), self.scratch, self.base)
+                for path, (old, new) in (await differences(self._git(), before, after)).items():
+                    set_up[path] = (set_up[path][0] if path in set_up and set_up[path][1] == old else old, new)
+            for lock in changes.locks:  # it is part of the work now, also if the setup has written it
+                set_up.pop(lock.path, None)
+            self.record = replace(self.record, start=replace(start, set_up=set_up))
+            self._records.write(self.record)
+        return True
 
     async def export(self, commit: str, ref: str) -> None:
         """Bring a commit that was made here, with its Git LFS objects, to a ref of the user's repository."""
@@ -227,6 +287,10 @@ class GitWorkspace:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
         with self._explained("cannot be made"):
             resumed, tree = await self._resume(self._git(downloads=True), earlier)
+            if resumed and not resumed.conflicts and rules.setup:  # it may have changed only a manifest
+                changes = await dependency_changes(self._git(), self.base, tree, _commands(rules))
+                with suppress(SetupFailed):
+                    await update_lock_files(self, changes, _commands(rules))
             try:
                 await self.prepare(rules)
             except SetupFailed:
@@ -271,14 +335,19 @@ class GitWorkspace:
 
     async def run_step(self, what: str, words: Sequence[str]) -> None:
         """Run a command that prepares the workspace. Raises SetupFailed, whose text begins with ``what``."""
-        held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
         with self._explained("cannot be made"):
-            output = Output(self._home.folder / "logs" / f"{self.folder.name}.setup.log")
-            ended = await run(self.command(words), output=output, seconds=SETUP_SECONDS, clock=self._clock, held=held)
+            output = self._log()
+            ended = await self._run(self.command(words, is_hook=True), output)
+            _raise_if_interrupted(what, ended, output)
             if not ended.succeeded:
-                raise SetupFailed(
-                    f"{what} {ended} (all output: {output.path}):\n{output.tail() or 'it printed nothing'}"
-                )
+                raise SetupFailed(_failure(what, ended, output))
+
+    def _log(self, on_line: Callable[[str], None] | None = None) -> Output:
+        return Output(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line)
+
+    async def _run(self, command: Command, output: Output) -> Exit:
+        held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
+        return await run(command, output=output, seconds=SETUP_SECONDS, clock=self._clock, held=held)
 
     def _git(self, *, downloads: bool = False) -> Git:
         """Git in the sandbox. A new workspace ``downloads`` files with credentials that it would otherwise hide."""
@@ -295,3 +364,16 @@ class GitWorkspace:
         except (OSError, ValueError) as error:
             why = "the disk is full; free some disk space" if getattr(error, "errno", None) in _FULL else error
             raise RepositoryError(f"the workspace {self.folder} {what}: {why}") from None
+
+
+def _commands(rules: TaskRules) -> str:
+    return f"{rules.setup or ''}\n{rules.check}"
+
+
+def _failure(what: str, ended: Exit, output: Output) -> str:
+    return f"{what} {ended} (all output: {output.path}):\n{output.tail() or 'it printed nothing'}"
+
+
+def _raise_if_interrupted(what: str, ended: Exit, output: Output) -> None:
+    if cause := interruption(ended, output.raw_tail()):
+        raise SetupInterrupted(f"{_failure(what, ended, output)}\n{ADVICE[cause]}")

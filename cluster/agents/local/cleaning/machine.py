@@ -29,7 +29,7 @@ async def items_beside(home: Home | None, clock: Clock) -> list[Item]:
     """The items that do not belong to the repository ``home``."""
     clones: dict[Use, list[Path]] = {use: [] for use in Use}
     for clone in cache_folder().glob("*/clone.git"):
-        clones[await _use_of_clone(clone, clock)] += [clone, *_folders_of(clone / "swoosh")]
+        clones[await _use_of_clone(clone, clock)] += [clone, *folders_of(clone / "swoosh")]
     return [
         *_of_repositories(home),
         files(f"clones that no helper has used for {UNUSED_DAYS} days", Use.UNNEEDED, clones[Use.UNNEEDED]),
@@ -42,10 +42,10 @@ def _of_repositories(home: Home | None) -> Iterator[Item]:
     left: list[Path] = []
     for folder in sorted({link.readlink() for link in known_folders() if link.is_symlink()}):
         if _is_gone(folder):
-            left += _folders_of(folder)
+            left += folders_of(folder)
         elif home is None or folder != home.folder:
             what = f"the repository {_home_at(folder).top}; run `swoosh clean` there"
-            yield files(what, Use.KEPT, [folder, *_folders_of(folder)])
+            yield files(what, Use.KEPT, [folder, *folders_of(folder)])
     own = (
         [record.folder for record in Records(home)] if home else []
     )  # a repository that has moved keeps its workspaces
@@ -69,7 +69,7 @@ def _home_at(folder: Path) -> Home:
     return Home(folder.parent.parent if folder.parent.name == ".git" else folder.parent, folder)
 
 
-def _folders_of(folder: Path) -> list[Path]:
+def folders_of(folder: Path) -> list[Path]:
     """The folders outside a repository that belong to it. Their names end with digits from its path.
 
     There are several if `swoosh up` has run in several of its worktrees.

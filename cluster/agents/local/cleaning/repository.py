@@ -20,12 +20,13 @@ from cluster.agents.git.command import GitError
 from cluster.agents.home import Home
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.cleaning.items import Item, Use, files, remove_paths
+from cluster.agents.local.cleaning.machine import folders_of
 from cluster.agents.local.cleaning.refs import SavedWork
 from cluster.agents.local.files import log_file
 from cluster.agents.merging import caches, check_output
-from cluster.agents.names import hold, hold_name
+from cluster.agents.names import hold, hold_name, is_held, names_in_use
+from cluster.agents.workspace import prepared, tool_caches
 from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.location import roots
 from cluster.agents.workspace.old_worktrees import old_worktrees
 from cluster.agents.workspace.records import Records
 from cluster.agents.workspace.repository import GitRepository
@@ -65,7 +66,8 @@ async def items_of(home: Home, clock: Clock, say: Callable[[str], None]) -> list
         under_way = work.tasks_under_way()
         progress = _Progress(work.merges.keys() - under_way, bool(under_way))
     finished = progress.finished - {record.task for record in Records(home)}  # saving a workspace needs their refs
-    found = [*_workspaces(home, clock), *_logs(home, finished), *_checks(home, progress), *await work.items(finished)]
+    found = [*_workspaces(home, clock), *_logs(home, finished), *_checks(home, progress), *_caches(home)]
+    found += await work.items(finished)
     listed = {home.folder / "logs", check_output.folder_of(home), log_file(home)}
     return [*found, files("the cluster's data, keys and settings", Use.KEPT, {*home.folder.glob("*")} - listed)]
 
@@ -138,14 +140,25 @@ def _checks(home: Home, progress: _Progress) -> Iterator[Item]:
     passes, failures = check_output.kept_files(home)
     yield files("output of checks that passed", Use.UNNEEDED, passes)
     yield files("output of checks that failed", Use.KEPT if progress.has_unfinished else Use.UNNEEDED, failures)
-    found = [path for root in roots() for path in (root / home.worktrees.name.lstrip(".")).glob(f"{caches.FOLDER}*")]
-    yield files("caches of the check", Use.UNNEEDED, found, _remove_caches)
+
+
+def _caches(home: Home) -> Iterator[Item]:
+    """Downloads stay while agents or checks may run: environments refer to them, and Codex cannot fetch them again."""
+    is_used = home.is_up or bool(names_in_use(home.folder / "agents")) or is_held(home.merge_lock)
+    kinds = (
+        ("caches of the check", caches.FOLDER, Use.UNNEEDED),
+        ("prepared workspaces", prepared.FOLDER, Use.UNNEEDED),
+        ("downloads and caches of package managers", tool_caches.FOLDER, Use.KEPT if is_used else Use.UNNEEDED),
+    )
+    for what, name, use in kinds:
+        found = [path for folder in folders_of(home.folder) for path in folder.glob(f"{name}*")]
+        yield files(what, use, found, _remove_caches)
 
 
 async def _remove_caches(paths: list[str]) -> None:
     """Each is moved away first, so that a check which starts meanwhile never gets half of one."""
     for path in map(Path, paths):
-        aside = mkdtemp(prefix=f"{caches.FOLDER}-removing-", dir=path.parent)
+        aside = mkdtemp(prefix=f"{path.name.partition('-')[0]}-removing-", dir=path.parent)
         with suppress(FileNotFoundError):
             path.rename(Path(aside, path.name))
         await remove_paths([aside])

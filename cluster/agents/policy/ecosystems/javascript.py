@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 
 from cluster.agents.policy.ecosystems.model import Cache, Ecosystem, Language, ProjectFiles, Runner, Setup, subcommands
@@ -36,6 +37,8 @@ JAVASCRIPT = Language(
         *(f"{at}{tool}" for at in ("", "node_modules/.bin/", "./node_modules/.bin/") for tool in _TOOLS),
     ),
     runners=(Runner.VITEST, Runner.JEST, Runner.MOCHA, Runner.NODE),
+    test_programs=("jest", "vitest", "mocha", "ava", "tap", "karma", "playwright", "--test"),
+    programs=("npm", "npx", "pnpm", "yarn", "bun", "bunx", "node_modules"),
 )
 
 
@@ -49,7 +52,7 @@ def _builds(files: ProjectFiles) -> bool:
     tables = (files.table(path, "scripts") for path in files.contents if path.endswith(MANIFEST))
     scripts = (str(table[name]) for table in tables for name in _INSTALL_SCRIPTS if name in table)
     copies_own_packages = any(
-        re.search(r'"injected"|inject-?[wW]orkspace.*true', each) for each in files.contents.values()
+        re.search(r'"injected"|"file:|inject-?[wW]orkspace.*true', each) for each in files.contents.values()
     )
     has_addon = any(path.endswith("binding.gyp") for path in files.paths)
     return has_addon or copies_own_packages or not all(map(_BUILDS_NOTHING.fullmatch, scripts))
@@ -57,7 +60,19 @@ def _builds(files: ProjectFiles) -> bool:
 
 def _setup(command: str, *inputs: str) -> Setup:
     shared = (".npmrc", ".nvmrc", ".node-version", "/patches", "*.prisma")
-    return Setup(command, folder="node_modules", inputs=(*shared, *inputs), interpreters=("node",), builds=_builds)
+    return Setup(
+        command,
+        folder="node_modules",
+        inputs=(*shared, *inputs),
+        interpreters=("node",),
+        variables=("NPM_CONFIG_", "PNPM_", "YARN_", "BUN_", "NODE_ENV"),
+        user_settings=(".npmrc", ".config/pnpm/rc", ".yarnrc", ".bunfig.toml", ".volta/tools/user/platform.json"),
+        builds=_builds,
+    )
+
+
+def _named(program: str) -> Callable[[ProjectFiles], bool]:
+    return lambda files: str(files.section(MANIFEST, "packageManager")).startswith(f"{program}@")
 
 
 _COREPACK = Cache("corepack", "COREPACK_HOME", ".cache/node/corepack", only_strict=True)
@@ -72,6 +87,7 @@ NPM = Ecosystem(
     setup=_setup("npm ci --no-fund --no-audit --no-progress"),
     manifests=(MANIFEST,),
     locks=("package-lock.json", "npm-shrinkwrap.json"),
+    is_named=_named("npm"),
     update_lock="npm install --package-lock-only --ignore-scripts --no-fund --no-audit",
     caches=(
         Cache("npm", "npm_config_cache", ".npm"),
@@ -97,6 +113,7 @@ PNPM = Ecosystem(
     setup=_setup("pnpm install --frozen-lockfile --reporter=append-only", ".pnpmfile.*"),
     manifests=(MANIFEST, "pnpm-workspace.yaml"),
     locks=("pnpm-lock.yaml",),
+    is_named=_named("pnpm"),
     update_lock="pnpm install --lockfile-only --no-frozen-lockfile --ignore-scripts",
     caches=(
         # Up to version 10, pnpm reads npm's variables.
@@ -121,6 +138,7 @@ YARN_CLASSIC = Ecosystem(
     setup=_setup("yarn install --no-progress --frozen-lockfile", ".yarnrc"),
     manifests=(MANIFEST,),
     locks=("yarn.lock",),
+    is_named=_named("yarn"),
     update_lock="yarn install --ignore-scripts --non-interactive",
     caches=(Cache("yarn", "YARN_CACHE_FOLDER", ".cache/yarn"), _COREPACK),
     commands=subcommands("yarn", f"install add remove up upgrade exec dlx why info workspace {_SCRIPTS}"),
@@ -143,6 +161,7 @@ BUN = Ecosystem(
     setup=_setup("bun install --frozen-lockfile --backend=copyfile", "bunfig.toml"),
     manifests=(MANIFEST,),
     locks=("bun.lock", "bun.lockb"),
+    is_named=_named("bun"),
     update_lock="bun install --lockfile-only --ignore-scripts",
     caches=(Cache("bun", "BUN_INSTALL_CACHE_DIR", ".bun/install/cache"),),
     commands=(*subcommands("bun", f"install add remove update x {_SCRIPTS}"), "bunx"),

@@ -68,6 +68,9 @@ class Language:
         generated: patterns of what its tools write into a project, which is never an agent's work.
         tools: how the commands of its test runners, linters, formatters and type checkers begin.
         inline_tests: patterns of the files that tests share with the code.
+        test_programs: the programs that only run tests.
+        programs: other programs which show that a script needs the project's packages.
+        own_setup: a word which shows that a Makefile installs those packages itself.
     """
 
     name: str
@@ -79,6 +82,13 @@ class Language:
     tools: tuple[str, ...] = ()
     runners: tuple[Runner, ...] = ()
     inline_tests: tuple[str, ...] = ()
+    test_programs: tuple[str, ...] = ()
+    programs: tuple[str, ...] = ()
+    own_setup: str | None = None
+
+    def is_used_by(self, script: str) -> bool:
+        """Whether a shell script needs the project's packages of this language."""
+        return any(_names(script, each) for each in (*self.test_programs, *self.programs))
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,18 +121,28 @@ class Setup:
         arguments: what follows it in a given project.
         folder: where it installs. Without one, it only fills a cache, and there is nothing to keep.
         inputs: patterns of the files that it reads, besides manifests and lock files.
+        outlines: patterns of the files of which it reads only the names, and a version number.
         interpreters: the other programs on which its result depends.
+        variables: how the names of the environment variables begin on which its result depends, in upper case.
+        user_settings: the files in the home folder on which its result depends.
         builds: whether it also builds the project's own code, so that its result may depend on any file.
         unset: variables with which the tool would use an environment outside the workspace.
+        programs: the folder with the programs that it installs, if that belongs on the PATH.
+        serves_targets: whether a Makefile that calls the language's tools finds them afterwards.
     """
 
     command: str
     arguments: Callable[[ProjectFiles], list[str]] = lambda _: []
     folder: str | None = None
     inputs: tuple[str, ...] = ()
+    outlines: tuple[str, ...] = ()
     interpreters: tuple[str, ...] = ()
+    variables: tuple[str, ...] = ()
+    user_settings: tuple[str, ...] = ()
     builds: Callable[[ProjectFiles], bool] = lambda _: False
     unset: tuple[str, ...] = ()
+    programs: str | None = None
+    serves_targets: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +156,7 @@ class Ecosystem:
         suite: finds the file which shows that ``check`` has tests to run. Without this, a marker is enough.
         manifests: patterns of the files in which people name dependencies.
         locks: the names of its lock files.
+        is_named: whether a project's settings name it, which decides between two lock files.
         update_lock: a shell command that makes the lock file fit the manifests, and upgrades no more than it must.
         variables: defaults for every command in a workspace.
         offline: variables for a command that has no network.
@@ -152,6 +173,7 @@ class Ecosystem:
     setup: Setup | None = None
     manifests: tuple[str, ...] = ()
     locks: tuple[str, ...] = ()
+    is_named: Callable[[ProjectFiles], bool] = lambda _: False
     update_lock: str | None = None
     caches: tuple[Cache, ...] = ()
     variables: Mapping[str, str] = field(default_factory=dict, compare=False)
@@ -161,7 +183,18 @@ class Ecosystem:
 
     def is_used_by(self, script: str) -> bool:
         """Whether a shell script names its program."""
-        return re.search(rf"(?<![\w.-]){re.escape(self.program)}(?![\w.-])", script) is not None
+        return _names(script, self.program)
+
+    def runs_tests(self, script: str) -> bool:
+        """Whether a shell script starts one of its test runners."""
+        programs = {self.program, self.check.split()[0].removeprefix("./")}
+        lines = (line for line in script.splitlines() if any(_names(line, each) for each in programs))
+        has_subcommand = any(re.search(r"\s(?:test|verify)(?![\w./])", line) for line in lines)
+        return has_subcommand or any(_names(script, each) for each in self.language.test_programs)
+
+
+def _names(script: str, program: str) -> bool:
+    return re.search(rf"(?<![\w.-]){re.escape(program)}(?![\w.-])", script) is not None
 
 
 def subcommands(program: str, names: str) -> tuple[str, ...]:

@@ -17,9 +17,11 @@ _TEST_REQUIREMENTS = re.compile(
 _PYTEST_SECTIONS = {_PYPROJECT: "[tool.pytest", "setup.cfg": "[tool:pytest]", "tox.ini": "[pytest]"}
 _BUILD_STEPS = re.compile(
     r"ext[-_]modules|cmdclass|cffi_modules|maturin|setuptools[-_]rust|scikit[-_]build|mesonpy|force-include"
-    r"|hatch\.build\.[\w.]*hooks\.(?!vcs)|tool\.poetry\.build|^build *= *\"[^\"]*\.py\"|backend-path",
+    r"|hatch\.build\.[\w.]*hooks\.(?!vcs)|tool\.poetry\.build|^build *= *\"[^\"]*\.py\"|backend-path"
+    r"|\{(?![^}]*\b(?:editable|develop) *= *true)[^}]*\bpath *=|@ *file:",
     re.MULTILINE,
 )
+_LOCAL_PACKAGE = re.compile(r"^(?:\.|file:)|@ *file:", re.MULTILINE)
 _TOOLS = "pytest unittest coverage tox nox ruff black isort flake8 pylint mypy pyright basedpyright ty pyrefly"
 _PYTHONS = ("python", "python3", ".venv/bin/python")
 
@@ -38,6 +40,9 @@ PYTHON = Language(
         *(command for python in _PYTHONS for command in subcommands(f"{python} -m", _TOOLS)),
     ),
     runners=(Runner.PYTEST,),
+    test_programs=("pytest", "py.test", "unittest", "tox", "nox", "hatch", "manage.py"),
+    programs=("coverage",),
+    own_setup="venv",
 )
 
 
@@ -49,7 +54,7 @@ def pytest_settings(files: ProjectFiles) -> str | None:
 
 
 def _pytest_suite(files: ProjectFiles) -> str | None:
-    tests = (path for path in sorted(files.paths) if re.fullmatch(r"(?:tests?/)?test_\w+\.py", path))
+    tests = (path for path in sorted(files.paths) if re.fullmatch(r"(?:tests?/(?:\w+/)*)?test_\w+\.py", path))
     return pytest_settings(files) or next(tests, None)
 
 
@@ -64,7 +69,15 @@ def _tox_suite(files: ProjectFiles) -> str | None:
 
 
 def _pip_suite(files: ProjectFiles) -> str | None:
-    return _pytest_suite(files) if _requirements(files) or _test_extra(files) else None
+    return _pytest_suite(files) if _requirements(files) or _test_extra(files) or _test_group(files) else None
+
+
+def _package_suite(files: ProjectFiles) -> str | None:
+    return _pytest_suite(files) if _is_package(files) else None
+
+
+def _is_package(files: ProjectFiles) -> bool:
+    return "setup.py" in files.paths or bool(files.table(_PYPROJECT, "build-system"))
 
 
 def _requirements(files: ProjectFiles) -> list[str]:
@@ -81,9 +94,13 @@ def _test_extra(files: ProjectFiles) -> str | None:
     return _with_pytest(files.table(_PYPROJECT, "project.optional-dependencies"))
 
 
+def _test_group(files: ProjectFiles) -> str | None:
+    return _with_pytest(files.table(_PYPROJECT, "dependency-groups"))
+
+
 def _uv_arguments(files: ProjectFiles) -> list[str]:
     members = ["--all-packages"] if files.table(_PYPROJECT, "tool.uv.workspace") else []
-    if group := _with_pytest(files.table(_PYPROJECT, "dependency-groups")):
+    if group := _test_group(files):
         return members if group == "dev" else [*members, "--group", group]
     return [*members, "--extra", extra] if (extra := _test_extra(files)) else members
 
@@ -100,20 +117,31 @@ def _pip_arguments(files: ProjectFiles) -> list[str]:
         return words
     if extra := _test_extra(files):
         return [*words, "-e", f".[{extra}]"]
-    is_package = "setup.py" in files.paths or files.table(_PYPROJECT, "build-system")
-    return [*words, *(["-e", "."] if is_package else []), "pytest"]
+    words += ["-e", "."] if _is_package(files) else []
+    return [*words, "--group", group] if (group := _test_group(files)) else [*words, "pytest"]
 
 
 def _builds(files: ProjectFiles) -> bool:
-    return any(_BUILD_STEPS.search(text) for path, text in files.contents.items() if path.endswith(_MANIFESTS))
+    """A package from a folder of the project counts too, unless it is editable: the environment has a copy of it."""
+    texts = files.contents.items()
+    return any(_BUILD_STEPS.search(text) for path, text in texts if path.endswith(_MANIFESTS)) or any(
+        _LOCAL_PACKAGE.search(text) for path, text in texts if path.endswith(".txt")
+    )
 
 
 _IN_VENV = Setup(
     "",
     folder=".venv",
     inputs=(*_MANIFESTS, *_REQUIREMENTS, ".python-version", "uv.toml", "poetry.toml", "tox.ini", "tox.toml"),
+    outlines=("/*/__init__.py", "/src/*/__init__.py", "__about__.py", "_version.py", "version.py", "/VERSION*"),
     interpreters=("python3",),
+    variables=("PIP_", "UV_", "POETRY_", "TOX", "VIRTUALENV_", "PYENV_VERSION", "SETUPTOOLS_"),
+    user_settings=(
+        *(".config/pip/pip.conf", ".pip/pip.conf", ".config/uv/uv.toml", ".config/uv/.python-version"),
+        *(".config/pypoetry/config.toml", ".pyenv/version"),
+    ),
     builds=_builds,
+    programs=".venv/bin",
 )
 _PIP_CACHE = Cache("pip", "PIP_CACHE_DIR", ".cache/pip")
 _VIRTUALENV_CACHE = Cache("virtualenv", "VIRTUALENV_OVERRIDE_APP_DATA", ".local/share/virtualenv")
@@ -133,6 +161,7 @@ UV = Ecosystem(
     ),
     manifests=(_PYPROJECT,),
     locks=("uv.lock",),
+    is_named=lambda files: "[tool.uv" in files.text(_PYPROJECT),
     update_lock="uv lock",
     caches=(
         Cache("uv", "UV_CACHE_DIR", ".cache/uv"),
@@ -157,6 +186,7 @@ POETRY = Ecosystem(
     ),
     manifests=(_PYPROJECT,),
     locks=("poetry.lock",),
+    is_named=lambda files: "[tool.poetry" in files.text(_PYPROJECT),
     update_lock="poetry lock --no-update 2>/dev/null || poetry lock",  # Poetry 1 needs the option, and 2 refuses it
     caches=(Cache("poetry", "POETRY_CACHE_DIR", ".cache/pypoetry"), _VIRTUALENV_CACHE),
     variables={"POETRY_VIRTUALENVS_IN_PROJECT": "true"},
@@ -170,7 +200,14 @@ TOX = Ecosystem(
     check="tox -e py",  # one interpreter: few machines have all that a project supports
     suite=_tox_suite,
     # The check installs the project's own code again, so it does not matter what the setup has built.
-    setup=replace(_IN_VENV, command="tox --notest -q -e py", folder=".tox", builds=lambda _: False),
+    setup=replace(
+        _IN_VENV,
+        command="tox --notest -q -e py",
+        folder=".tox",
+        builds=lambda _: False,
+        programs=None,
+        serves_targets=False,
+    ),
     manifests=(*_MANIFESTS, *_REQUIREMENTS),
     caches=(_PIP_CACHE, _VIRTUALENV_CACHE),
 )
@@ -182,12 +219,16 @@ PIP = Ecosystem(
     check=".venv/bin/python -m pytest",
     suite=_pip_suite,
     setup=replace(
-        _IN_VENV, command="python3 -m venv .venv && .venv/bin/pip --no-input install", arguments=_pip_arguments
+        _IN_VENV,
+        command="python3 -m venv --upgrade-deps .venv && .venv/bin/pip --no-input install",  # older ones lack --group
+        arguments=_pip_arguments,
     ),
     manifests=(*_MANIFESTS, *_REQUIREMENTS),
     caches=(_PIP_CACHE,),
     commands=(".venv/bin/pip", ".venv/bin/python"),  # a bare `pip` would install into the user's environment
 )
+PIP_FOR_ANY_PACKAGE = replace(PIP, suite=_package_suite)
+"""For a package that does not say what its tests need. The user's own environment is tried first."""
 PYTEST = Ecosystem(
     "pytest",
     PYTHON,
