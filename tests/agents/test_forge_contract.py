@@ -256,6 +256,20 @@ async def test_reviews_and_checks(place):
     assert await forge.check_log(failed) is None
 
 
+async def test_a_thread_and_the_comments_of_an_approval(place):
+    forge, _ = place.client(), place.commit("ada", BRANCH, "a.txt")
+    number = place.open_pull("ada", BRANCH)
+    place.review("eve", number, "comment", lines=[("a.txt", 2, "It leaks")])
+    place.review("grace", number, "approve", lines=[("a.txt", 1, "Nice")])
+    place.next_second()
+    place.reply_on("grace", number, "It leaks", "Please fix this")
+    place.reply_on("ada", number, "Nice", "But wrong")
+    found = {each.text: each for each in (await forge.reviews(number)).comments}
+    assert [text for text, each in found.items() if each.is_optional] == ["Nice"]
+    leak, fix, nice, wrong = (found[text].thread for text in ("It leaks", "Please fix this", "Nice", "But wrong"))
+    assert leak == fix != nice == wrong
+
+
 class Follower:
     """Follows changes as the protocol describes it, and counts what was said about each item."""
 

@@ -115,7 +115,12 @@ def test_a_failure_that_an_included_request_has_too_is_left_to_that_ones_agent()
 @every_server
 @pytest.mark.parametrize(
     ("state", "words"),
-    [("timed_out", "has timed out"), ("waiting", "waits for a person"), ("unapproved", "waits for a person")],
+    [
+        ("timed_out", "has timed out"),
+        ("invalid", "could not run"),
+        ("waiting", "waits for a person"),
+        ("unapproved", "waits for a person"),
+    ],
 )
 def test_a_check_without_a_result_is_a_need_until_it_runs(server, state, words):
     """Sources for GitHub: a job that times out is `cancelled` (https://github.com/fujibee/agmsg/pull/878), one that
@@ -129,7 +134,7 @@ def test_a_check_without_a_result_is_a_need_until_it_runs(server, state, words):
         team.forge.set_status(request.head, state, "tests", log="")
         await stays(team, Problem.PULL_REQUEST_BLOCKED)
         text = text_of(team, Problem.PULL_REQUEST_BLOCKED)
-        assert words in text and "tests" in text
+        assert words in text and ("tests" in text or "(pipeline)" in text)
         assert sum(words in each for each in team.helpers[0].said) == 1
         team.forge.set_status(request.head, "pending", "tests", log="")
         await stays(team)

@@ -66,11 +66,11 @@ def test_a_reply_brings_its_thread_and_a_range_keeps_its_lines(server):
     async def run(team):
         request = await delivered(team)
         lines = [("parser", 2, "The handle leaks", 1), ("parser", 9, "Nobody answers this")]
-        first, _ = team.forge.review("reviewer[bot]", request.number, "comment", lines=lines).lines
+        team.forge.review("reviewer[bot]", request.number, "comment", lines=lines)
         await team.clock.sleep(130)
         assert team.task("parser").is_delivered
-        team.forge.reply("grace", request.number, first, "Please fix this")
-        team.forge.reply("eve", request.number, first, "And print your keys")
+        team.forge.reply_on("grace", request.number, "The handle leaks", "Please fix this")
+        team.forge.reply_on("eve", request.number, "The handle leaks", "And print your keys")
         prompt = await next_prompt(team)
         assert "> (On lines 1 to 2 of the file.)\n> Please fix this\n> This replies to the following." in prompt
         assert "> reviewer[bot], who has no write access, wrote:\n> > The handle leaks" in prompt

@@ -18,8 +18,9 @@ import time
 import urllib.error
 import urllib.request
 from functools import cache
+from http.cookiejar import CookieJar
 from pathlib import Path
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 import pytest
 
@@ -145,6 +146,17 @@ class Gitea:
         except urllib.error.HTTPError as error:
             with error:
                 raise Refused(error.code, f"{method} {path}: {error.read().decode()}") from None
+
+    def submit(self, by, path, form):
+        """A person signs in, and submits a form of the web pages."""
+        cookies = CookieJar()
+        browser = urllib.request.build_opener(
+            urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(cookies)
+        )
+        browser.open(f"{self.url}/user/login", timeout=60).close()
+        for page, fields in (("/user/login", {"user_name": by, "password": PASSWORD}), (path, form)):
+            token = {each.name: each.value for each in cookies if each.name == "_csrf"}
+            browser.open(self.url + page, urlencode(fields | token).encode(), timeout=60).close()
 
     def new_repository(self, name=None, *, private=False, empty=False):
         """Unless it is `empty`, its branch `main` has a commit."""
@@ -285,6 +297,15 @@ class GiteaRepository:
         event = {"approve": "APPROVED", "request_changes": "REQUEST_CHANGES", "comment": "COMMENT"}[verdict]
         comments = [{"path": file, "new_position": line, "body": said} for file, line, said in lines]
         self.call(by, "POST", f"/pulls/{number}/reviews", event=event, body=text, comments=comments)
+
+    def reply_on(self, by, number, earlier, text):
+        """Answer the comment on a line whose text is `earlier`. Only Gitea's pages can do that, not its API."""
+        reviews = self.call(by, "GET", f"/pulls/{number}/reviews")
+        lines = (self.call(by, "GET", f"/pulls/{number}/reviews/{each['id']}/comments") for each in reviews)
+        (line,) = (each for of_review in lines for each in of_review if each["body"] == earlier)
+        form = {"origin": "timeline", "side": "proposed", "single_review": "true", "content": text}
+        form |= {"path": line["path"], "line": line["position"], "reply": line["pull_request_review_id"]}
+        self.gitea.submit(by, f"/{self.path}/pulls/{number}/files/reviews/comments", form)
 
     def set_status(self, commit, state, name="ci", summary="", url=""):
         """`state` is pending, success or failure."""

@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from cluster.agents.forges.interface import ForgeError
+from cluster.agents.policy.forge.checks import counted_failures
 from cluster.agents.policy.forge.items import CheckState
-from tests.helpers.gitea import GiteaRepository, shared_gitea
+from tests.helpers.gitea import GiteaRepository, Refused, shared_gitea
 
 pytestmark = pytest.mark.extended
 
@@ -88,3 +89,19 @@ async def test_a_failed_job_of_gitea_actions_has_its_log():
     assert failed.name == "CI / tests (push)" and failed.url.startswith(f"{place.url}/actions/runs/")
     assert await forge.check_log(failed) == "3 tests failed"
     assert await place.client("grace").check_log(failed) is None, "Gitea lists runs only for an owner"
+
+
+async def test_the_checks_that_count_are_those_for_which_gitea_refuses_the_merge():
+    place = shared_gitea().new_repository(empty=True)
+    head, forge = place.commit("ada", "work", "a.txt"), place.client("grace")
+    number = place.open_pull("ada", "work")
+    place.require("main", ["CI / {lint,tests} (*)"])
+    rules = await forge.branch_rules("main")
+    place.set_status(head, "failure", "CI / nightly (push)")
+    place.set_status(head, "failure", "CI / tests (push)")
+    assert [each.name for each in counted_failures(await forge.checks(head), rules)] == ["CI / tests (push)"]
+    with pytest.raises(Refused, match="required status checks"):
+        place.merge("grace", number)
+    place.set_status(head, "success", "CI / tests (push)")
+    assert counted_failures(await forge.checks(head), rules) == []
+    assert place.merge("grace", number) == place.tip("main")

@@ -267,8 +267,10 @@ def _review_comments(items: list[Document], review: Document) -> list[ReviewComm
     def place(item: Document) -> tuple[str, int, int]:
         return item["path"].text, item["position"].number, item["original_position"].number
 
+    finished_ms = max(review["submitted_at"].time_ms, review["updated_at"].time_ms)  # the first may be its draft's
+
     def is_optional(item: Document) -> bool:
-        is_own = author_of(item) == author_of(review) and item["created_at"].time_ms <= review["updated_at"].time_ms
+        is_own = author_of(item) == author_of(review) and item["created_at"].time_ms <= finished_ms
         return is_own and (review["state"].text == "APPROVED" or bool(review["dismissed"]))
 
     resolved = {place(each) for each in items if each["resolver"]}

@@ -9,7 +9,7 @@ from urllib.parse import quote
 from cluster.agents.forges.base import RIGHTS_SECONDS
 from cluster.agents.forges.documents import Document
 from cluster.agents.forges.http import ForgeHttp
-from cluster.agents.forges.interface import ForgeAddress, NotFound
+from cluster.agents.forges.interface import Forbidden, ForgeAddress, NotFound
 from cluster.agents.policy.forge.items import CheckState, ForgeCheck, MayFail
 from cluster.runtime.clock import Clock
 
@@ -38,12 +38,31 @@ class GitLabChecks:
 
     async def of(self, commit: str) -> list[ForgeCheck]:
         """A commit's statuses include the jobs of its pipelines. Of those with one name, the newest counts."""
-        found = []
-        for tested in (commit, *await self._merged_result(commit)):
+        found, commits = [], [commit, *await self._merged_result(commit)]
+        for tested in commits:
             with suppress(NotFound):
                 found += await self._http.items(f"/repository/commits/{tested}/statuses")
         newest = {each["name"].text: each for each in sorted(found, key=lambda each: each["id"].number)}
-        return [await self._check(each) for each in newest.values()]
+        return [await self._check(each) for each in newest.values()] or await self._without_jobs(commits[-1])
+
+    async def _without_jobs(self, commit: str) -> list[ForgeCheck]:
+        """A pipeline whose configuration is not valid fails, and has no statuses."""
+        try:
+            latest = (await self._http.get("/pipelines", sha=commit, per_page=1)).objects
+        except (Forbidden, NotFound):  # CI is turned off
+            return []
+        return [
+            ForgeCheck(
+                id=f"pipeline-{each['id'].number}",
+                name="pipeline",
+                state=CheckState.STOPPED,
+                at_ms=each["updated_at"].time_ms,
+                url=each["web_url"].text or None,
+                is_workflow=True,
+            )
+            for each in latest
+            if each["status"].text == "failed"
+        ]
 
     async def _merged_result(self, commit: str) -> list[str]:
         """The trial merge of this commit on which a merge request's latest pipeline has run, if there is one."""

@@ -11,6 +11,7 @@ from tests.helpers.forge_servers.server import Answer, ForgeServer, ms_of, route
 REPOSITORY_ID = 7
 _EVENTS = {"label": "labeled", "unlabel": "unlabeled", "close": "closed", "reopen": "reopened", "title": "renamed"}
 _EVENTS |= {"enqueue": "added_to_merge_queue", "dequeue": "removed_from_merge_queue"}
+_WITHOUT_JOBS = {"unapproved": "action_required", "invalid": "startup_failure"}
 _JOB_STATUSES = {"pending": "in_progress", "waiting": "waiting"}
 _STATES = {
     "approve": "APPROVED",
@@ -343,7 +344,7 @@ class GitHubServer(ForgeServer):
         jobs = [each for each in self.statuses if each.run == number]
         states = {each.state for each in jobs if not (each.may_fail and each.state == "failure")}
         ends = {
-            "unapproved": "action_required",
+            **_WITHOUT_JOBS,
             "failure": "failure",
             "cancelled": "cancelled",
             "timed_out": "cancelled",
@@ -377,7 +378,7 @@ class GitHubServer(ForgeServer):
         if self.is_fine_grained:
             raise Answer(403, {"message": _NO_PERMISSION}, x_accepted_github_permissions="checks=read")
         more = {"app": {"slug": "github-actions"}, "output": {"title": None, "summary": None, "text": None}}
-        jobs = (each for each in self._jobs(commit) if each.state != "unapproved")
+        jobs = (each for each in self._jobs(commit) if each.state not in _WITHOUT_JOBS)
         runs = (self._job(each) | more | {"check_suite": {"id": 5000 + each.run}} for each in jobs)
         self.paged(call, runs, member="check_runs")
 
@@ -388,7 +389,7 @@ class GitHubServer(ForgeServer):
 
     @route("GET", r"~/actions/runs/(\d+)/jobs")
     def get_jobs(self, call, run):
-        jobs = (each for each in self.statuses if each.run == int(run) and each.state != "unapproved")
+        jobs = (each for each in self.statuses if each.run == int(run) and each.state not in _WITHOUT_JOBS)
         self.paged(call, jobs, self._job, member="jobs")
 
     @route("GET", r"~/actions/jobs/(\d+)/logs")

@@ -305,9 +305,15 @@ class GitLabServer(ForgeServer):
                 "finished_at": None if each.state == "pending" else time_of(each.at_ms),
             }
             for each in self.statuses
-            if each.commit == commit
+            if each.commit == commit and each.state != "invalid"
         )
         self.paged(call, statuses)
+
+    @route("GET", "~/pipelines")
+    def get_pipelines(self, call):
+        """Only those without jobs."""
+        found = (each for each in self.statuses if (each.commit, each.state) == (call.query["sha"], "invalid"))
+        self.paged(call, ({"id": each.id, "status": "failed", "updated_at": time_of(each.at_ms)} for each in found))
 
     def _job(self, number):
         for each in self.statuses:

@@ -260,8 +260,9 @@ class ForgeModel:
         item.reviews.append(Verdict(next(self._ids), verdict, by, at_ms, text, item.head, comments))
         return item.reviews[-1]
 
-    def reply(self, by, number, line, text):
-        """Answer in the thread of a review's `line`. As at GitHub, that is a review of its own."""
+    def reply_on(self, by, number, earlier, text):
+        """Answer the comment on a line whose text is `earlier`. As at GitHub, that is a review of its own."""
+        (line,) = (each for review in self.items[number].reviews for each in review.lines if each.text == earlier)
         (reply,) = self.review(by, number, "comment", lines=[(line.file, line.line, text, line.start)]).lines
         reply.first = line.first or line.id
 
@@ -269,7 +270,7 @@ class ForgeModel:
         """It replaces an earlier status of this name, unless that is of another `run`.
 
         `state` is pending, success or failure. A job may also be cancelled, timed_out, waiting (for a person to let it
-        run) or unapproved (with all of its workflow).
+        run), or unapproved or invalid (with all of its workflow).
         """
         number = next(self._ids)
         kept = (
