@@ -19,8 +19,8 @@ import click
 
 from cluster.chaos import remote, report
 from cluster.chaos.command_faults import CommandFaults, FaultCommands, read_commands
-from cluster.chaos.faults import Aborted
-from cluster.chaos.leftovers import Record, recorded_cluster
+from cluster.chaos.faults import Aborted, Teller
+from cluster.chaos.leftovers import Record, recorded_cluster, unrepaired
 from cluster.chaos.local_faults import LOCAL_FAULTS
 from cluster.chaos.nodes import Nodes
 from cluster.chaos.own_projects import Experiment
@@ -45,7 +45,7 @@ class _Target:
     token: str | None
 
     async def repair(self, record: Record) -> None:
-        await remote.repair(record, self.endpoints, self.key, self.token, say)
+        await remote.repair(record, self.endpoints, self.key, self.token, Teller().warn)
 
 
 @click.command(epilog="Example: swoosh chaos")
@@ -94,8 +94,12 @@ def chaos(
         urls = [address(part) for text in endpoints for part in text.replace(",", " ").split()]
         target = _Target(list(dict.fromkeys(urls)), Key.load(key), token) if key else None
         has_repaired = asyncio.run(_repair(target))
+        if others := _left_elsewhere():
+            say(others)
+        if repair and others and not has_repaired:
+            raise click.exceptions.Exit(Ending.INVALID)
         if repair:
-            say("Nothing is left to undo.")
+            say("Nothing is left to undo here." if others else "Nothing is left to undo.")
             return
         scripts = read_commands(commands) if commands else {}
         experiment = Experiment(
@@ -137,6 +141,17 @@ async def _repair(target: _Target | None) -> bool:
         say("Repairing what an earlier run has left.")
         await target.repair(record)
     return True
+
+
+def _left_elsewhere() -> str:
+    """What earlier runs have left in clusters that this one does not name, or names by other addresses."""
+    lines = []
+    for left in unrepaired():
+        what = f"a fault of {', '.join(each.node for each in left.undo)}" if left.undo else "open projects"
+        endpoints = shlex.join(word for url in left.endpoints for word in ("--endpoint", url))
+        lines.append(f"An earlier run has left {what} in the cluster {left.cluster_id}. To repair that:")
+        lines.append(f"  swoosh chaos --repair --key KEY {endpoints}")
+    return "\n".join(lines)
 
 
 async def _connect(target: _Target, seconds: float) -> Nodes:
@@ -192,11 +207,11 @@ def _interruption() -> asyncio.Future[object]:
 
 
 def _show(result: Result, page: Path, output: str) -> None:
+    try:
+        page.write_text(report.page(result), encoding="utf-8")  # first, since the terminal may be gone
+    except OSError as error:
+        say(f"The report could not be written: {error}")
     if output == "json":
         print_json({**result.summary(), "report": str(page)})
     else:
         click.echo(legible("\n".join([*report.lines(result), f"Report:   {page}"])))
-    try:
-        page.write_text(report.page(result), encoding="utf-8")
-    except OSError as error:
-        say(f"The report could not be written: {error}")

@@ -11,7 +11,7 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Annotated
@@ -76,6 +76,7 @@ class CommandFaults(Injector[Nodes]):
     async def _fault(self, step: Step, fault: Fault) -> AsyncIterator[None]:
         commands, fault.effective = self._commands[step.do], False
         watching = asyncio.ensure_future(self._watch(fault))
+        failures: list[str] = []
         try:
             for node in fault.nodes:
                 self._record.left.undo.append(self._command(node, commands.undo, commands.timeout))
@@ -83,9 +84,13 @@ class CommandFaults(Injector[Nodes]):
                 await run(self._command(node, commands.cause, commands.timeout))
             fault.start = time.monotonic()
             yield
+        except Aborted as failure:
+            failures.append(str(failure))
         finally:
             await end_all([watching])
-            await undo_all(self._record)
+            await undo_all(self._record, failures)
+        if failures:
+            raise Aborted(f"{failures[0]}\nIts undo has succeeded. Correct `cause` under [{step.do}], and run again")
         await self.cluster.up(*fault.nodes)
 
     def _command(self, node: str, script: str, seconds: float) -> Command:
@@ -109,11 +114,11 @@ class CommandFaults(Injector[Nodes]):
         return fault.effective
 
 
-async def undo_all(record: Record) -> None:
+async def undo_all(record: Record, earlier: Sequence[str] = ()) -> None:
     """Run every undo command in the record, also after one has failed. Those that fail stay there.
 
     Raises:
-        Aborted: one has failed.
+        Aborted: one has failed. Its text begins with the ``earlier`` failures.
     """
     failures = []
     for command in list(record.left.undo):
@@ -129,7 +134,7 @@ async def undo_all(record: Record) -> None:
             "The fault may still last. Run the same `swoosh chaos` with --repair to try again. If you undo it by hand, "
             f'remove it from "undo" in {record.path}'
         )
-        raise Aborted("\n".join([*failures, advice]))
+        raise Aborted("\n".join([*earlier, *failures, advice]))
 
 
 async def run(command: Command) -> None:

@@ -8,6 +8,7 @@ import sys
 import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Sequence
+from contextlib import suppress
 from typing import Generic, TypeVar
 
 import msgspec
@@ -57,15 +58,17 @@ class Fault(msgspec.Struct):
 
 
 class Teller:
-    """Tells what happens during a run, line by line."""
+    """Tells what happens during a run, line by line. A run must end in order also if its terminal or pipe is gone."""
 
     def tell(self, text: str) -> None:
         """What was done."""
-        print(f"  {legible(text)}", flush=True)
+        with suppress(OSError):
+            print(f"  {legible(text)}", flush=True)
 
     def warn(self, text: str) -> None:
         """What went wrong."""
-        print(f"  {legible(text)}", file=sys.stderr, flush=True)
+        with suppress(OSError):
+            print(f"  {legible(text)}", file=sys.stderr, flush=True)
 
 
 class Injector(ABC, Generic[N]):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.agents.names import hold
+from cluster.agents.names import hold, is_held
 from cluster.chaos.faults import Aborted
 from cluster.runtime.durable import new_file, sync_names
 from swoosh.errors import UNREADABLE
@@ -66,6 +66,11 @@ def recorded_cluster(endpoints: list[str]) -> str | None:
     """The id of a cluster with leftovers at one of these endpoints. Its nodes may all be down, and cannot be asked."""
     found = map(_read, sorted(state_folder().glob("*.json")))
     return next((left.cluster_id for left in found if set(left.endpoints) & set(endpoints)), None)
+
+
+def unrepaired() -> list[Leftovers]:
+    """What runs have left that no longer run."""
+    return [_read(path) for path in sorted(state_folder().glob("*.json")) if not is_held(path.with_suffix(".lock"))]
 
 
 def _read(path: Path) -> Leftovers:

@@ -40,6 +40,8 @@ class LiveCluster(Nodes):
         """Environment variables of each node, used whenever it starts."""
         self.apart = True
         """As for a `Program`."""
+        self.cwd: Path | None = None
+        """Where the nodes run. Python prefers modules in that folder to those that are installed."""
         self._configs = {node["id"]: directory / node["config"] for node in document["nodes"]}
         self._running: dict[str, Program] = {}
 
@@ -92,7 +94,8 @@ class LiveCluster(Nodes):
         """Start these nodes, or all, with extra variables and options. They may not be ready yet when this returns."""
         for node in nodes or self.nodes:
             command = [*self.commands[node], *SWOOSH, "serve", "--config", self._configs[node], *options]
-            self._running[node] = Program(self.log(node), *command, variables=self.environment[node], apart=self.apart)
+            variables = self.environment[node]
+            self._running[node] = Program(self.log(node), *command, cwd=self.cwd, variables=variables, apart=self.apart)
             self._running[node].start(**(environment or {}))
 
     swoosh = staticmethod(swoosh)

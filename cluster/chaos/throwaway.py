@@ -16,6 +16,7 @@ from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.local_faults import LocalFaults
 from cluster.chaos.proxies import Proxies
 from cluster.runtime.system import processes, variable_of
+from cluster.runtime.watchdog import PACKAGES
 
 _MARK = "CHAOS_THROWAWAY"
 """Each node has its cluster's folder in this variable, by which a later run finds it."""
@@ -36,7 +37,9 @@ async def throwaway(nodes: int, seed: int) -> AsyncIterator[LocalFaults]:
             stack.callback(os.close, lock)
         stack.callback(shutil.rmtree, folder, ignore_errors=True)
         network = Proxies()
-        cluster = network.attach(LiveCluster.create(folder / "nodes", "--windows", "always_open", nodes=nodes))
+        made = LiveCluster.create(folder / "nodes", "--windows", "always_open", nodes=nodes, version=PACKAGES)
+        made.cwd = PACKAGES  # the user's folder may have a `cluster.py` or a `yaml.py`
+        cluster = network.attach(made)
         stack.push_async_callback(network.close)
         await network.open()
         for variables in cluster.environment.values():

@@ -1,19 +1,20 @@
 """An operator's fault commands: what they are told, and that each fault is undone or stays on record."""
 
 import subprocess
-from contextlib import closing
+from contextlib import closing, redirect_stderr, redirect_stdout
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from cluster.chaos.command_faults import CommandFaults, FaultCommands, read_commands, undo_all
-from cluster.chaos.faults import Aborted
-from cluster.chaos.leftovers import Record, recorded_cluster
+from cluster.chaos.faults import Aborted, Teller
+from cluster.chaos.leftovers import Command, Record, recorded_cluster
 from cluster.chaos.nodes import Nodes
 from cluster.chaos.plan import BadPlan, Do, Step, To, read
 from cluster.chaos.remote import nodes_of
 from cluster.cli.inspect import Survey
+from tests.helpers.terminal import swoosh
 
 URLS = {"a; touch injected": "http://a.example:1", "b": "http://b.example:1", "c": "http://c.example:1"}
 EXAMPLES = sorted((Path(__file__).parents[2] / "deploy" / "chaos").glob("*.toml"))
@@ -46,9 +47,33 @@ async def test_the_undo_is_on_disk_before_the_fault_begins(record, tmp_path):
 
 @pytest.mark.parametrize(("cause", "words"), [("echo denied; false; true", "code 1: denied"), ("sleep 99", "unknown")])
 async def test_a_command_that_fails_or_hangs_is_undone_too(record, tmp_path, cause, words):
-    with pytest.raises(Aborted, match=words):
+    with pytest.raises(Aborted, match=rf"{words}\nIts undo has succeeded. Correct `cause` under \[kill\]"):
         await kill(record, FaultCommands(cause, "touch undone", timeout=3))
     assert (tmp_path / "undone").exists()
+
+
+async def test_an_undo_that_fails_does_not_hide_that_its_cause_has_failed(record):
+    with pytest.raises(Aborted, match=r"(?s)exit code 7.*exit code 8.*may still last"):
+        await kill(record, FaultCommands("exit 7", "exit 8"))
+
+
+def test_a_repair_that_does_not_name_the_cluster_says_what_is_left_there(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    with closing(Record("atlas", [URLS["b"]])) as running:
+        running.left.undo.append(Command("b", "true", "/", {}, 1))
+        running.store()
+        assert swoosh("chaos", "--repair").exit_code == 0, "a run that still runs will undo it"
+    done = swoosh("chaos", "--repair")
+    assert done.exit_code == 3 and "Nothing is left" not in done.output
+    assert "a fault of b in the cluster atlas" in done.output and f"--endpoint {URLS['b']}" in done.output
+
+
+def test_a_run_goes_on_if_nobody_reads_its_output():
+    closed = Mock(write=Mock(side_effect=BrokenPipeError))
+    with redirect_stdout(closed), redirect_stderr(closed):
+        Teller().tell("kill node-1")
+        Teller().warn("the run was interrupted")
+    assert closed.write.call_count == 2
 
 
 async def test_an_undo_that_fails_stays_for_the_next_run_and_keeps_no_other_from_running(record, tmp_path):

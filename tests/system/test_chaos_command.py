@@ -47,7 +47,7 @@ def chaos(wheel, tmp_path):
     def start(steps, *words):
         (tmp_path / "plan.yaml").write_text(f"{LENIENT}steps: [{steps}]")
         variables = {"PYTHONPATH": str(wheel), "XDG_STATE_HOME": str(tmp_path / "state")}
-        command = (sys.executable, "-m", "cluster", "chaos", "--plan", "plan.yaml", "--report", "run.html", *words)
+        command = (sys.executable, "-Pm", "cluster", "chaos", "--plan", "plan.yaml", "--report", "run.html", *words)
         started.append(Program(tmp_path / f"said-{len(started)}", *command, cwd=tmp_path, variables=variables))
         started[-1].start()
         return started[-1]
@@ -95,6 +95,7 @@ async def phases(cluster):
 
 @pytest.mark.extended
 def test_a_throwaway_cluster_holds_and_that_of_a_killed_run_is_removed(chaos, tmp_path):
+    (tmp_path / "cluster.py").write_text("raise ImportError('this belongs to the user')")
     killed = chaos("{do: pause, after: 0, for: 300}")
     killed.until_said("pause node")
     killed.end(signal.SIGKILL)
