@@ -225,7 +225,7 @@ async def node() -> AsyncIterator[tuple[str, Desk]]:
 async def node_with_atlas(**said: Any) -> AsyncIterator[tuple[str, Desk, aiohttp.ClientSession]]:
     async with node() as (url, desk), aiohttp.ClientSession(f"{url}/api/v1/", raise_for_status=True) as session:
         await session.post("projects", json=ATLAS | said)
-        desk.license("atlas")
+        desk.grant_license("atlas")
         yield url, desk, session
 
 

@@ -300,7 +300,7 @@ async def test_whoosh_is_told_of_work_on_an_issue_under_its_own_id(serve: Serve)
         desk = replacing(theirs.url)
         ask = await serve(desk)
         await ask.post("/api/v1/projects", PROJECT)
-        desk.license("atlas")
+        desk.grant_license("atlas")
         for number in (7, 8):
             added = await ask.post("/api/v1/tasks/ingest", {"project_id": "atlas", "issue": issue(number)})
             for step in ("claim", "complete"):

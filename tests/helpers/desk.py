@@ -290,9 +290,9 @@ class Desk:
         """Bring a project to where work may be done."""
         if project != proposal.DEFAULT_PROJECT:
             self.does(project, "PROJECT_CREATED", {"brief": "a brief", "repository": repository}, "proposer")
-        self.license(project)
+        self.grant_license(project)
 
-    def license(self, project: str) -> None:
+    def grant_license(self, project: str) -> None:
         """Let the authority grant what a project waits for."""
         until = self.clock.wall_us() // 1000 + 60_000
         self.states("license", self.cluster_id, {"license_id": "l", "status": "active", "valid_until": until})

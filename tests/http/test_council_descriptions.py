@@ -30,7 +30,7 @@ def desk():
 
 def offer(desk):
     """Open the election as the leader does, and return what it sends to agents."""
-    desk.license("c1")
+    desk.grant_license("c1")
     meta = desk.machine.project("c1").regions.meta
     inputs = profiles(desk.machine.registry, meta.planned_roles, meta.formation)
     electors = {"electorate": [KEYS[name].principal for name in ("ed", "eli", "eva")], "threshold": 2}

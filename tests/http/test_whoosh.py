@@ -98,7 +98,7 @@ async def forming(desk: Desk, ask: Caller) -> None:
 
 def roles_loaded(desk: Desk) -> None:
     """Bring the council to the phase in which roles can be claimed, as the steward does."""
-    desk.license(COUNCIL)
+    desk.grant_license(COUNCIL)
     electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
     formation = {"optional_roles": ["scribe"], "until_ms": 4_071_213_000_000}
     inputs = {"roles": ["tech-lead"], "electorate": electors, "threshold": 2, "formation": formation}
