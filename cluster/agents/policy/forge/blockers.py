@@ -69,7 +69,7 @@ def _base_fails(blocked: Mapping[str, Blockers]) -> MergeWarning:
     names = _names(*(check for each in blocked.values() for check in each.failed_on_base))
     base, tasks = short_line(next(iter(blocked.values())).pull.base), listed(list(blocked), _NAMED_MAX)
     text = f"a check fails for {tasks}, but also on {base}, so the work is not sent back ({names})"
-    advice = "Fix it there, or add a task for that. Then update the branches of the pull requests."
+    advice = "Fix it there, or add a task for that. Once it passes there, work for which it is still red goes back."
     return MergeWarning(Problem.BASE_CHECK_FAILS, text, advice)
 
 
