@@ -386,7 +386,12 @@ class GitLabType(ForgeType):
         return body["message"].text == "401 Unauthorized" or bool(body["revision"])
 
     async def login_token(self, host: str, run: Run) -> str | None:
-        """For a host that it does not know, glab prints its global token, which is meant for its default host."""
+        """For a host that it does not know, glab prints its global token, which is meant for its default host.
+
+        The token of a login in the browser ends after two hours, and glab renews it only when it calls the API.
+        """
+        if await run("config", "get", "is_oauth2", "--host", host) == "true":
+            await run("auth", "status", "--hostname", host)
         words = ("config", "get", "token", "--host")
         token = await run(*words, host)
         is_for_host = token and (host == self.public_host or token != await run(*words, "no-such-host.invalid"))

@@ -9,21 +9,18 @@ import asyncio
 import os
 import shutil
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import partial
 from pathlib import Path
-from subprocess import DEVNULL, PIPE
 from urllib.parse import urlsplit
 
 from cluster.agents.credentials import HELD
 from cluster.agents.forges.forge_type import ForgeType
+from cluster.agents.forges.programs import printed_by
 from cluster.agents.forges.registry import FORGES, TOKEN_VARIABLES
-from cluster.runtime.clock import Clock, within
+from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind
-
-PROGRAM_SECONDS = 20.0
 
 
 class NoToken(ValueError):
@@ -50,7 +47,7 @@ class Tokens:
 
     def __init__(self, file: Path | None, clock: Clock) -> None:
         self._file, self._clock = file, clock
-        self._in_file = ""
+        self._in_file, self._asking = "", asyncio.Lock()
         if file and file.is_file():
             HELD.files.add(file.absolute())
 
@@ -94,7 +91,8 @@ class Tokens:
         return Token(self._in_file, str(self._file))
 
     async def _of_login(self, forge: ForgeType, host: str) -> Token | None:
-        value = await forge.login_token(host, partial(self._printed, forge))
+        async with self._asking:  # a login can be renewed only once with the same refresh token
+            value = await forge.login_token(host, partial(self._printed, forge))
         return Token(value, f"the login of {forge.program}") if value else None
 
     async def _printed(self, forge: ForgeType, *arguments: str) -> str:
@@ -104,18 +102,7 @@ class Tokens:
         words = (forge.program, *arguments)
         variables = {name: value for name, value in os.environ.items() if name not in (*TOKEN_VARIABLES, "OAUTH_TOKEN")}
         variables |= forge.program_variables
-        with suppress(OSError):
-            process = await asyncio.create_subprocess_exec(
-                *words, env=variables, cwd="/", start_new_session=True, stdin=DEVNULL, stdout=PIPE, stderr=DEVNULL
-            )
-            try:
-                printed, _ = await within(self._clock, PROGRAM_SECONDS, process.communicate())
-            finally:
-                if process.returncode is None:
-                    process.kill()
-                    await process.wait()
-            return "" if process.returncode else printed.decode(errors="replace").strip()
-        return ""
+        return await printed_by(words, variables, Path("/"), self._clock)
 
 
 def guard_tokens() -> None:
