@@ -7,7 +7,7 @@ use a token to fetch and push; the sandbox, which hides the files that have one;
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -40,6 +40,7 @@ class Held:
         tokens: all that this process has found, also those that have been replaced since.
         files: the token files, which a sandbox hides.
         logins: by the git folder of the repository whose fetches and pushes use them.
+        renewals: by the same folder, what looks for the token again, and puts it into ``logins``.
     """
 
     is_guarding: bool = False
@@ -47,6 +48,7 @@ class Held:
     tokens: set[str] = field(default_factory=set, repr=False)
     files: set[Path] = field(default_factory=set)
     logins: dict[Path, GitLogin] = field(default_factory=dict)
+    renewals: dict[Path, Callable[[], Awaitable[object]]] = field(default_factory=dict)
 
     def guard(self, variables: Iterable[str]) -> None:
         """From now on, keep all tokens and these variables from the programs that this process starts.
@@ -79,7 +81,7 @@ class Held:
 
         No hook runs then. The user's own credential helpers are left out, because they would store the token.
         """
-        if not self.logins or command not in _TALKS_TO_A_REMOTE or not (login := self._login(folder)):
+        if not self.logins or command not in _TALKS_TO_A_REMOTE or not (login := self.login(folder)):
             return (), {}
         parts = urlsplit(login.address)
         helper = f"credential.{parts.scheme}://{parts.netloc.rpartition('@')[2]}.helper"
@@ -87,8 +89,15 @@ class Held:
         options = tuple(word for setting in settings for word in ("-c", setting))
         return options, {_VARIABLE: f"username={login.user}\npassword={login.token}"}
 
-    def _login(self, folder: Path) -> GitLogin | None:
+    def login(self, folder: Path) -> GitLogin | None:
+        """The login that git uses in ``folder``. None if it uses its own credentials."""
         return self.logins.get(folder) or self.logins.get(folder / ".git")
+
+    async def renewed_login(self, folder: Path) -> GitLogin | None:
+        """As ``login``, after the token has been read or renewed again."""
+        if renew := self.renewals.get(folder) or self.renewals.get(folder / ".git"):
+            await renew()
+        return self.login(folder)
 
 
 HELD = Held()

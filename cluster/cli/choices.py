@@ -14,6 +14,7 @@ class Choice(Enum):
     """What the user can do, as the prompt shows it. The letter in brackets chooses it."""
 
     APPROVE = "[a]pprove"
+    ALLOW_PUSH = "allow its [p]ush"
     ACCEPT = "[a]ccept"
     REJECT = "[r]equest changes"
     ANSWER = "[a]nswer"

@@ -10,7 +10,7 @@ import click
 from cluster.agents.actions.base import Action, ActionError, NotAccepted
 from cluster.agents.actions.messages import answer_to
 from cluster.agents.actions.tasks import Drop, FollowUp, Retry
-from cluster.agents.actions.verdicts import Approve, Reject
+from cluster.agents.actions.verdicts import AllowPush, Approve, Reject
 from cluster.agents.changes.comparison import TaskWork, earlier_reviews
 from cluster.agents.changes.isolated import isolated
 from cluster.agents.changes.patch import for_terminal, summary
@@ -27,6 +27,7 @@ from cluster.agents.policy.result_text import REVIEW_COMMAND
 from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
 from cluster.agents.policy.text import SHORT, one_line
+from cluster.agents.policy.unpushed import waiting_text
 from cluster.agents.policy.views.needs import Need, Needs
 from cluster.agents.policy.views.source import Source
 from cluster.cli.acting import perform
@@ -203,11 +204,12 @@ class Session:
     def _judge(self, work: TaskWork) -> None:
         task = work.task
         change = _show(work) if task.commit else None
-        if not task.commit:
+        if change is None:
             click.echo(_introduction(task))
         reviews = earlier_reviews(task, task.commit, self.key.principal) if change else []
         choices = [
             *[Choice.APPROVE] * bool(change or not task.commit),
+            *[Choice.ALLOW_PUSH] * task.is_withheld,
             Choice.REJECT,
             *[Choice.DIFF] * bool(task.commit),
             *[Choice.NEW] * bool(reviews),
@@ -216,6 +218,9 @@ class Session:
         while (choice := choose(work.name, *choices, Choice.SKIP, Choice.QUIT)) != Choice.SKIP:
             if choice == Choice.APPROVE:
                 self._perform(Approve(work.name, task.commit or task.evidence))
+                return
+            if choice == Choice.ALLOW_PUSH:
+                self._perform(AllowPush(work.name, task.commit))
                 return
             if choice == Choice.REJECT:
                 draft = self._request_changes(work, change, draft)
@@ -298,6 +303,7 @@ def _introduction(task: BoardTask) -> str:
         f"Submitted by {one_line(task.agent)}: {result}",
         *([f"Its note: {task.note}"] if task.note else []),
         *(f"Needs your approval: {one_line(each)}" for each in task.holds or () if task.state == TaskState.DONE),
+        *([f"Not pushed: {unpushed}"] if (unpushed := waiting_text(task)) else []),
         *([f"Acceptance command: {task.acceptance}"] if task.acceptance else []),
         *evidence_lines(task),
     ]

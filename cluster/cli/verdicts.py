@@ -1,4 +1,4 @@
-"""``swoosh task approve`` and ``swoosh task reject``: a verdict on one submission."""
+"""``swoosh task approve``, ``reject`` and ``allow-push``: a decision about one submission."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import click
 
-from cluster.agents.actions.verdicts import Approve, Reject
+from cluster.agents.actions.verdicts import AllowPush, Approve, Reject
 from cluster.agents.policy.goals import awaited_proposal
 from cluster.agents.policy.text import one_line
 from cluster.cli.acting import act, find_task
@@ -87,6 +87,24 @@ def reject(
     action = Reject.of(task, work, reason, comments)
     act(connection, project, key, action, until_upgraded="put your comments into the reason")
     say(one_line(f"reject: {task}, {work}"))
+
+
+@click.command("allow-push", epilog="Example: swoosh task allow-push parser")
+@task_argument
+@_commit
+@project_option
+@your_key
+@connected
+def allow_push(connection: Connection, project: str, key: Key, task: str, commit: str) -> None:
+    """Let withheld work be pushed to the shared remote.
+
+    Work that seems to contain a secret, or that changes a protected CI file, stays on the machine where it was done.
+    After this command, that machine pushes it, and everybody who can read the remote can see it. It still needs your
+    approval.
+    """
+    work = _judged(task, find_task(connection, project, task), commit)
+    act(connection, project, key, AllowPush(task, work))
+    say(one_line(f"allow-push: {task}, {work}"))
 
 
 def _judged(name: str, task: BoardTask, commit: str) -> str:

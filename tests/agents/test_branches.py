@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.git.branches import Away, Branches, task_patterns
+from cluster.agents.git.branches import Branches, task_patterns
 from cluster.agents.git.command import GitError, git, signing_as
+from cluster.agents.git.remote import Away
 from cluster.agents.home import home_of
 from cluster.agents.local.project import address_of
 from cluster.agents.workspace.resume import Earlier, choose_earlier

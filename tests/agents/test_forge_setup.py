@@ -10,8 +10,10 @@ from cluster.agents.credentials import HELD, GitLogin, Held
 from cluster.agents.forges.discovery import GitRemote, check_rights, connect, find_remote
 from cluster.agents.forges.interface import Forbidden
 from cluster.agents.forges.registry import TOKEN_VARIABLES
+from cluster.agents.forges.ssh_aliases import find_forge_behind
 from cluster.agents.forges.tokens import NamedBy, NoToken, Tokens
-from cluster.agents.git.command import GitError
+from cluster.agents.git.command import Git, GitError
+from cluster.agents.git.remote import AccessRefused
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import forge_file
 from cluster.agents.local.forge_use import ForgeOptions, ForgeUse, use_in_command
@@ -93,6 +95,70 @@ async def test_a_login_is_only_for_its_host(monkeypatch, programs):
         assert await origin_of_token(kind, "other.example", PROJECT) is None
 
 
+async def test_a_browser_login_of_glab_is_renewed(programs, tmp_path):
+    """As in glab 1.91, `config get` prints an expired token, and `api` takes no host with a port."""
+    stored = tmp_path / "stored"
+    stored.write_text("expired")
+    script(
+        programs / "glab",
+        f"""case "$*" in
+            "config get token --host git.example:8443") cat {stored};;
+            "config get is_oauth2 --host git.example:8443") echo true;;
+            "auth status --hostname git.example:8443") echo {TOKEN} > {stored};;
+        esac""",
+    )
+    assert (await Tokens(None, CLOCK).find(GITLAB, "git.example:8443", USER)).value == TOKEN
+
+
+async def test_git_reads_the_token_again_when_the_remote_refuses_it(user, programs):
+    file, asked = user.home_folder / "token", user.home_folder / "asked"
+    user.sh(f"git remote add origin https://git.example/team/atlas.git; echo revoked > {file}")
+    remote = GitRemote(user.top / ".git", "origin")
+    await connect(remote, GITEA, None, Tokens(file, CLOCK), USER, CLOCK)
+    server = f'echo "$SWOOSH_GIT_CREDENTIAL" | tail -n 1 >> {asked}; grep -q {TOKEN} {asked} && exec git-upload-pack .'
+    script(programs / "server", f"{server}; echo 'Authentication failed' >&2; exit 1")
+    user.sh(f"git remote set-url origin .; git config remote.origin.uploadpack {programs / 'server'}")
+    with pytest.raises(AccessRefused):
+        await remote.branches.main()
+    file.write_text(TOKEN)
+    assert await remote.branches.main() == "main"
+    assert asked.read_text().split() == ["password=revoked", "password=revoked", f"password={TOKEN}"]
+
+
+SSH_SETTINGS = """
+Host github-* github.com-work
+    HostName ssh.github.com
+Host gitlab.com git.example git.example-work
+    HostName gateway.example
+Host lab
+    HostName git.example
+"""
+
+
+@pytest.mark.skipif(shutil.which("ssh") is None, reason="ssh is not installed")
+@pytest.mark.parametrize(
+    ("host", "answering", "site"),
+    [
+        ("github-work", None, "github.com"),  # cli/cli#6455, and #4938
+        ("github.com-work", None, "github.com"),
+        ("gitlab.com", None, "gitlab.com"),
+        ("lab", "git.example", "git.example"),
+        ("git.example", "git.example", "git.example"),  # cli/cli#5168
+        ("git.example-work", "gateway.example", "gateway.example"),
+    ],
+)
+async def test_an_ssh_alias_leads_to_its_forge(user, monkeypatch, host, answering, site):
+    async def is_there(address, _send):
+        return address.host == answering
+
+    monkeypatch.setattr("cluster.agents.forges.probing._is_there", is_there)
+    monkeypatch.delenv("GIT_SSH_COMMAND", raising=False)
+    (user.home_folder / "ssh").write_text(SSH_SETTINGS)
+    user.sh("git config core.sshCommand 'ssh -F ~/ssh'")
+    found = await find_forge_behind(f"git@{host}:team/atlas.git", None, None, Git(user.top), CLOCK)
+    assert found.url == f"https://{site}/team/atlas"
+
+
 async def test_a_token_file_is_read_again_and_goes_to_no_host_that_only_a_project_names(tmp_path):
     file = tmp_path / "token"
     tokens = Tokens(file, CLOCK)
@@ -170,6 +236,7 @@ async def test_the_remote_is_the_shared_one_or_that_of_the_base_or_origin(user):
     [
         ("https://git.example/team/atlas.git", None, "", True),
         ("https://git.example/team/atlas.git", None, "!echo username=ada; echo password=own; true", False),
+        ("https://git.example/team/atlas.git", None, "!echo username=codespace; echo password=$HIDDEN; true", True),
         ("https://ada:own@git.example/team/atlas.git", None, "", False),
         ("git@git.example:team/atlas.git", None, "", False),
         ("https://mirror.example/team/atlas.git", "https://git.example/api/v1", "", False),

@@ -51,6 +51,7 @@ ALWAYS = [
     *(task("STUCK", wait=Wait(code, "why")) for code in ("question", *state.WaitCause, "of_a_later_release")),
     *(task("CLAIMED", request=AgentRequest(1, kind, "May I?")) for kind in state.RequestKind),
     submitted(holds=("a secret",)),
+    task("DONE", commit=WORK, holds=("a secret",), unpushed=state.Unpushed("laptop", "withheld", "a secret")),
     submitted(attempts=attempts("review", "question")),
     submitted(goal=state.Goal(proposal=(state.ProposedTask("part", "Do a part"),))),
     task("ACCEPTED", commit=WORK, pull_request=state.PullRequest(1, "https://forge.example/1", WORK)),
@@ -64,6 +65,7 @@ NEVER = [
     task("DROPPED", wait=Wait("question", "why")),
 ]
 SOMETIMES = [
+    *(task(each, commit=WORK, unpushed=state.Unpushed("laptop", "refused", "why")) for each in ("DONE", "ACCEPTED")),
     submitted(),
     submitted(verdicts={"key-user": state.Verdict("approve")}),
     submitted(used=UsageTotal(Usage(10))),

@@ -102,6 +102,7 @@ def agent(transition, **inputs):
 
 
 STOPPED = (("operator", "TASK_STOPPED", {"task": TASK, "reason": "wait"}),)
+WITHHELD = {"machine": "laptop", "cause": "withheld", "reason": "a secret"}
 REQUEST = {"task": TASK, "attempt": 1, "number": 1}
 
 
@@ -157,6 +158,13 @@ CASES = [
         command=("task", "answer", TASK, "spaces."),
         review=("a", "spaces."),
         issue=("comment", "spaces."),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.is_push_allowed) == ("DONE", True),
+        before=agent("TASK_DONE", commit="1" * 40, holds=["a secret"], unpushed=WITHHELD),
+        page=("allow-push", {"task": TASK, "commit": "1" * 40}),
+        command=("task", "allow-push", TASK),
+        review=("p",),
     ),
     Case(
         lambda it: it.task.state == "ACCEPTED",

@@ -55,6 +55,17 @@ class Approve(Verdict, frozen=True):
         return Result(outcome, f"{self.task} is approved.", self.task)
 
 
+class AllowPush(Action, frozen=True):
+    """Lets the withheld submission ``commit`` be pushed to the shared remote. That does not approve it."""
+
+    task: str
+    commit: str
+
+    async def _propose(self, sender: Sender) -> Result:
+        outcome = await sender.board.allow_push(self.task, not_empty(self.commit, "commit"), idem_key=sender.idem_key)
+        return Result(outcome, f"The work on {self.task} may be pushed. It still needs your approval.", self.task)
+
+
 class Reject(Verdict, frozen=True):
     """Sends a submission back. It needs a reason or comments."""
 

@@ -24,7 +24,9 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.target import start_branches
 from cluster.agents.policy.text import SHORT, named_files
+from cluster.agents.policy.unpushed import waiting_text
 from cluster.agents.workspace.transfer import saved_ref
+from cluster.agents.workspace.unpushed import UnpushedWork
 from swoosh.hashing import is_commit, names_result
 from swoosh.state import AttemptRole, BoardTask, PastVerdict, TaskRules, TaskState
 
@@ -132,6 +134,8 @@ class TaskWork:
 
     async def _submission(self, commit: str) -> Comparison:
         if not await self.has(commit):
+            if commit == self.task.commit and (unpushed := waiting_text(self.task)):
+                raise RepositoryError(f"{spelled_out(unpushed)}. `swoosh task diff {self.name}` shows it there")
             remote = self.home.remote
             advice = f"push it to {remote}" if remote else "machines share work by `git config swoosh.remote`"
             raise RepositoryError(f"commit {spelled_out(commit[:SHORT])} is not in this repository; {advice}")
@@ -141,7 +145,10 @@ class TaskWork:
         return await self._against(Work.SUBMISSION, commit, await self._target())
 
     async def _saved(self, named: str | None) -> str | None:
-        """The commit on the task's branch, or else the newest on its kept branches."""
+        """The commit on the task's branch, or else the newest on its kept branches. Unpushed work goes first."""
+        unpushed, _ = await UnpushedWork(self._branches, self.name).read()
+        if unpushed and (not named or names_result(named, unpushed.commit)):
+            return unpushed.commit
         tips = await self._branches.tips(*task_patterns(self.name))
         if named:
             return next((tip for tip in tips.values() if names_result(named, tip)), None)

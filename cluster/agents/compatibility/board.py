@@ -10,6 +10,7 @@ from typing import Any
 
 from cluster.agents.policy.findings import sentence
 from cluster.agents.policy.refusals import is_chart_too_old
+from cluster.agents.policy.submission import notes
 from swoosh.client import Accepted, Board, Outcome, Refused
 from swoosh.outcome import Code
 from swoosh.regions.attempts import NOTES_MAX
@@ -47,6 +48,15 @@ def _findings_as_remarks(inputs: Inputs) -> Inputs:
     return older
 
 
+def _unpushed_as_hold(inputs: Inputs) -> Inputs:
+    """Statechart 5 cannot wait for a push, so a person must make it."""
+    if not (push := inputs.get("unpushed")):
+        return inputs
+    command = f"git push REMOTE {inputs['commit']}:refs/heads/swoosh/tasks/{inputs['task']}"
+    hold = f"it is only on {push['machine']}. Before you approve it, type there: {command}. Cause: {push['reason']}"
+    return without("unpushed")(inputs) | {"holds": list(notes([hold, *inputs.get("holds", ())]))}
+
+
 def _without_proposed_commands(inputs: Inputs) -> Inputs:
     """Statechart 5 has no acceptance commands. A plan is still of use without them."""
     if "proposal" not in inputs:
@@ -59,6 +69,7 @@ _plain_heartbeat = without("usage", "messages", "withdraws")
 FALLBACKS: Mapping[str, Sequence[Fallback]] = {
     "TASK_RENEWED": [_plain_heartbeat],
     "TASK_DONE": [
+        _unpushed_as_hold,
         _findings_as_remarks,
         _without_proposed_commands,
         without("remarks", "attempt", "signature"),  # not `holds`: agents could then approve held work

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,12 +10,14 @@ from urllib.parse import urlsplit
 from cluster.agents.credentials import HELD, GitLogin
 from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeAddress
-from cluster.agents.forges.probing import find_forge
 from cluster.agents.forges.registry import FORGES, forge_of
+from cluster.agents.forges.ssh_aliases import find_forge_behind
 from cluster.agents.forges.tokens import NamedBy, NoToken, Token, Tokens
-from cluster.agents.git.branches import Away, Branches
+from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import Git, GitError
+from cluster.agents.git.remote import Away, NotPushed, Update
 from cluster.agents.policy.forge.items import Repository
+from cluster.agents.policy.pushes import SECRETS_ONLY
 from cluster.agents.policy.text import one_line
 from cluster.runtime.clock import Clock, within
 from swoosh.state import ForgeKind
@@ -24,7 +25,6 @@ from swoosh.state import ForgeKind
 LABEL = "swoosh"
 GIT_SECONDS = 60.0
 _NO_QUESTIONS = {"GIT_ASKPASS": "", "SSH_ASKPASS": "", "GCM_INTERACTIVE": "never"}
-_PUSH_REFUSED = re.compile(r"(?i)denied|not allowed|permission|40[13]|authentication failed|not read (?:username|pass)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,7 @@ async def connect(
         ForgeUnusable: the forge had to be asked, and is down.
     """
     url = await remote.url()
-    address = await find_forge(url, kind, api)
+    address = await find_forge_behind(url, kind, api, remote.branches.git, clock)
     scheme, host = _api_origin(address)
     if scheme != "https" and named_by is NamedBy.PROJECT:
         raise NoToken(
@@ -120,10 +120,10 @@ async def connect(
     token = await tokens.find(address.kind, host, named_by)
     found = parse_remote(url)
     fits_git = for_git and found.is_web and found.origin == f"{scheme}://{host}"
-    git_needs_it = fits_git and not await _has_credentials(remote, url)
 
-    def use(current: Token) -> None:
-        if git_needs_it:
+    async def use(current: Token) -> None:
+        """Git erases a stored password that the remote has refused, and may need the token from then on."""
+        if fits_git and (remote.git_folder in HELD.logins or not await _has_credentials(remote, url)):
             HELD.logins[remote.git_folder] = GitLogin(url, FORGES[address.kind].git_user, current.value)
 
     async def renewed() -> str:
@@ -132,10 +132,12 @@ async def connect(
             token = await tokens.find(address.kind, host, named_by)
         except NoToken:  # the forge says whether the last one still works
             return token.value
-        use(token)
+        await use(token)
         return token.value
 
-    use(token)
+    await use(token)
+    if fits_git:
+        HELD.renewals[remote.git_folder] = renewed
     return Connection(remote, address, forge_of(address, renewed, clock), token.origin, renewed)
 
 
@@ -168,12 +170,12 @@ async def check_push(connection: Connection, base: str, clock: Clock) -> None:
     try:
         base = base or await within(clock, GIT_SECONDS, branches.main())
         if tip := await within(clock, GIT_SECONDS * 10, branches.tip(base)):
-            pushing = branches.git("push", "--dry-run", "--no-verify", name, f"{tip}:refs/heads/swoosh/tasks/_")
+            pushing = branches.shared.push([Update("refs/heads/swoosh/tasks/_", tip)], SECRETS_ONLY, "--dry-run")
             await within(clock, GIT_SECONDS, pushing)
             return
     except (GitError, TimeoutError) as error:
         said = one_line(str(error))
-        if not _PUSH_REFUSED.search(re.sub(r"'[^']*'", "", said)):
+        if not isinstance(error, NotPushed):
             raise Away(f"the remote {name} does not answer ({said}); try again when it does") from None
         whose = f"the token from {connection.token_origin}" if connection.git_uses_token else "its own credentials"
         raise GitError(f"git may not push to {name} with {whose} ({said}); give them write access") from None
@@ -200,11 +202,14 @@ def _api_origin(address: ForgeAddress) -> tuple[str, str]:
 
 
 async def _has_credentials(remote: GitRemote, url: str) -> bool:
-    """Whether git has a password for this address without asking anybody: in the address, or from a helper."""
+    """Whether git has a password for this address without asking anybody: in the address, or from a helper.
+
+    The helper of a Codespace answers with the variable GITHUB_TOKEN, and so with nothing once that is hidden.
+    """
     if urlsplit(url).password:
         return True
     try:
-        await remote.branches.git("credential", "fill", send=f"url={url}\n\n", **_NO_QUESTIONS)
+        answer = await remote.branches.git("credential", "fill", send=f"url={url}\n\n", **_NO_QUESTIONS)
     except GitError:
         return False
-    return True
+    return "password=" not in answer.splitlines()

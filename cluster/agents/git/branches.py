@@ -7,7 +7,7 @@ change under their hands, and no work is overwritten:
     swoosh/kept/ID/rework    takes its place while the task has a pull request, which shows only accepted work
     swoosh/kept/ID/COMMIT    other work on it, such as that of an agent that had lost the task without knowing it
 
-A call that cannot reach the remote raises ``Away``, and may be repeated.
+A call that cannot reach the remote raises ``Away``, and may be repeated. remote.py has the other errors.
 """
 
 from __future__ import annotations
@@ -17,28 +17,19 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.agents.git.command import Git, GitError, git, succeeds
-from cluster.agents.interfaces import RemoteAway
+from cluster.agents.git.command import Git, GitError, git
+from cluster.agents.git.remote import ContentRefused, SharedRemote, Update, Withheld
+from cluster.agents.policy.pushes import SECRETS_ONLY, Scan
 
 RECORDED = "refs/swoosh/target"
 """The target's recorded commit. Its reflog keeps the earlier ones for as long as git keeps reflogs."""
 _FORMER_TIPS = 200
 _HEADS = "refs/heads/"
 _DIGITS = 12
-_REFUSED = re.compile(
-    r"rejected\]|denied|not allowed|read.only|write access|insufficient permission"
-    r"|error: 40[13]|authentication failed|not read username",
-    re.IGNORECASE,
-)
-"""What git, SSH and forges say if the user lacks a permission. Waiting does not help then."""
 _UNKNOWN_COMMIT = re.compile(
     r"not our ref|unadvertised object|(?:find|no such) remote ref|want \w+ not valid|unable to find", re.IGNORECASE
 )
-"""What they say if they lack a commit that was asked for, or hand out only those of branches."""
-
-
-class Away(GitError, RemoteAway):
-    """The remote did not answer."""
+"""What remotes say if they lack a commit that was asked for, or hand out only those of branches."""
 
 
 def task_branch(task: str) -> str:
@@ -61,12 +52,6 @@ def task_patterns(task: str) -> tuple[str, str]:
     return task_branch(task), f"swoosh/kept/{task}/*"
 
 
-def _classified(error: GitError) -> GitError:
-    """The error of a failed call to a remote: ``Away``, unless the remote has refused."""
-    said = re.sub(r"'[^']*'", "", str(error))  # without the address, which may contain any word
-    return error if _REFUSED.search(said) else Away(str(error))
-
-
 class Branches:
     """The branches of ``repository``, or of its remote named ``remote``."""
 
@@ -76,47 +61,21 @@ class Branches:
             self.repository = repository.parent
         self.git = Git(self.repository).having(GIT_NO_REPLACE_OBJECTS="1")
         """Reads commits as every clone has them, whatever `git replace` says here."""
+        self.shared = SharedRemote(self.git, remote)
 
     async def tips(self, *patterns: str) -> dict[str, str]:
         """{branch: commit} for the branches that match. Commits of a remote are fetched."""
         names = [_HEADS + each for each in patterns]
         if self.remote:
-            listed = await self._list_and_fetch(*names)
+            found = await self.shared.tips(*names)
         else:
             listed = await git(self.repository, "for-each-ref", "--format=%(objectname) %(refname)", *names)
-        found = {name: commit for commit, name in map(str.split, listed.splitlines())}
+            found = {name: commit for commit, name in map(str.split, listed.splitlines())}
         return {name.removeprefix(_HEADS): commit for name, commit in found.items()}
-
-    async def _list_and_fetch(self, *names: str) -> str:
-        """The output of ``git ls-remote``. A branch that is deleted before it is fetched counts as ``Away``."""
-        try:
-            listed = await git(self.repository, "ls-remote", self.remote, *names)
-            if listed:
-                await self.fetch(*listed.split()[1::2])
-        except GitError as error:
-            raise _classified(error) from None
-        return listed
 
     async def fetch(self, *names: str) -> None:
         """Get commits from the remote without moving any ref."""
-        quietly = ("--quiet", "--no-tags", "--no-write-fetch-head", "--refmap=")
-        await git(self.repository, "fetch", *quietly, self.remote, *names)
-
-    async def _push(self, name: str, commit: str, old: str) -> None:
-        lease = f"--force-with-lease={name}:{old}"
-        try:
-            if commit and await self._uses_lfs(commit):  # Git LFS uploads in the pre-push hook, which we skip
-                line = f"{name} {commit} {name} {old or '0' * len(commit)}\n"
-                await git(self.repository, "lfs", "pre-push", self.remote, send=line)
-            await git(self.repository, "push", "--quiet", "--no-verify", lease, self.remote, f"{commit}:{name}")
-        except GitError as error:
-            raise _classified(error) from None
-
-    async def _uses_lfs(self, commit: str) -> bool:
-        """Whether Git LFS is installed, and the attributes of this commit give files to it."""
-        is_set_up = await succeeds(self.repository, "config", "--get", "filter.lfs.clean")
-        words = ("grep", "--quiet", "filter=lfs", commit, "--", "*.gitattributes")
-        return is_set_up and await succeeds(self.repository, *words)
+        await self.shared.fetch(*names)
 
     async def tip(self, branch: str) -> str:
         """The newest commit of a branch; empty if there is no such branch."""
@@ -136,10 +95,9 @@ class Branches:
         """The branch that is checked out in the repository, or the remote's default branch; empty if there is none."""
         if not self.remote:
             return await git(self.repository, "branch", "--show-current")
-        listed = await git(self.repository, "ls-remote", "--symref", self.remote, "HEAD")
-        return listed.partition("\t")[0].removeprefix(f"ref: {_HEADS}") if listed.startswith("ref: ") else ""
+        return (await self.shared.default_ref() or "").removeprefix(_HEADS)
 
-    async def move(self, branch: str, commit: str, old: str) -> bool:
+    async def move(self, branch: str, commit: str, old: str, scan: Scan = SECRETS_ONLY) -> bool:
         """Point a branch to ``commit``, unless it is checked out or no longer at ``old``. Returns whether it moved.
 
         An empty ``old`` creates the branch, and an empty ``commit`` deletes it.
@@ -149,10 +107,12 @@ class Branches:
             return False
         try:
             if self.remote:
-                await self._push(name, commit, old)
+                await self.shared.push([Update(name, commit, old)], scan)
             else:
                 words = (name, commit, old) if commit else ("-d", name, old)
                 await git(self.repository, "update-ref", "-m", "swoosh", *words)
+        except (Withheld, ContentRefused):
+            raise
         except GitError as error:
             tip = await self.tip(branch)  # a push may have succeeded although its answer was lost
             if tip == old and "checked out" not in str(error):
@@ -194,7 +154,7 @@ class Branches:
             await self.fetch(commit)
         except GitError as error:
             if not _UNKNOWN_COMMIT.search(str(error)):
-                raise _classified(error) from None
+                raise
         return await self.has(commit)
 
     async def shared_beyond(self, commit: str, others: Sequence[str], tips: Sequence[str]) -> list[str]:
@@ -221,7 +181,9 @@ class Branches:
 
     # --- the work on a task -------------------------------------------------------------------------------------------
 
-    async def keep(self, task: str, commit: str, *, snapshot: str | None = None, rework: bool = False) -> str:
+    async def keep(
+        self, task: str, commit: str, scan: Scan = SECRETS_ONLY, *, snapshot: str | None = None, rework: bool = False
+    ) -> str:
         """Put the work of a task's owner on the task's branch, or its ``rework`` branch. Returns the one that has it.
 
         What was on the branch first gets a kept branch, unless ``commit`` contains it, or the ``snapshot`` from which
@@ -233,13 +195,13 @@ class Branches:
             return own
         if old and not await self.contains(commit, old) and not (snapshot and await self.contains(snapshot, old)):
             await self.keep_separately(task, old)
-        return own if await self.move(own, commit, old) else await self.keep_separately(task, commit)
+        return own if await self.move(own, commit, old, scan) else await self.keep_separately(task, commit, scan)
 
-    async def keep_separately(self, task: str, commit: str) -> str:
+    async def keep_separately(self, task: str, commit: str, scan: Scan = SECRETS_ONLY) -> str:
         """Put work on a task on a kept branch of its own, and return the branch's name."""
         branch = kept_branch(task, commit)
         if not await self.tip(branch):
-            await self.move(branch, commit, "")
+            await self.move(branch, commit, "", scan)
         return branch
 
     async def delete_merged(self, tasks: Sequence[str], tip: str) -> None:
@@ -269,6 +231,4 @@ class Branches:
         tips = await self.tips(*patterns)
         unmerged = await self.outside(tips, [tip])
         if merged := {branch: commit for branch, commit in tips.items() if branch not in unmerged}:
-            leases = [f"--force-with-lease={_HEADS}{branch}:{commit}" for branch, commit in merged.items()]
-            deletions = [f":{_HEADS}{branch}" for branch in merged]
-            await self.git("push", "--quiet", "--no-verify", *leases, self.remote, *deletions)
+            await self.shared.push([Update(_HEADS + branch, "", commit) for branch, commit in merged.items()])

@@ -9,7 +9,7 @@ from cluster.agents.git.branches import Branches
 
 HEADS = "refs/heads/"
 _OURS = ("refs/swoosh", f"{HEADS}swoosh")
-_TASK = re.compile(r"(?:refs/swoosh/(?:saved|published)|(?:refs/heads/)?swoosh/(?:kept|tasks))/([^/]+)")
+_TASK = re.compile(r"(?:refs/swoosh/(?:saved|published|unpushed)|(?:refs/heads/)?swoosh/(?:kept|tasks))/([^/]+)")
 
 
 def task_of(ref: str) -> str | None:

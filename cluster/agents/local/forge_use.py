@@ -18,7 +18,7 @@ from cluster.agents.forges.address import parse_remote
 from cluster.agents.forges.discovery import Connection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
 from cluster.agents.forges.tokens import NamedBy, Tokens, guard_tokens
-from cluster.agents.git.branches import Away
+from cluster.agents.git.remote import Away
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import forge_file

@@ -14,12 +14,17 @@ from urllib.parse import urlsplit
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import GitError, git, succeeds
+from cluster.agents.git.remote import Update
 from cluster.agents.home import Home
 from cluster.agents.local.files import listen_file
+from cluster.agents.local.records import load
+from cluster.agents.policy.pushes import ALL_PATHS, Scan
 from cluster.runtime.durable import new_file
 
 Address = IPv4Address | IPv6Address
-_OURS = "refs/heads/swoosh/*"
+_OURS = "refs/heads/swoosh/"
+_UNDECIDED = (f"{_OURS}tasks/", f"{_OURS}kept/")
+"""All other branches have only the user's commits and accepted work."""
 HOW_TO_LISTEN = (
     "Stop `swoosh up`, and start it with --listen ADDRESS: this machine's IP address in your network or VPN, 0.0.0.0 "
     "for all of them, or 127.0.0.1 behind a tunnel"
@@ -92,9 +97,14 @@ async def share_branches(home: Home, say: Callable[[str], None], remote: str = "
     """
     if home.remote or not await succeeds(home.top, "remote", "get-url", remote):
         return home
-    if await git(home.top, "for-each-ref", "--count=1", "refs/heads/swoosh/"):
+    listed = await git(home.top, "for-each-ref", "--format=%(refname) %(objectname)", "refs/heads")
+    tips = dict(line.split() for line in listed.splitlines())
+    if updates := [Update(ref, commit) for ref, commit in tips.items() if ref.startswith(_OURS)]:
+        record = load(home)
+        decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNDECIDED)]
+        scan = Scan(record.rules.protected or () if record else ALL_PATHS, decided)
         try:
-            await Branches(home.git_folder).git("push", "--quiet", "--atomic", remote, f"{_OURS}:{_OURS}")
+            await Branches(home.git_folder, remote).shared.push(updates, scan, "--atomic")
         except GitError as error:
             raise GitError(
                 f"the branches swoosh/* cannot be pushed to {remote}, where machines share them. {error}"

@@ -117,6 +117,7 @@ class QueueLog:
         await self._record_check()
         board, queue = await self._board.read_with_queue()
         accepted = [(name, task) for name in board.active if (task := board.tasks[name]).state == TaskState.ACCEPTED]
+        accepted = [(name, task) for name, task in accepted if not task.awaited_push]
         waiting = dict(sorted(accepted, key=lambda item: (item[1].since_ms, item[1].number)))
         self._latest = Snapshot(board, queue, waiting, self._machine)
         return self._latest

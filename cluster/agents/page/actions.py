@@ -26,6 +26,7 @@ ACTIONS: dict[str, type[Action]] = {
     "add": tasks.Add,
     "add-goal": goals.AddGoal,
     "edit": tasks.Edit,
+    "allow-push": verdicts.AllowPush,
     "approve": verdicts.Approve,
     "accept-plan": goals.AcceptPlan,
     "reject": verdicts.Reject,

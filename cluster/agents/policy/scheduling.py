@@ -30,6 +30,7 @@ from itertools import chain, filterfalse, takewhile
 from cluster.agents.policy.file_hints import ExpectedFiles
 from cluster.agents.policy.reviews import is_undecided
 from cluster.agents.policy.routing import Workers
+from cluster.agents.policy.unpushed import is_due
 from cluster.agents.policy.upcoming import Upcoming, upcoming
 from swoosh import budgets
 from swoosh.client.task_index import Group, best_first, index_of
@@ -183,8 +184,8 @@ def needs_a_person(task: BoardTask, rules: TaskRules) -> bool:
 
 
 def _is_closed_to_agents(task: BoardTask, rules: TaskRules) -> bool:
-    """Whether the submission is held for a person, or its task has no budget left for a review."""
-    return bool(task.holds or budgets.task_spent(rules, task))
+    """Whether the submission is held for a person or not pushed, or its task has no budget left for a review."""
+    return bool(task.holds or task.awaited_push or budgets.task_spent(rules, task))
 
 
 def only_a_person_can_help(board: Seen, workers: Workers | None = None) -> bool:
@@ -201,7 +202,7 @@ def is_finishing(board: Seen) -> bool:
 def has_delayed_merge(board: Seen) -> bool:
     """Whether accepted work cannot be merged now. The cause may be over in a moment, like a remote that is away."""
     active = (board.tasks[name] for name in board.active)
-    return any(task.state == TaskState.ACCEPTED and task.delay for task in active)
+    return any((task.state == TaskState.ACCEPTED and task.delay) or is_due(task) for task in active)
 
 
 def _is_busy(board: Seen) -> bool:
@@ -305,7 +306,7 @@ def _is_under_way(task: BoardTask, rules: TaskRules) -> bool:
         case TaskState.CLAIMED | TaskState.DONE:
             return not needs_a_person(task, rules)
         case TaskState.ACCEPTED:
-            return not (task.is_finished or task.delay or task.is_delivered)
+            return not (task.is_finished or task.delay or task.is_delivered or task.awaited_push)
         case _:
             return False
 

@@ -191,6 +191,7 @@ def no_worker_text(labels: Sequence[str]) -> str:
 
 def why_unreviewed(status: InReview) -> Iterator[str]:
     """Why agents have given no verdict, other than that none has come to it yet."""
+    yield from filter(None, [status.unpushed])
     yield from map(_review_trouble, status.undecided[-1:])
     if status.budget_spent:
         yield f"no agent reviews it, because {status.budget_spent}"
@@ -251,7 +252,8 @@ def next_step(name: str, task: BoardTask, status: TaskStatus) -> str | None:
             return plan_command(name)
         case InReview():
             which = f"{name} --commit {task.commit[:SHORT]}" if task.commit else name
-            return f"swoosh task approve {which}, or swoosh task reject {which} 'what is wrong'"
+            first = "allow-push" if status.is_withheld else "approve"
+            return f"swoosh task {first} {which}, or swoosh task reject {which} 'what is wrong'"
         case Asking(request):
             choices = ", ".join(shlex.quote(one_line(choice.id)) for choice in request.choices)
             return f"swoosh task answer {name} " + (f"CHOICE, one of: {choices}" if choices else "'your answer'")
@@ -341,8 +343,10 @@ def _cause_lines(status: TaskStatus) -> Iterator[str]:
             yield f"The agent {asks_text(request)}: {one_line(request.text)}"
             yield from (f"    {one_line(line)}" for line in request.detail.splitlines())
             yield from (f"  {one_line(choice.id)}: {one_line(choice.label)}" for choice in request.choices)
-        case InReview(holds, undecided, spent):
+        case InReview(holds, undecided, spent, unpushed=unpushed):
             yield from (f"Only a person can approve it: {one_line(hold)}" for hold in holds)
+            if unpushed:
+                yield capitalized(unpushed)
             yield from (f"Cause: {_review_trouble(review)}" for review in undecided)
             if spent:
                 yield f"No agent reviews it, because {spent}"

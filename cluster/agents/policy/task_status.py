@@ -13,6 +13,7 @@ from msgspec import Struct
 from cluster.agents.policy import scheduling
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.routing import Workers
+from cluster.agents.policy.unpushed import UNPUSHED, waiting_text
 from swoosh import budgets
 from swoosh.client.check_status import CheckStatus, check_status
 from swoosh.state import (
@@ -131,12 +132,15 @@ class InReview(Struct, frozen=True):
         undecided: the latest review by each reviewer who came to no verdict, oldest first.
         budget_spent: what it has used, if that leaves nothing for a review.
         needs_person: no agent will review it, even if reviewers are present.
+        unpushed: where it is and why, if it waits for its push. With ``is_withheld``, that needs an operator's word.
     """
 
     holds: tuple[str, ...]
     undecided: list[Attempt]
     budget_spent: str | None
     needs_person: bool
+    unpushed: str | None = None
+    is_withheld: bool = False
 
 
 class Queued(Struct, frozen=True):
@@ -270,7 +274,8 @@ def _submitted(task: BoardTask, rules: TaskRules) -> PlanProposed | InReview:
             latest[each.owner] = each
     undecided = [each for each in latest.values() if each.outcome != AttemptOutcome.SUBMITTED]
     spent = budgets.task_spent(rules, task)
-    return InReview(task.holds or (), undecided, spent, scheduling.needs_a_person(task, rules))
+    needs_person = scheduling.needs_a_person(task, rules)
+    return InReview(task.holds or (), undecided, spent, needs_person, waiting_text(task), task.is_withheld)
 
 
 def _accepted(name: str, task: BoardTask, running: RunningCheck | None) -> Accepted:
@@ -279,6 +284,8 @@ def _accepted(name: str, task: BoardTask, running: RunningCheck | None) -> Accep
         return Planned(task.goal.added)
     if task.pull_request and task.is_delivered:
         return Delivered(task.pull_request.url)
+    if unpushed := waiting_text(task):
+        return Delayed(unpushed, UNPUSHED)
     if task.delay:
         return Delayed(task.delay, task.delay_cause or None)
     if running and name in running.tasks:

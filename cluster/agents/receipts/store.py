@@ -13,6 +13,7 @@ from pathlib import Path
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.change_id import fingerprints
 from cluster.agents.git.command import AGENTS_AT, MERGER, Git, GitError, signing_as
+from cluster.agents.git.remote import Update
 from cluster.agents.receipts.change_format import Sign, StoredReceipt, parse_stored, signed_receipt
 from cluster.agents.receipts.format import parse_receipt
 from cluster.agents.receipts.history import read_commits
@@ -92,11 +93,13 @@ class ReceiptStore:
 
     async def push(self, remote: str) -> None:
         """Add the receipts here to those of a remote. If it has others, they are fetched first."""
+        shared = Branches(self._repository, remote).shared
+        await shared.tips(RECEIPTS_REF)  # so that only the new ones are scanned
         for tries_left in reversed(range(_TRIES)):
             if not (tip := await self._git.resolve(RECEIPTS_REF)):
                 return
             try:
-                await self._git("push", "--quiet", "--no-verify", "--", remote, f"{tip}:{RECEIPTS_REF}")
+                await shared.push([Update(RECEIPTS_REF, tip)])
             except GitError:
                 await self.fetch(remote)
                 if not tries_left or await self._git.resolve(RECEIPTS_REF) == tip:

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
+import platform
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.agents.git.branches import Branches, task_branch, task_patterns
+from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
 from cluster.agents.git.command import AGENTS_AT, Git, GitError
 from cluster.agents.git.pull_branch import stacked, unpushed
+from cluster.agents.git.remote import AccessRefused, ContentRefused, NotPushed, Update
 from cluster.agents.interfaces import (
     Change,
     ForgeHistory,
@@ -24,6 +27,7 @@ from cluster.agents.interfaces import (
     Submission,
 )
 from cluster.agents.names import hold_name
+from cluster.agents.policy.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.target import lacks_merge, start_branches
 from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.workspace import resources
@@ -34,6 +38,7 @@ from cluster.agents.workspace.old_worktrees import OldWorktree, old_worktrees
 from cluster.agents.workspace.records import Record
 from cluster.agents.workspace.resume import choose_earlier, choose_for_forge
 from cluster.agents.workspace.transfer import saved_ref
+from cluster.agents.workspace.unpushed import OwnersWork, UnpushedWork
 from cluster.agents.workspace.workspace import GitWorkspace
 from swoosh.state import TaskRules
 from swoosh.text import legible
@@ -70,6 +75,9 @@ class GitRepository:
         base = await self._base_among(tips, rules)
         own, kept = task_branch(task), task_patterns(task)[1].removesuffix("*")
         work = {name: commit for name, commit in tips.items() if name == own or name.startswith(kept)}
+        work = await self._with_unpushed(
+            task, work, rework_branch(task) if history and history.delivered else own, base
+        )
         discarded = await self._discarded.note(discarded)
         if history is None:
             earlier = await choose_earlier(self._branches, task, work, base, discarded, bases)
@@ -130,21 +138,81 @@ class GitRepository:
         return replace(result, commit=commit)
 
     async def publish(
-        self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False
+        self,
+        task: str,
+        saved: Saved,
+        submission: Submission | None,
+        *,
+        owner: bool,
+        rework: bool = False,
+        protected: Sequence[str] = ALL_PATHS,
     ) -> str | None:
         """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own."""
-        branches, commit = self._branches, submission.commit if submission else saved.snapshot
-        strays = [await branches.keep_separately(task, stray) for stray in saved.strays]
+        commit, scan = submission.commit if submission else saved.snapshot, Scan(protected, [saved.base])
+        scan = replace(scan, cleared=[commit, *saved.strays])
+        strays = [await self._keep_stray(task, stray, scan) for stray in saved.strays]
         if not submission and not saved.changed:
-            return strays[0] if strays else None
-        if owner:
-            branch = await branches.keep(task, commit, snapshot=saved.snapshot, rework=rework)
-        else:
-            branch = await branches.keep_separately(task, commit)
-        await self._git("update-ref", _published_ref(task, saved.snapshot), saved.snapshot)
-        if submission and owner:
-            await self._delete_superseded(task, saved.snapshot, branch)
+            return next(filter(None, strays), None)
+        work, here = OwnersWork(commit, saved.snapshot), UnpushedWork(self._branches, task)
+        note_published = partial(self._git, "update-ref", _published_ref(task, saved.snapshot), saved.snapshot)
+        try:
+            if owner:
+                branch = await self._keep(task, work, scan, rework=rework, is_submission=submission is not None)
+            else:
+                branch = await self._branches.keep_separately(task, commit, scan)
+        except NotPushed as error:
+            if not (submission and isinstance(error, ContentRefused)):  # its agent goes on, in the same workspace
+                await (here.keep(work) if owner else here.keep_separately(commit))
+                await note_published()
+            if isinstance(error, AccessRefused):  # that may have come before the scan, whose findings matter more
+                await self._branches.shared.check([Update(f"refs/heads/{task_branch(task)}", commit)], scan)
+            raise
+        await note_published()
         return branch
+
+    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+        """Put a submission that has waited for its push on the task's branch."""
+        if not (self._home.remote and await self._branches.has(commit)):
+            return None
+        work, _ = await UnpushedWork(self._branches, task).read()
+        work = work if work and work.commit == commit else OwnersWork(commit, commit)
+        return await self._keep(task, work, scan, rework=rework, is_submission=True)
+
+    @property
+    def machine(self) -> str:
+        """The host, and the folder of the repository."""
+        return legible(f"{platform.node()}:{self._home.top}")
+
+    async def _keep(self, task: str, work: OwnersWork, scan: Scan, *, rework: bool, is_submission: bool) -> str:
+        branch = await self._branches.keep(task, work.commit, scan, snapshot=work.snapshot, rework=rework)
+        if self._home.remote:
+            await UnpushedWork(self._branches, task).note_pushed(work)
+        if is_submission:
+            await self._delete_superseded(task, work.snapshot, branch)
+        return branch
+
+    async def _keep_stray(self, task: str, commit: str, scan: Scan) -> str | None:
+        """The branch with a stray commit; None if it stays on this machine. It must not hold up the other work."""
+        try:
+            return await self._branches.keep_separately(task, commit, scan)
+        except NotPushed:
+            await UnpushedWork(self._branches, task).keep_separately(commit)
+            return None
+
+    async def _with_unpushed(self, task: str, work: dict[str, str], own: str, base: str) -> dict[str, str]:
+        """The ``work`` on a task's branches, with that which only this machine has.
+
+        What its owner has left here takes the place of the branch ``own``, unless the task has moved on without it.
+        """
+        left, others = await UnpushedWork(self._branches, task).read() if self._home.remote else (None, {})
+        if left is None:
+            return work | others
+        as_other = {left.commit[:SHORT]: left.commit}
+        if tip := work.get(own):
+            is_newest = any([await self._branches.contains(each, tip) for each in (left.commit, left.snapshot)])
+        else:
+            is_newest = await choose_earlier(self._branches, task, as_other, base) is not None
+        return work | others | ({own: left.commit} if is_newest else as_other)
 
     async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:
         """What a submission changes."""
@@ -189,7 +257,9 @@ class GitRepository:
         """The user's unpushed commits in the work, unless they are the work: a person may hand in their own commit."""
         if saved.head == saved.base:
             return []
-        known = [await self.base(rules), saved.base, *filter(None, [pushed])]
+        known = [saved.base, *filter(None, [pushed])]
+        with suppress(AccessRefused):  # finished work is handed in even so
+            known.insert(0, await self.base(rules))
         is_adopted = await self._git.resolve(f"refs/swoosh/adopted/{saved.head}")
         found = await unpushed(self._branches, saved.head, rules.base, known)
         return [each for each in found if not (is_adopted and each == saved.head)]
@@ -262,12 +332,13 @@ class GitRepository:
         if isinstance(found, OldWorktree):
             for commit in await found.work():
                 await self._git("update-ref", saved_ref(found.task, commit), commit)
-                await self._branches.keep_separately(found.task, commit)
+                await self._keep_stray(found.task, commit, Scan(ALL_PATHS))
         elif found.task and self._workspaces.records.is_live(found.folder):
             saved = await (await self._workspaces.existing(found)).save()
             if await self._git.resolve(_published_ref(found.task, saved.snapshot)):
                 saved = replace(saved, changed=False)
-            await self.publish(found.task, saved, None, owner=False)
+            with suppress(NotPushed):  # it is kept on this machine
+                await self.publish(found.task, saved, None, owner=False)
 
 
 def _published_ref(task: str, snapshot: str) -> str:

@@ -15,6 +15,7 @@ import { commentList } from "./task-history.js";
 import { output } from "./task-parts.js";
 import { button, dialog, field, icon, notice, toast } from "./ui.js";
 
+const PUBLISHES = "The work is then pushed, and everybody who can read the remote can see it.";
 const OUTDATED =
   "A newer submission has arrived, so this verdict was not recorded. Close this dialog and load the new one. Your text is kept.";
 
@@ -85,6 +86,7 @@ export class Review {
       element(
         "div",
         { class: "row push task-verdict-buttons", key: "verdicts" },
+        page.can("allow-push") && button("Allow the push", { key: "allow-push", onclick: () => this.#allowPush() }),
         button("Request changes", {
           kind: comments > 0 ? "primary" : "",
           shortcut: "r",
@@ -170,6 +172,7 @@ export class Review {
         submission.commit ? ". It goes to the merge queue." : ".",
       ),
       submission.holds.map((hold) => notice("warn", element("strong", {}, "Held for your approval. "), withCode(hold))),
+      this.#page.can("allow-push") && notice("warn", PUBLISHES),
       field("Note (optional)", element("textarea", { name: "reason", rows: 2 }), "Ctrl+Enter approves."),
       comments > 0 &&
         element(
@@ -184,6 +187,17 @@ export class Review {
     closeOnTyping(
       formDialog({ title: `Approve ${task}?`, draft: this.#draft("approve"), body, submit: "Approve", onSubmit }),
     );
+  }
+
+  #allowPush() {
+    if (!this.#mayJudge()) return;
+    const { task, submission } = this.#page;
+    const body = [
+      element("p", { class: "muted" }, PUBLISHES, " It still needs your approval afterwards."),
+      submission.holds.map((hold) => notice("warn", withCode(hold))),
+    ];
+    const onSubmit = () => send("allow-push", { task, commit: submission.reviewed });
+    closeOnTyping(dialog({ title: `Allow the push of ${task}?`, body, submit: "Allow the push", onSubmit }));
   }
 
   #acceptPlan() {

@@ -243,6 +243,7 @@ function alerts(page) {
   return [
     page.question.card(),
     isHeld(page) && pointedOut("Only a person can approve this.", submission.holds),
+    isHeld(page) && submission.unpushed && pointedOut("Not pushed.", [submission.unpushed]),
     isHandedIn && submission && findings(submission.findings),
     !page.canAct && readOnly(view),
   ];

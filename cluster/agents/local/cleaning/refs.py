@@ -19,10 +19,10 @@ from cluster.agents.local.cleaning.items import Item, Use
 
 _HEADS = "refs/heads/"
 WORK_PREFIXES = (
-    *("refs/swoosh/saved/", "refs/swoosh/published/", "refs/swoosh/adopted/"),
+    *("refs/swoosh/saved/", "refs/swoosh/published/", "refs/swoosh/adopted/", "refs/swoosh/unpushed/"),
     *("refs/heads/swoosh/kept/", "refs/heads/swoosh/tasks/"),
 )
-_TASK = re.compile(r"refs/(?:swoosh/(?:saved|published)|heads/swoosh/(?:kept|tasks))/([^/]+)")
+_TASK = re.compile(r"refs/(?:swoosh/(?:saved|published|unpushed)|heads/swoosh/(?:kept|tasks))/([^/]+)")
 _UNMERGED_BRANCHES = ("swoosh/tasks/*", "swoosh/kept/*", "swoosh/discarded/*")
 _OTHER_BRANCHES = (
     *(f"--exclude={pattern}" for pattern in _UNMERGED_BRANCHES),

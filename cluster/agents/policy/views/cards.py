@@ -44,6 +44,7 @@ class Action(StrEnum):
 
     ANSWER = "answer"
     ANSWER_REQUEST = "answer-request"
+    ALLOW_PUSH = "allow-push"
     APPROVE = "approve"
     REJECT = "reject"
     MESSAGE = "message"
@@ -188,6 +189,8 @@ def _badges(name: str, source: Source) -> Iterator[Badge]:
         return
     if priority := priority_badge(task.effective_priority):
         yield priority
+    if task.awaited_push:
+        yield Badge("Not pushed", Tone.WARNING)
     match found:
         case InReview(holds) if holds:
             yield Badge("Held", Tone.WARNING)
@@ -228,7 +231,7 @@ def actions_for(task: BoardTask) -> list[Action]:
             answer = [Action.ANSWER] if isinstance(awaited_input(task), Asked) else []
             return [*answer, Action.RETRY, Action.EDIT, Action.MESSAGE, Action.DROP]
         case TaskState.DONE:
-            return [Action.APPROVE, Action.REJECT, Action.RETRY, Action.DROP]
+            return [*[Action.ALLOW_PUSH] * task.is_withheld, Action.APPROVE, Action.REJECT, Action.RETRY, Action.DROP]
         case TaskState.ACCEPTED:
             return [Action.RETRY, Action.DROP]
         case TaskState.MERGED:

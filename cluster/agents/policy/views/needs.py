@@ -36,7 +36,8 @@ from cluster.agents.policy.task_status import (
     Stuck,
     status_of,
 )
-from cluster.agents.policy.text import listed, one_line, short_line
+from cluster.agents.policy.text import SHORT, listed, one_line, short_line
+from cluster.agents.policy.unpushed import UNPUSHED, is_due
 from cluster.agents.policy.views import wording
 from cluster.agents.policy.views.cards import TITLE_CHARS, Action, Tone
 from cluster.agents.policy.views.highlight import visible
@@ -51,6 +52,7 @@ from swoosh.state import (
     AttemptCause,
     AttemptRole,
     CheckPurpose,
+    PushCause,
     RequestKind,
     TaskState,
     WaitCause,
@@ -213,6 +215,7 @@ REQUEST = Kind("request", "Question", "question", actions=_REPLY)
 QUESTION = Kind("question", "Question", "question", actions=(Action.ANSWER, Action.DROP))
 PLAN = Kind("plan", "A plan to review", "graph", actions=_JUDGE)
 REVIEW = Kind("review", "To review", "eye", actions=_JUDGE)
+WITHHELD = Kind("withheld", "Not pushed", "shield", actions=(Action.ALLOW_PUSH, *_JUDGE))
 STUCK = Kind("stuck", "Stuck", "alert", Tone.DANGER, _RETRY)
 _STUCK_KINDS: dict[str, Kind] = {
     WaitCause.STOPPED: Kind("stopped", "Stopped", "stop", Tone.NEUTRAL, _RETRY),
@@ -221,7 +224,7 @@ _STUCK_KINDS: dict[str, Kind] = {
         "task_budget", "Over budget", "coin", Tone.DANGER, (Action.RETRY, Action.BUDGETS, Action.DROP)
     ),
 }
-_BY_URGENCY = (PERMISSION, REQUEST, QUESTION, PLAN, REVIEW, STUCK, *_STUCK_KINDS.values())
+_BY_URGENCY = (PERMISSION, REQUEST, QUESTION, PLAN, WITHHELD, REVIEW, STUCK, *_STUCK_KINDS.values())
 
 
 def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
@@ -239,6 +242,10 @@ def _waiting_tasks(source: Source) -> Sliced[dict[Kind, list[str]]]:
 
 def _kind(name: str, source: Source, reviewers: list[LocalAgent], pools: Mapping[str, AgentPool]) -> Kind | None:
     match found := status_of(name, source.board):
+        case InReview(is_withheld=True):
+            return WITHHELD
+        case InReview(holds=(), unpushed=str()):  # its push is the need
+            return None
         case InReview():
             return REVIEW if found.needs_person or not _is_left_to_agents(name, source, reviewers, pools) else None
         case Asking():
@@ -305,6 +312,9 @@ def _of_task(kind: Kind, name: str, source: Source) -> Need:
         case PlanProposed(tasks):
             proposes = f"{task.agent} proposes {counted(len(tasks), 'task')}"
             return need(f"{proposes}. Nothing begins before you accept the plan.", plan_command(name))
+        case InReview(holds, unpushed=str(unpushed), is_withheld=True):
+            sentence = f"{wording.sentence(unpushed)} {' '.join(map(wording.sentence, holds))}"
+            return need(sentence, f"swoosh task allow-push {name} --commit {task.commit[:SHORT]}")
         case InReview(holds):
             awaited = "your approval" if holds else "a review"
             return need(f"The work of {task.agent} waits for {awaited}. {why}", "swoosh review")
@@ -402,7 +412,7 @@ def _accepted(source: Source) -> Iterator[Need]:
     """
     tasks, delivered, queued = source.board.tasks, [], []
     delayed: dict[str, tuple[str, list[str]]] = {}
-    told = {each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS}
+    told = {UNPUSHED, *(each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS)}
     if source.snapshot.queue.target_failure:
         told.add(merge_problems.Problem.TARGET_BROKEN)
     for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
@@ -430,6 +440,32 @@ def _accepted(source: Source) -> Iterator[Need]:
             f"{len(delivered):,} pull requests are open",
             f"Review and merge at the forge: {listed(delivered, _NAMED_MAX)}.",
             event=budgets.day_of(source.now_ms),  # the forge notifies of each one
+        )
+
+
+def _pushes(source: Source) -> Iterator[Need]:
+    """One need for all tasks whose push is due on the same machine for the same cause. It tries again by itself."""
+    tasks, waiting = source.board.tasks, dict[tuple[str, str], list[tuple[int, str]]]()
+    for name in source.board.in_state(TaskState.DONE, TaskState.ACCEPTED):
+        if (push := tasks[name].awaited_push) and is_due(tasks[name]):
+            waiting.setdefault((push.machine, push.cause), []).append((max(push.since_ms, tasks[name].since_ms), name))
+    for (machine, cause), found in waiting.items():
+        (since_ms, first), names = min(found), [name for _, name in sorted(found)]
+        push, where = tasks[first].awaited_push, one_line(machine)
+        assert push is not None
+        if is_refused := cause == PushCause.REFUSED:
+            why = "The remote refuses the push. Correct the token or the rule, and the work is pushed from"
+        else:
+            why = "Its push is allowed. Run `swoosh up` on"
+        yield _of_group(
+            Kind(UNPUSHED, "Push waits", "lock", Tone.DANGER),
+            names,
+            source,
+            f"{len(names):,} tasks wait for their push",
+            f"The work is finished. {why} {where}.",
+            subject=listed(names, _NAMED_MAX),
+            detail=visible(push.reason) if is_refused else None,
+            is_transient=not is_refused and source.now_ms - since_ms < GRACE_MS,
         )
 
 
@@ -518,4 +554,4 @@ def _halted(source: Source) -> Iterator[Need]:
         )
 
 
-_PROJECT_NEEDS = (_standstill, _target, _notices, _accepted, _labels, _logins, _outage, _halted)
+_PROJECT_NEEDS = (_standstill, _target, _notices, _accepted, _pushes, _labels, _logins, _outage, _halted)

@@ -15,6 +15,7 @@ from cluster.agents.policy.task_status import (
     Merged,
 )
 from cluster.agents.policy.text import one_line
+from cluster.agents.policy.unpushed import waiting_text
 from cluster.agents.policy.usage import BudgetUse, Used, task_budget_use, used, used_by
 from cluster.agents.policy.views.cards import Action, Badge, Card, TaskLink, Tone, actions_for, card, link
 from cluster.agents.policy.views.goal import GoalView, goal_view
@@ -54,6 +55,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
         reviewed: what a verdict must name: the ``commit``, or else the evidence exactly. It is not for display.
         unchanged: the agent says that the task needs no change.
         holds: why only a person may approve it.
+        unpushed: where it is and why, if it waits for its push.
         remarks: what the submission gate points out to the reviewer. ``findings`` includes these.
         runs: how it was tested before its review, in sentences.
         approvals: how many it has, of ``approvals_needed``. That of an operator is enough by itself.
@@ -68,6 +70,7 @@ class Submission(msgspec.Struct, frozen=True, kw_only=True):
     unchanged: bool
     note: str | None
     holds: list[str]
+    unpushed: str | None
     remarks: list[str]
     findings: list[Reason]
     runs: list[str]
@@ -321,6 +324,7 @@ def _submission(name: str, source: Source) -> Submission | None:
         unchanged=not task.commit and task.evidence.startswith(UNCHANGED),
         note=visible(task.note) if is_handed_in and task.note else None,
         holds=[in_sentence_case(one_line(each)) for each in task.holds or ()],
+        unpushed=(unpushed := waiting_text(task)) and in_sentence_case(unpushed),
         remarks=[in_sentence_case(one_line(each)) for each in task.remarks or ()],
         findings=reasons_to_read(task),
         runs=[in_sentence_case(each) for each in findings.run_sentences(task.runs)] if task.runs else [],
