@@ -24,6 +24,7 @@ from typing import Protocol
 from cluster.agents.policy.evidence.conclusions import Evidence
 from cluster.agents.policy.evidence.diff import Combination
 from cluster.agents.policy.evidence.results import RunResult
+from cluster.agents.policy.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.runs import Run
 from cluster.agents.policy.submission import FileChange
 from swoosh.state import AgentRequest, AttemptRole, TaskRules, Usage
@@ -322,7 +323,14 @@ class Repository(Protocol):
         ...
 
     async def publish(
-        self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False
+        self,
+        task: str,
+        saved: Saved,
+        submission: Submission | None,
+        *,
+        owner: bool,
+        rework: bool = False,
+        protected: Sequence[str] = ALL_PATHS,
     ) -> str | None:
         """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own.
 
@@ -332,7 +340,24 @@ class Repository(Protocol):
         was nothing new to publish. Calling it twice does no harm.
 
         With ``rework``, the task's branch is that of a pull request, and the owner gets ``swoosh/kept/ID/rework``.
+
+        Raises:
+            NotPushed: the work has a likely secret or changes a ``protected`` CI file, or the remote refuses it. It is
+                kept on this machine for ``open`` and ``push``, unless it is a submission whose content is refused.
         """
+        ...
+
+    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+        """Publish a submission that has waited for its push. Returns its branch, or None if another machine has it.
+
+        Raises:
+            NotPushed: as for ``publish``.
+        """
+        ...
+
+    @property
+    def machine(self) -> str:
+        """Tells a person where this repository is."""
         ...
 
     async def change(self, commit: str, branch: str, rules: TaskRules) -> Change:

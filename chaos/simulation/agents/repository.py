@@ -26,6 +26,7 @@ from cluster.agents.interfaces import (
     Submission,
 )
 from cluster.agents.policy import submission as gate_rules
+from cluster.agents.policy.pushes import Scan
 from cluster.agents.policy.submission import FileChange, Kind, Project
 from cluster.agents.policy.text import SHORT
 from swoosh.state import TaskRules
@@ -254,12 +255,26 @@ class FakeRepository:
         )
 
     async def publish(
-        self, task: str, saved: Saved, submission: Submission | None, *, owner: bool, rework: bool = False
+        self,
+        task: str,
+        saved: Saved,
+        submission: Submission | None,
+        *,
+        owner: bool,
+        rework: bool = False,
+        protected: Sequence[str] = (),
     ) -> str | None:
         await self._reach_branches()
         branch = self._publish(task, saved, submission, owner=owner)
         await self.pause()
         return branch
+
+    async def push(self, task: str, commit: str, scan: Scan, *, rework: bool) -> str | None:
+        return None
+
+    @property
+    def machine(self) -> str:
+        return f"machine-{self.clone.number}"
 
     def _publish(self, task: str, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
         branches = self.clone.branches

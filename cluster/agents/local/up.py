@@ -52,9 +52,11 @@ from cluster.agents.policy.start import BoardOptions, Start, decide
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.usage import cost_warning
 from cluster.agents.runner.pool import OnlyGoal, Options
+from cluster.agents.runner.pusher import Pusher
 from cluster.agents.runner.start import run_agents
 from cluster.agents.runner.status import AgentStatus
 from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.sandbox import choose, default_mode
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import stop_signal
@@ -309,6 +311,9 @@ class _Run:
         if agents:
             parts.insert(0, self._run_agents(agents, record.rules, monitor, deliverer))
             stopped.add_done_callback(self._say_stopping)
+        elif home.remote:  # the agents bring their own
+            workspaces = Workspaces(home, self.clock, self.sandbox)
+            parts.append(Pusher(board, GitRepository(workspaces), self.clock, self.log.say).run())
         if self.request.notify:
             parts.insert(0, self._notify(monitor))
         try:

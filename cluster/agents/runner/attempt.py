@@ -8,6 +8,9 @@ The order of the steps is what keeps work safe:
 3. The board is told, so the next agent finds the branch.
 4. The workspace is deleted, but only if all in it was published.
 
+Work that may not be pushed, or that the remote refuses, counts as published once the repository has kept it for the
+next attempt. If it is finished, it is submitted all the same, and pusher.py pushes it later.
+
 A person who stops a task ends its claim before any of this. The next attempt then waits a moment for that work.
 """
 
@@ -18,6 +21,7 @@ from dataclasses import dataclass, replace
 from functools import partial, reduce
 
 from cluster.agents.evidence.examiner import Examiner, Failed, Work
+from cluster.agents.git.remote import ContentRefused, NotPushed, Withheld
 from cluster.agents.interfaces import (
     Execution,
     ForgeHistory,
@@ -37,7 +41,7 @@ from cluster.agents.policy.findings import sentence
 from cluster.agents.policy.permissions import how_to_allow, is_untrusted
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.policy.submission import notes
-from cluster.agents.policy.text import SHORT
+from cluster.agents.policy.text import SHORT, head, one_line
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
@@ -47,7 +51,18 @@ from swoosh.client import Accepted, Outcome, Refused, Unknown
 from swoosh.client.tasks import Ending, Report, Seen
 from swoosh.outcome import Code
 from swoosh.regions.tasks import REJECT
-from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Finding, PullState, TaskState, Usage
+from swoosh.state import (
+    AttemptCause,
+    AttemptOutcome,
+    AttemptRole,
+    BoardTask,
+    Finding,
+    PullState,
+    PushCause,
+    TaskState,
+    Unpushed,
+    Usage,
+)
 
 _CLAIM_GUARDS = ("task_ready", "agents_unpaused", "budget_left", "task_held", "task_returnable", "attempt_current")
 
@@ -75,10 +90,11 @@ class MessageUnread(NotAccepted):
 
 @dataclass(frozen=True, slots=True)
 class Published:
-    """Saved work, and the branch that has it; None if there was nothing new."""
+    """Saved work, and the branch that has it; None if there was nothing new, or if it was ``not_pushed``."""
 
     saved: Saved
     branch: str | None
+    not_pushed: NotPushed | None = None
 
 
 class Attempt:
@@ -156,7 +172,7 @@ class Attempt:
 
     def _forge_history(self) -> ForgeHistory | None:
         """None unless a forge merges. A missing merge is asked about once, since a squash may have brought its work."""
-        task, rules, delivered = self.task, self.board.rules, _delivered(self.task)
+        task, rules, delivered = self.task, self.board.rules, delivered_commit(self.task)
         if not rules.delivery:
             return ForgeHistory(delivered) if delivered else None
         asked = " ".join(each.question for each in task.answers or ())  # a question names the merge by its commit
@@ -269,7 +285,11 @@ class Attempt:
         return isinstance(outcome, Accepted)
 
     async def publish(self, saved: Saved, submission: Submission | None = None) -> str | None:
-        """Put saved work on the task's branch, and return the branch."""
+        """Put saved work on the task's branch, and return the branch.
+
+        Raises:
+            ContentRefused: the remote does not take the submission.
+        """
         await self.heartbeat()
         return await self._publish(saved, submission, owner=True)
 
@@ -281,12 +301,35 @@ class Attempt:
 
     async def _publish(self, saved: Saved, submission: Submission | None, *, owner: bool) -> str | None:
         latest = self._connection.latest.board.tasks.get(self.name, self.task)  # its request may have been found since
-        rework = _delivered(latest) is not None
-        branch = await self._connection.call(
-            lambda: self._repository.publish(self.name, saved, submission, owner=owner, rework=rework)
-        )
-        self._published = Published(saved, branch)
-        return branch
+        rework, protected = delivered_commit(latest) is not None, self._connection.latest.board.rules.protected or ()
+        publish = partial(self._repository.publish, owner=owner, rework=rework, protected=protected)
+        try:
+            self._published = Published(
+                saved, await self._connection.call(lambda: publish(self.name, saved, submission))
+            )
+        except NotPushed as error:
+            if submission and isinstance(error, ContentRefused):
+                raise
+            self._published = Published(saved, None, error)
+        return self._published.branch
+
+    @property
+    def why_not_pushed(self) -> str | None:
+        """Where the work is and why, if it was not pushed when it was last published."""
+        error = self._published.not_pushed if self._published else None
+        if error is None:
+            return None
+        return f"the work is not pushed, and stays on {self._repository.machine}: {one_line(error.reason)}"
+
+    def _unpushed(self, work: Submission) -> tuple[Submission, Unpushed | None]:
+        """The submission with the holds that the scan has added, and what the board must know if it was not pushed."""
+        error = self._published.not_pushed if self._published and work.commit else None
+        if error is None:
+            return work, None
+        cause = PushCause.WITHHELD if isinstance(error, Withheld) else PushCause.REFUSED
+        holds = notes((*work.holds, *error.findings)) if isinstance(error, Withheld) else work.holds
+        reason = head(error.reason, limits.TEXT_CHARS_MAX)
+        return replace(work, holds=holds), Unpushed(self._repository.machine, cause.value, reason)
 
     @property
     def is_published(self) -> bool:
@@ -307,14 +350,15 @@ class Attempt:
         Raises:
             MessageUnread: a message has come that the agent has not had.
         """
-        work = submission or Submission(commit="", size="")
+        work, unpushed = self._unpushed(submission or Submission(commit="", size=""))
         board, step, report = self._connection.board, self._connection.step, self._report()
         done = partial(board.done, self.name, commit=work.commit, branch=branch or "", evidence=evidence, report=report)
         done, found = partial(done, runs=work.evidence.runs, base=work.base, change=work.change), work.evidence.findings
-        in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found)
+        in_full = partial(done, note=note, holds=work.holds, remarks=work.remarks, findings=found, unpushed=unpushed)
         outcome = await step(lambda key: in_full(idem_key=key))
         if isinstance(outcome, Refused) and outcome.findings:  # any of the texts may be forbidden; a hold must stay
             holds, kinds = [FORBIDDEN] * bool(work.holds), [Finding(each.kind) for each in found]
+            done = partial(done, unpushed=unpushed and Unpushed(unpushed.machine, unpushed.cause, FORBIDDEN))
             outcome = await step(lambda key: done(note=FORBIDDEN, holds=holds, findings=kinds, idem_key=key))
         if isinstance(outcome, Refused) and outcome.code == Code.INPUTS_INVALID and work.holds:
             reason = f"{work.holds[0]}; it cannot be held for a person's approval: {why_not(outcome)}"
@@ -327,6 +371,8 @@ class Attempt:
     async def end(self, ending: Ending) -> None:
         """Give the task back, and say how the attempt ended."""
         board, take = self._connection.board, self._connection.step_with_text
+        if (why := self.why_not_pushed) and ending.outcome != AttemptOutcome.QUESTION:
+            ending = ending._replace(reason=head(f"{ending.reason}\nNote that {why}", limits.TEXT_CHARS_MAX))
         outcome = await take(
             lambda text, key: board.end_attempt(self.name, ending._replace(reason=text), self._report(), idem_key=key),
             ending.reason,
@@ -347,7 +393,7 @@ class Attempt:
         return report_of(self.executions, report)
 
 
-def _delivered(task: BoardTask) -> str | None:
+def delivered_commit(task: BoardTask) -> str | None:
     """The submission in the task's pull request, if that is open or could be reopened."""
     return task.pull_request.commit if task.pull_request and task.pull_request.state != PullState.MERGED else None
 

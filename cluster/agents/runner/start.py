@@ -22,6 +22,7 @@ from cluster.agents.runner.launcher import ProcessLauncher
 from cluster.agents.runner.memory import Memory
 from cluster.agents.runner.pool import Agent, Options, Pool, Shared
 from cluster.agents.runner.presence import announced
+from cluster.agents.runner.pusher import Pusher
 from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.runner.run_budget import RunBudget
 from cluster.agents.runner.status import AgentStatus
@@ -104,6 +105,9 @@ async def run_agents(
         everybody = [agent for team in agents for agent in team]
         for sentence in await repository.recover([agent.identity for agent in everybody]):
             say(sentence)
+        if home.remote and everybody:
+            pusher = Pusher(everybody[0].connection.board, repository, clock, say)
+            stack.push_async_callback(end_all, [asyncio.ensure_future(pusher.run())])
         async with announced(everybody):
             return await _until_they_end(agents, options)
 

@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 from cluster.agents.evidence.examiner import Failed
+from cluster.agents.git.remote import ContentRefused
 from cluster.agents.interfaces import NO_CHANGE, Job, MergeMissing, Refusal, RepositoryError, Saved, Submission
 from cluster.agents.policy import findings, outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
@@ -125,6 +126,8 @@ class Worker(Agent):
                 await self._stop(attempt, error)
                 raise
             finally:
+                if why := attempt.why_not_pushed:
+                    self.say(f"keeps its work on {task}: {why}")
                 try:
                     await attempt.close()
                 except RepositoryError as error:
@@ -212,7 +215,10 @@ class Worker(Agent):
             return await self._send_back(attempt, saved, attempt.explained(tested.reason, saved, inspected))
         if is_unchanged:
             return _Submitted(tested, await attempt.publish(saved), attempt.summary, UNCHANGED + saved.base)
-        return _Submitted(tested, await attempt.publish(saved, tested), attempt.summary)
+        try:
+            return _Submitted(tested, await attempt.publish(saved, tested), attempt.summary)
+        except ContentRefused as error:
+            return await self._send_back(attempt, saved, error.reason)
 
     async def _move_to_target(self, attempt: Attempt, saved: Saved) -> _Submitted | _SentBack | Ending:
         """Put work that no longer merges on top of the target. The agent resolves whatever conflicts are left."""

@@ -149,7 +149,6 @@ class GitRepository:
     ) -> str | None:
         """Put the submission, or else the snapshot, on a branch, and the strays on branches of their own."""
         commit, scan = submission.commit if submission else saved.snapshot, Scan(protected, [saved.base])
-        scan = replace(scan, cleared=[commit, *saved.strays])
         strays = [await self._keep_stray(task, stray, scan) for stray in saved.strays]
         if not submission and not saved.changed:
             return next(filter(None, strays), None)

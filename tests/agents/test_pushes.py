@@ -1,0 +1,238 @@
+"""Nothing is pushed before its scan, and finished work waits for its push. With a real board and real git."""
+
+import platform
+import re
+
+import pytest
+
+from cluster.agents.git.branches import Branches
+from cluster.agents.git.command import GitError
+from cluster.agents.git.remote import Withheld
+from cluster.agents.home import home_of
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local.sharing import share_branches
+from cluster.agents.policy.pushes import Failure, Scan, failure_in, remotes_words
+from cluster.agents.policy.status import cause
+from cluster.agents.runner.pusher import Pusher
+from cluster.agents.workspace.factory import Workspaces
+from cluster.agents.workspace.repository import GitRepository
+from cluster.runtime.clock import SystemClock
+from tests.helpers.gits import Repository
+from tests.helpers.merging import sure
+from tests.helpers.scripted_claude import script
+from tests.helpers.scripts import Story
+from tests.test_tidy import ROOT
+
+SECRET = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
+LEAK = f"echo {SECRET} > conf.py"
+WORKFLOW = ".github/workflows/ci.yml"
+
+
+class Shared(Story):
+    """The repository ``atlas`` shares its branches on a bare ``remote``."""
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.remote = folder / "remote.git"
+        self.atlas.git("clone", "--quiet", "--bare", ".", str(self.remote))
+        self.atlas.git("remote", "add", "origin", str(self.remote))
+        self.atlas.git("config", "swoosh.remote", "origin")
+        self.branches = Branches(self.atlas.path, "origin")
+
+    def there(self, *words):
+        return self.atlas.git(f"--git-dir={self.remote}", *words)
+
+    def has_published(self, text):
+        return text in self.there("log", "--all", "--patch", "--text", "-m")
+
+    def declines(self, words, when="true"):
+        script(self.remote / "hooks/pre-receive", f"read old new ref; if {when}; then echo '{words}' >&2; exit 1; fi")
+
+    async def push(self, where=None):
+        workspaces = Workspaces(await home_of(where or self.where), SystemClock(), SandboxMode.OFF)
+        return await Pusher(self.board("alice"), GitRepository(workspaces), SystemClock(), self.say).catch_up()
+
+
+@pytest.fixture
+def story(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    story = Shared(tmp_path)
+    yield story
+    assert not story.workspaces
+
+
+def test_only_one_function_runs_git_push():
+    files = (each for each in (ROOT / "cluster").rglob("*.py") if re.search(r'"(pre-)?push", ', each.read_text()))
+    assert {each.name for each in files} == {"remote.py", "credentials.py"}, "the latter only lists the command"
+
+
+@pytest.mark.parametrize(
+    ("commits", "message", "found"),
+    [
+        ([{"conf.py": SECRET}, {"conf.py": "gone"}], "Tidy", "secret .* to conf.py"),
+        ([{"data.bin": b"\0\xff " + SECRET.encode()}], "Tidy", "to data.bin"),
+        ([{"large": "x\n" * 131_067 + SECRET}], "Tidy", "to large"),
+        ([{"notes": "more"}], f"Use {SECRET}", "to the message of commit"),
+        ([{WORKFLOW: "on: push"}, {"notes": "more"}], "Tidy", f"protected paths: {WORKFLOW}"),
+    ],
+    ids=["deleted later", "binary", "between two pieces", "message", "workflow"],
+)
+async def test_the_scan_sees_all_that_would_be_sent(story, commits, message, found):
+    for files in commits:
+        story.atlas.commit(files)
+    tip = story.atlas.git("commit-tree", "HEAD^{tree}", "-p", "HEAD", "-m", message)
+    with pytest.raises(Withheld, match=found) as raised:
+        await story.branches.move("work", tip, "", Scan([".github/"]))
+    assert SECRET not in str(raised.value) and story.there("branch", "--format=%(refname:short)") == "main"
+
+
+async def test_other_protected_files_and_unprotected_workflows_are_pushed(story):
+    tip = story.atlas.commit({WORKFLOW: "on: push", "LICENSE": "mine"})
+    assert await story.branches.move("work", tip, "", Scan(["LICENSE"]))
+
+
+async def test_what_the_remote_has_already_is_no_finding(story):
+    files, scan = {"conf.py": SECRET, WORKFLOW: "on: push"}, Scan([".github/"])
+    allowed = story.atlas.commit(files)
+    assert await story.branches.move("swoosh/tasks/a", allowed, "", Scan(cleared=[allowed]))
+    story.atlas.git("reset", "--quiet", "--hard", story.base)
+    rebuilt = story.atlas.commit(files | {"conf.py": f"{SECRET}\nmore"})
+    assert await Branches(story.where, "origin").move("swoosh/merged", rebuilt, "", scan)
+    with pytest.raises(Withheld, match=WORKFLOW):
+        await story.branches.move("swoosh/tasks/b", story.atlas.commit({WORKFLOW: "on: all"}), "", scan)
+
+
+async def test_branches_with_a_secret_are_not_shared_unasked(story):
+    story.atlas.git("config", "--unset", "swoosh.remote")
+    story.atlas.git("switch", "--quiet", "--create", "swoosh/tasks/parser")
+    story.atlas.commit({"conf.py": SECRET})
+    with pytest.raises(GitError, match=r"secret .* push it yourself"):
+        await share_branches(await home_of(story.where), story.say)
+    assert not story.has_published(SECRET) and not (await home_of(story.where)).remote
+
+
+@pytest.mark.parametrize("decision", ["allow", "approve"])
+async def test_a_secret_stays_on_its_machine_until_an_operator_decides(story, tmp_path, decision):
+    await story.add("parser", approvals=0)
+    assert await story.run("alice", LEAK)
+    task = await story.task("parser")
+    assert task.is_withheld and str(story.where) in cause("parser", await story.board().read())
+    assert await story.push() and not story.has_published(SECRET)
+    board = story.board()
+    sure(
+        await (
+            board.allow_push("parser", task.commit)
+            if decision == "allow"
+            else board.judge("parser", task.commit, "approve")
+        )
+    )
+    other = Repository(tmp_path / "other")
+    other.git("remote", "add", "origin", str(story.remote))
+    other.git("config", "swoosh.remote", "origin")
+    assert await story.push(other.path) and (await story.task("parser")).awaited_push
+    await story.merge()
+    assert not story.has_published(SECRET)
+    assert await story.push() and story.there("rev-parse", "swoosh/tasks/parser") == task.commit
+    await story.merge()
+    assert await story.states() == {"parser": "DONE" if decision == "allow" else "MERGED"}
+    assert not story.atlas.git("for-each-ref", "refs/swoosh/unpushed")
+
+
+@pytest.mark.parametrize("ending", ["exit 0", "exit 1", "git add .; git commit -qm Leak; echo > conf.py; exit 1"])
+async def test_the_next_attempt_resumes_withheld_work_and_never_publishes_its_secret(story, ending):
+    await story.add("parser")
+    assert not await story.run("alice", "echo 1 > first; exit 1")
+    if await story.run("alice", f"echo 2 > second; {LEAK}; {ending}"):
+        sure(await story.board().judge("parser", (await story.task("parser")).commit, "reject", "no keys"))
+    else:
+        assert f"stays on {platform.node()}:{story.where}" in (await story.task("parser")).reasons[-1]
+    assert await story.run("alice", "rm conf.py")
+    assert {"first", "second"} <= story.files(story.there("rev-parse", "swoosh/tasks/parser"))
+    assert not story.has_published(SECRET) and not (await story.task("parser")).awaited_push
+
+
+async def test_a_stash_with_a_secret_holds_up_no_submission(story):
+    await story.add("parser")
+    assert await story.run("alice", f"{LEAK}; git stash -uq; echo 1 > parser.py")
+    assert not (await story.task("parser")).awaited_push and not story.has_published(SECRET)
+
+
+async def test_a_workflow_that_only_a_commit_in_between_changes_is_held_too(story):
+    await story.add("parser", approvals=0)
+    sure(await story.board().change_rules(protected=[".github/"]))
+    change = f"mkdir -p .github/workflows; echo evil > {WORKFLOW}; git add .; git commit -qm One"
+    assert await story.run("alice", f"{change}; git rm -rq .github; echo 1 > a; git add .; git commit -qm Two")
+    task = await story.task("parser")
+    assert (task.is_withheld, task.holds) == (True, (f"it changes protected paths: {WORKFLOW}",))
+
+
+async def test_finished_work_waits_for_its_push_without_an_agent(story):
+    await story.add("parser")
+    story.declines("Not allowed to push to protected branch swoosh/tasks/parser")
+    assert await story.run("alice", "echo 1 > parser.py")
+    assert not await story.push()
+    assert "Not allowed to push to protected branch" in cause("parser", await story.board().read())
+    story.declines("", when="false")
+    assert await story.push() and await story.review("bob", "test -f parser.py")
+    task = await story.task("parser")
+    assert (task.state, task.claims, task.failures, task.branch) == ("ACCEPTED", 1, 0, "swoosh/tasks/parser")
+
+
+async def test_a_refusal_of_the_login_does_not_skip_the_scan(story, tmp_path):
+    await story.add("parser")
+    script(denied := tmp_path / "denied", "echo 'Permission denied (publickey).' >&2; exit 1")
+    assert await story.run("alice", f"{LEAK}; git -C {story.where} config remote.origin.uploadpack {denied}")
+    assert (await story.task("parser")).is_withheld
+
+
+async def test_refused_content_goes_back_to_the_agent_in_the_remotes_words(story):
+    await story.add("parser")
+    story.declines("No spreadsheets are allowed here", when="git ls-tree $new | grep -q xls")
+    assert await story.run("alice", "echo 1 > a; if grep -q 'No spreadsheets'; then rm b.xls; else touch b.xls; fi")
+    task = await story.task("parser")
+    assert (task.claims, task.failures, task.awaited_push) == (1, 1, None) and "No spreadsheets" in task.reasons[0]
+
+
+async def test_content_that_is_refused_later_costs_a_try_and_is_resumed(story):
+    await story.add("parser", approvals=0)
+    story.declines("protected branch")
+    assert await story.run("alice", "touch a b.xls")
+    story.declines("No spreadsheets", when="git ls-tree $new | grep -q xls")
+    assert await story.push()
+    task = await story.task("parser")
+    assert (task.state, task.failures) == ("OPEN", 1) and "No spreadsheets" in task.reasons[-1]
+    assert await story.run("alice", "rm b.xls")
+    assert "a" in story.files((await story.task("parser")).commit)
+
+
+def declined(words, why="pre-receive hook declined"):
+    refs = "1234 -> swoosh/tasks/protected-branch-quota"
+    return f"git push: remote: {words}\nTo https://x.example/archived.git\n ! [remote rejected] {refs} ({why})"
+
+
+RULES = "push declined due to repository rule violations"
+
+
+@pytest.mark.parametrize(
+    ("said", "meaning"),
+    [
+        (declined("- Push cannot contain secrets", RULES), Failure.CONTENT),
+        (declined("- File path is restricted", RULES), Failure.CONTENT),  # renovatebot/renovate#44819
+        (declined("error: GH001: Large files detected."), Failure.CONTENT),
+        (declined("GitLab: Commit message does not follow the pattern 'JIRA'"), Failure.CONTENT),
+        (declined("error: branch x is protected from changing file LICENSE"), Failure.CONTENT),
+        (declined("- Changes must be made through a pull request.", RULES), Failure.ACCESS),  # henne49/dbus-opendtu#235
+        (declined("- Commits must have verified signatures.", RULES), Failure.ACCESS),
+        (declined("", "refusing to allow a bot to create or update workflow `ci.yml`"), Failure.ACCESS),
+        (declined("GitLab: You are not allowed to push code to protected branches on this project."), Failure.ACCESS),
+        (declined("error: cannot lock ref 'refs/heads/x'", "failed to update ref"), Failure.AWAY),
+        ("git push: fatal: Authentication failed for 'https://x.example/'", Failure.ACCESS),
+        ("git push: fatal: unable to access 'https://denied.example/': Could not resolve host", Failure.AWAY),
+    ],
+)
+def test_what_a_refusal_means(said, meaning):
+    assert failure_in(said) is meaning
+
+
+def test_the_remotes_words_come_without_gits_and_without_secrets():
+    assert remotes_words(declined(f"Found {SECRET}    ")) == "Found [REDACTED]\npre-receive hook declined"
