@@ -20,6 +20,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from itertools import count
+from os import PathLike
 from types import TracebackType
 from typing import Any, Literal, NamedTuple, Self, TypeVar
 from unicodedata import normalize
@@ -123,6 +124,7 @@ class Client:
         token: a bearer token, for clusters whose reads need one.
         cluster_id: the cluster that signatures are bound to; if None, read from the first node that answers, and again
             after the cluster was restored from a backup.
+        ca_file: the certificate authorities to trust for https://, in place of the system's.
     """
 
     def __init__(
@@ -136,6 +138,7 @@ class Client:
         clock: Clock | None = None,
         entropy: Entropy | None = None,
         transport: Transport | None = None,
+        ca_file: str | PathLike[str] | None = None,
     ) -> None:
         self._endpoints = [base_url(each) for each in ([endpoints] if isinstance(endpoints, str) else endpoints)]
         if not self._endpoints:
@@ -146,7 +149,10 @@ class Client:
         self._policy = policy or Policy()
         self._clock = clock or SystemClock()
         self._entropy = entropy or SystemEntropy()
-        self._transport = transport or HttpTransport(bearer=token)
+        try:
+            self._transport = transport or HttpTransport(bearer=token, ca_file=ca_file)
+        except OSError as error:
+            raise Invalid(f"ca_file {ca_file}: expected a file of PEM certificates ({error})") from None
         self._stamps = Stamps(self._clock)
         self._left = ("", "")
         """The project that accepted this client's last proposal, and the HEAD after it."""

@@ -13,6 +13,7 @@ import asyncio
 import os
 import random
 import socket
+import ssl
 import threading
 import time
 import uuid
@@ -21,6 +22,8 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from io import BytesIO
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+
+from swoosh.client import pins
 
 if TYPE_CHECKING:
     import aiohttp
@@ -134,6 +137,8 @@ def untrusted(error: aiohttp.ClientConnectorCertificateError) -> str:
 
 
 def _what_to_trust(error: aiohttp.ClientConnectorCertificateError) -> str:
+    if isinstance(error.certificate_error, pins.AnotherKey):
+        return "check the address, or ask whoever runs the cluster for its present one"
     code = getattr(error.certificate_error, "verify_code", None)
     if code in _X509_NOT_VALID_NOW:
         return "renew it, or correct this machine's clock"
@@ -147,6 +152,7 @@ def told_apart(url: str) -> Iterator[None]:
     """Turns aiohttp's exceptions into NotSent or Lost, and keeps them as the cause."""
     import aiohttp
 
+    url = pins.without_pin(url)
     try:
         yield
     except aiohttp.ClientConnectorCertificateError as error:
@@ -216,11 +222,22 @@ def _connector() -> aiohttp.TCPConnector:
     return aiohttp.TCPConnector(resolver=resolver())
 
 
-class HttpTransport:
-    """The real transport: one pooled aiohttp session in each process, opened with the first request."""
+def _verified(url: str, usual: ssl.SSLContext | bool = True) -> tuple[str, ssl.SSLContext | bool]:
+    """The URL that aiohttp gets, and how it verifies the server: by the URL's pin, if it has one."""
+    pin = pins.pin_in(url)
+    return pins.without_pin(url), usual if pin is None else pins.context_for(pin)
 
-    def __init__(self, *, bearer: str | None = None) -> None:
+
+class HttpTransport:
+    """The real transport: one pooled aiohttp session in each process, opened with the first request.
+
+    It trusts the authorities in ``ca_file``, and without it those of the system or of SSL_CERT_FILE. Raises OSError if
+    that file cannot be read.
+    """
+
+    def __init__(self, *, bearer: str | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
         self._bearer = bearer
+        self._tls: ssl.SSLContext | bool = True if ca_file is None else ssl.create_default_context(cafile=ca_file)
         self._process = os.getpid()
         self._session: aiohttp.ClientSession | None = None
         self._sessions: AsyncGenerator[aiohttp.ClientSession] | None = None
@@ -231,8 +248,10 @@ class HttpTransport:
         import aiohttp
 
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_SECONDS))
+        url, tls = _verified(url, self._tls)
         with told_apart(url):
-            async with (await self._open()).request(method, url, headers=headers, data=body, timeout=limits) as answer:
+            session = await self._open()
+            async with session.request(method, url, headers=headers, data=body, timeout=limits, ssl=tls) as answer:
                 if answer.method != method:  # aiohttp follows 301 and 302 with a GET, which proposes nothing
                     return heard(next(each for each in answer.history if each.status in _BY_GET), b"")
                 return heard(answer, await answer.read())
@@ -241,8 +260,9 @@ class HttpTransport:
         import aiohttp
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=idle)
+        url, tls = _verified(url, self._tls)
         with told_apart(url):
-            async with (await self._open()).get(url, headers=headers, timeout=limits) as answer:
+            async with (await self._open()).get(url, headers=headers, timeout=limits, ssl=tls) as answer:
                 if answer.status != 200:
                     raise Declined(url, heard(answer, await answer.read()))
                 async for line in answer.content:
@@ -306,9 +326,10 @@ class Upstream:
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=idle)
         data = BytesIO(body) if body else None
+        url, tls = _verified(url)
         with told_apart(url):
             return await self.session.request(
-                method, url, headers=list(headers), data=data, timeout=limits, allow_redirects=False
+                method, url, headers=list(headers), data=data, timeout=limits, allow_redirects=False, ssl=tls
             )
 
     async def close(self) -> None:

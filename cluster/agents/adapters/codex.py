@@ -45,8 +45,9 @@ _NO_NETWORK_FOR_WORKERS = "They have no network. They can still add a dependency
 
 
 def _mcp_entry(program: str, words: list[str]) -> dict[str, object]:
-    # Codex starts servers without its own variables. These keep an agent that has a task from taking another one.
-    passed = ["SWOOSH_TASK_ID", "SWOOSH_FOLDER"]
+    # Codex starts servers without its own variables. These keep an agent that has a task from taking another one,
+    # and let the server trust a cluster's private authority.
+    passed = ["SWOOSH_TASK_ID", "SWOOSH_FOLDER", "SSL_CERT_FILE"]
     return {"command": program, "args": words, "env_vars": passed, "startup_timeout_sec": MCP_START_SECONDS}
 
 

@@ -27,7 +27,7 @@ type Config struct {
 // seconds if the context has no deadline.
 type Client struct {
 	config     Config
-	http       http.Client
+	http       []http.Client // one for each endpoint
 	clock      clock
 	preferred  atomic.Int64           // the position of the endpoint to ask first
 	reportedID atomic.Pointer[string] // the cluster's id, once a node was asked for it
@@ -39,16 +39,26 @@ func New(config Config) (*Client, error) {
 		return nil, errors.New("swoosh: a client needs at least one endpoint")
 	}
 	var endpoints []string
+	var clients []http.Client
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	for _, endpoint := range config.Endpoints {
 		parsed, err := url.Parse(endpoint)
 		if err != nil || parsed.Host == "" || parsed.Scheme != "http" && parsed.Scheme != "https" {
 			return nil, fmt.Errorf("swoosh: endpoint %q: expected http://HOST:PORT", endpoint)
 		}
+		transport := config.Transport
+		if pin := pinIn(parsed); pin != "" {
+			if transport, err = pinned(transport, pin); err != nil {
+				return nil, err
+			}
+			parsed.User = nil
+			endpoint = parsed.String()
+		}
 		endpoints = append(endpoints, strings.TrimRight(endpoint, "/"))
+		clients = append(clients, http.Client{Transport: transport, CheckRedirect: noRedirect})
 	}
 	config.Endpoints, config.Token = endpoints, strings.TrimSpace(config.Token)
-	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{config: config, http: http.Client{Transport: config.Transport, CheckRedirect: noRedirect}}, nil
+	return &Client{config: config, http: clients}, nil
 }
 
 func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {

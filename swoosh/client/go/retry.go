@@ -47,7 +47,7 @@ func (c *Client) deliver(ctx context.Context, r request) (reply *response, doubt
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		at := (first + attempt) % len(endpoints)
 		var askedFor time.Duration
-		if reply, last = c.send(ctx, endpoints[at], r); last != nil {
+		if reply, last = c.send(ctx, at, r); last != nil {
 			doubt = doubt || !wasNotSent(last)
 		} else if reply.fate() == final {
 			return reply, doubt, nil
@@ -70,10 +70,10 @@ func wasNotSent(err error) bool {
 		errors.As(err, &untrusted) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
-func (c *Client) send(ctx context.Context, endpoint string, r request) (*response, error) {
+func (c *Client) send(ctx context.Context, at int, r request) (*response, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	sent, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+r.path, bytes.NewReader(r.body))
+	sent, err := http.NewRequestWithContext(ctx, http.MethodGet, c.config.Endpoints[at]+r.path, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func (c *Client) send(ctx context.Context, endpoint string, r request) (*respons
 	}
 	sent.Header.Set("Prefer", prefer)
 	sent.Header.Set("Accept", "application/json")
-	received, err := c.http.Do(sent)
+	received, err := c.http[at].Do(sent)
 	if err != nil {
 		return nil, err
 	}
