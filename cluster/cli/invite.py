@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from contextlib import suppress
 from pathlib import Path
-from urllib.parse import urlsplit
 
 import click
 
 from cluster.agents.git.command import GitError
 from cluster.agents.home import Home, home_of
 from cluster.agents.local.invitation import SEED_BYTES, Invitation, issue
+from cluster.agents.local.pinned_key import endpoints_to_invite_to, keeping_pin
 from cluster.agents.local.project import address_of
-from cluster.agents.local.sharing import endpoints_for_others
 from cluster.agents.names import word_of
 from cluster.agents.policy.start import Rights
-from cluster.cli.join import address_option
+from cluster.cli.join import address_option, is_loopback, warn_of_plain_http
 from cluster.cli.shared import Connection, connected, fail, key_option, print_json, project_option, say, state_of
+from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import limits
 from swoosh.client import Client, Key
@@ -61,10 +61,11 @@ def invite(
 
     async def make(client: Client) -> Invitation:
         home = await _home_of(connection, project)
-        endpoints = endpoints_for_others(home, connection.endpoints) if home else connection.endpoints
+        endpoints = endpoints_to_invite_to(home, connection.endpoints) if home else connection.endpoints
         repository = await _repository(client, home, project)
         cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().token(SEED_BYTES)
-        made = Invitation(seed, name, Rights(rights), project, repository, cluster_id, addresses or endpoints)
+        endpoints = await keeping_pin(addresses, endpoints, SystemClock()) or endpoints
+        made = Invitation(seed, name, Rights(rights), project, repository, cluster_id, endpoints)
         await issue(client, made, valid_ms)
         return made
 
@@ -80,13 +81,9 @@ def invite(
     click.echo(command)
     say(f"\n{name} may then {invitation.rights.text} in {project}.")
     say(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
-    if all(map(_is_loopback, invitation.endpoints)):
+    if all(map(is_loopback, invitation.endpoints)):
         say("The latter works only here or through an SSH tunnel. For another address, invite again with --address.")
-
-
-def _is_loopback(url: str) -> bool:
-    host = urlsplit(url).hostname or ""
-    return host in ("localhost", "::1") or host.startswith("127.")
+    warn_of_plain_http(invitation.endpoints)
 
 
 async def _home_of(connection: Connection, project: str) -> Home | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 from shlex import quote
+from urllib.parse import urlsplit
 
 import click
 import msgspec
@@ -12,6 +13,7 @@ import msgspec
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.invitation import Invitation
 from cluster.agents.local.joining import find_or_clone, join_by_invitation
+from cluster.agents.local.pinned_key import keeping_pin
 from cluster.cli.shared import Command, address, fail, run, say
 from cluster.cli.up import up
 from cluster.runtime.clock import SystemClock
@@ -22,17 +24,30 @@ _NOT_WITH_INVITATION = ("join", "key", "token_file", "project", "nodes", "port",
 
 
 def address_option(what: str) -> Callable[[Command], Command]:
-    """The option --address URL, checked; the command gets ``addresses``."""
+    """The option --address URL, checked; the command gets ``addresses``, with a scheme only if one was typed."""
 
     def check(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
         try:
-            return tuple(address(part) for text in texts for part in text.replace(",", " ").split())
+            parts = [part for text in texts for part in text.replace(",", " ").split()]
+            return tuple(address(part).removeprefix("" if "://" in part else "http://") for part in parts)
         except Invalid as error:
             raise click.BadParameter(str(error)) from None
 
     return click.option(
         "--address", "addresses", multiple=True, metavar="URL", callback=check, help=f"{what}. May be repeated."
     )
+
+
+def is_loopback(url: str) -> bool:
+    """Whether an endpoint is on the machine that uses it."""
+    host = urlsplit(url).hostname or ""
+    return host in ("localhost", "::1") or host.startswith("127.")
+
+
+def warn_of_plain_http(endpoints: tuple[str, ...]) -> None:
+    """Say so if commands for a joined machine cross the network unprotected."""
+    if plain := [each for each in endpoints if each.startswith("http:") and not is_loopback(each)]:
+        say(f"Traffic to {', '.join(plain)} is not encrypted; use it only in a network that you trust (docs/tls.md).")
 
 
 @click.command(context_settings={"ignore_unknown_options": True}, epilog="Example: swoosh join swoosh-invite-…")
@@ -58,7 +73,9 @@ def join(
         invitation = Invitation.parse(text)
     except ValueError as error:
         fail(str(error))
-    invitation = msgspec.structs.replace(invitation, endpoints=addresses or invitation.endpoints)
+    if addresses:
+        endpoints = run(keeping_pin(addresses, invitation.endpoints, SystemClock()))
+        invitation = msgspec.structs.replace(invitation, endpoints=endpoints)
     starting = up.make_context("up", list(options), parent=context.parent)
     for option in up.params:
         if option.name in _NOT_WITH_INVITATION and starting.params[option.name] not in (None, ()):
@@ -74,6 +91,7 @@ def join(
     except (RepositoryError, OSError, ValueError) as error:
         fail(str(error))
     say(f"Joined {invitation.project} as {invitation.name}, who may {invitation.rights.text}.")
+    warn_of_plain_http(invitation.endpoints)
     if not any(each.startswith("-") for each in options):
         say(f"Start agents: cd {quote(str(top))} && swoosh up --agent claude")
         return

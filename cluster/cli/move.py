@@ -13,11 +13,16 @@ from cluster.agents.home import home_of
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local import moving
 from cluster.agents.local.files import former_nodes_folder
+from cluster.agents.local.pinned_key import CERTIFICATE, KEY, PinnedKey
 from cluster.cli.init import Plan, create, places_of
+from cluster.cli.keys import RECIPIENTS, replace
 from cluster.cli.shared import fail, in_one_line, run, say
+from cluster.config.editing import with_keys
 from cluster.integrity import restore
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
+from cluster.security import secret_files
+from swoosh.client.pins import with_pin
 
 
 @click.command(epilog="Example: swoosh move ~/servers --at a.example:8080 --at b.example:8080 --at c.example:8080")
@@ -40,7 +45,13 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     def make_cluster(nodes: Sequence[Path]) -> moving.NewCluster:
         plan, source = Plan(len(places), at=places, private=True), partial(restore.from_stores, nodes)
         made = create(directory, plan, SystemClock(), SystemEntropy(), source)
-        return moving.NewCluster(made["cluster_id"], tuple(node["http"] for node in made["nodes"]))
+        endpoints = tuple(node["http"] for node in made["nodes"])
+        if (key := PinnedKey(home)).key_file.exists():
+            certificate = key.certificate([host for host, _ in places], SystemClock())
+            for node in made["nodes"]:
+                _serve_tls(directory / node["config"], certificate, key.pem())
+            endpoints = tuple(with_pin(each, key.pin()) for each in endpoints)
+        return moving.NewCluster(made["cluster_id"], endpoints)
 
     try:
         with in_one_line():
@@ -55,3 +66,13 @@ def move(directory: Path, at: tuple[str, ...]) -> None:
     say("Then run `swoosh up` here as before. Everybody who has joined runs this once:")
     say(f"  swoosh up --join {quote(','.join(endpoints))} --key .git/swoosh/key.pem")
     say(f"The old nodes are kept in {former_nodes_folder(home)}.")
+
+
+def _serve_tls(config: Path, certificate: bytes, key: bytes) -> None:
+    """Give a new node the key that the members have pinned."""
+    home, sealed_key = config.parent, KEY + secret_files.SUFFIX
+    replace(home / CERTIFICATE, certificate, mode=0o644)
+    replace(home / sealed_key, secret_files.seal(key, secret_files.recipients_in(home / RECIPIENTS)))
+    replace(
+        config, with_keys(config.read_text(), "http", {"tls_key": sealed_key, "tls_certificate": CERTIFICATE}).encode()
+    )

@@ -8,8 +8,10 @@ This module must never overwrite a file: replacing a key by accident locks a nod
 caller sets the validity. Only the cryptography library draws keys and serial numbers.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
+from ipaddress import ip_address
 from pathlib import Path
 
 from cryptography import x509
@@ -21,15 +23,18 @@ from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
     PrivateFormat,
+    PublicFormat,
     load_pem_private_key,
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from cluster.security.secret_files import write_private
 from cluster.security.tls import Credentials, PeerName
+from swoosh.hashing import digest_hex
 
 AUTHORITY, NODE = "ca.crt", "node.crt"
 """The file names of the authority's certificate and of a node's."""
+SELF_SIGNED_LIFE = timedelta(days=3650)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +43,15 @@ class KeyPair:
 
     certificate: bytes
     key: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Trust:
+    """The authorities that a node trusts, and the one that issued its certificate, if that is among them. Each is named
+    by a hash of its key, which a prolonged authority keeps."""
+
+    authorities: tuple[str, ...]
+    issuer: str | None
 
 
 def make_authority(cluster_id: str, *, not_before: datetime, not_after: datetime) -> KeyPair:
@@ -90,6 +104,33 @@ def make_node(authority: KeyPair, name: PeerName, *, not_before: datetime, not_a
         .add_extension(x509.SubjectAlternativeName([x509.DNSName(str(name))]), critical=False)
     )
     return _sign(builder, key, issuer_key)
+
+
+def new_key() -> bytes:
+    """A private key for `self_signed`, as PEM."""
+    return ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+
+
+def public_key(pem: bytes, what: str) -> bytes:
+    """The public half of a private key, as DER. Raises ValueError as `private_key`."""
+    return private_key(pem, what).public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+
+
+def self_signed(pem: bytes, what: str, hosts: Iterable[str], now: datetime) -> bytes:
+    """A server's certificate for callers that pin its key. Raises ValueError unless `new_key` has made that key."""
+    key, name = private_key(pem, what), _common_name("SWOOSH")
+    if not isinstance(key, ec.EllipticCurvePrivateKey):
+        raise ValueError(f"{what} is no EC key")
+    names = x509.SubjectAlternativeName([_host_name(host) for host in dict.fromkeys(hosts) if host.isascii()])
+    builder = _builder(name, name, key.public_key(), now - timedelta(days=1), now + SELF_SIGNED_LIFE)
+    return _sign(builder.add_extension(names, critical=False), key, key).certificate
+
+
+def _host_name(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
 
 
 def _private(authority: KeyPair) -> ec.EllipticCurvePrivateKey:
@@ -186,6 +227,24 @@ def check_issuer(certificate: bytes, authority: Path) -> None:
             )
         between.remove(issuer)
         issued = issuer
+
+
+def trust_of(credentials: Credentials) -> Trust:
+    """Which authorities these credentials trust, and which of them issued their certificate."""
+    trusted = x509.load_pem_x509_certificates(credentials.authority)
+    chain = x509.load_pem_x509_certificates(credentials.certificate)
+    issuer = next((by for each in chain for by in trusted if _is_issued(each, by)), None)
+    return Trust(tuple(sorted({*map(_key_id, trusted)})), None if issuer is None else _key_id(issuer))
+
+
+def authority_id(certificate: bytes) -> str:
+    """How `Trust` names the authority with this PEM certificate."""
+    return _key_id(x509.load_pem_x509_certificate(certificate))
+
+
+def _key_id(certificate: x509.Certificate) -> str:
+    key = certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    return digest_hex("authority", key)[:32]
 
 
 def _is_issued(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:

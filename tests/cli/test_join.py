@@ -10,12 +10,16 @@ from cluster.agents.home import Home, Membership, home_of
 from cluster.agents.local import sharing
 from cluster.agents.local.invitation import Invitation
 from cluster.agents.local.membership import Join, join
+from cluster.agents.local.pinned_key import PinnedKey, endpoints_to_invite_to
 from cluster.security.key_tokens import token_for
 from swoosh.client import Key
+from tests.client.test_pins import pin_of
+from tests.helpers.caller_tls import Authority
 from tests.helpers.desk import Desk
 from tests.helpers.gits import Repository
 from tests.helpers.invited import ADMIN
-from tests.helpers.terminal import listening, typed
+from tests.helpers.terminal import listening, port_of, typed
+from tests.http.test_tls import certificate_of
 
 
 class Team:
@@ -105,6 +109,25 @@ async def test_what_is_wrong_on_this_machine_leaves_the_invitation_unused(team):
     assert (await home_of(clone)).remote == "up"
 
 
+async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team):
+    ours, other, clone = Authority(team.folder / "ours"), Authority(team.folder / "other"), team.clone("clone")
+    ours.issue()
+    other.issue()
+    async with (
+        port_of(team.desk, certificate=certificate_of(ours)) as right,
+        port_of(team.desk, certificate=certificate_of(other)) as wrong,
+    ):
+        pinned = f"https://{pin_of(ours)}@127.0.0.1:{right.port}"
+        invitation = await team.invites("--address", pinned)
+        assert "has another key" in await refusal(invitation, clone, "--address", f"127.0.0.1:{wrong.port}")
+        assert not team.keys()
+        await joins(invitation, clone)
+        home = await home_of(clone)
+        assert home.membership().endpoints == (pinned,)
+        await join(home, Join((f"https://localhost:{right.port}",), home.key()))
+        assert home.membership().endpoints == (pinned.replace("127.0.0.1", "localhost"),)
+
+
 async def test_an_interrupted_join_is_finished_by_the_same_command(team, monkeypatch):
     def full_disk(*_):
         raise OSError("the disk is full")
@@ -160,7 +183,7 @@ def test_nodes_that_listen_everywhere_are_reached_on_loopback_and_offered_by_nam
     with pytest.raises(ValueError, match="start it with --listen ADDRESS"):
         sharing.endpoints_for_others(home, [node])
     (tmp_path / "listen").write_text("0.0.0.0\n")
-    assert sharing.endpoints_for_others(home, [node]) == ("http://laptop:8101",)
+    assert endpoints_to_invite_to(home, [node]) == (f"https://{PinnedKey(home).pin()}@laptop:8101",)
     assert sharing.local_endpoint(node, sharing.listen_address(home)) == node
     assert sharing.local_endpoint(node, ip_address("::")) == "http://[::1]:8101"
     assert sharing.node_variables(node, ip_address("::"))["SWOOSH_HTTP_LISTEN"] == "[::]:8101"

@@ -42,6 +42,7 @@ def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path
         pat.does(here(MOVE))
         nodes = [pat.starts("exec " + SERVE.replace("node-1", f"node-{number}")) for number in (1, 2, 3)]
         grace.does(here(FOLLOW).strip() + " --detach")
+        assert "https://sha256-" in (grace.clone / ".git" / "swoosh" / "cluster.toml").read_text()
         assert pat.does("swoosh log -o json").startswith(history.rstrip().removesuffix("]").rstrip())
         assert status_of(f"http://127.0.0.1:{base + 1}/state?project=atlas") == 401
         assert "run elsewhere already" in pat.types(here(MOVE.splitlines()[1])).stderr

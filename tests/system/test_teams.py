@@ -75,6 +75,7 @@ def test_a_colleague_and_a_machine_join_work_and_are_revoked(tmp_path, start):
         clone = JOIN.splitlines()[0].replace("git@forge.example:team/atlas.git", remote.as_uri())
         hers = grace.starts(f"{clone}\nexec {command} --count 1")
         hers.until_said("two is merged as")
+        assert f'@{HOST}:{port}"]' in (grace.clone / ".git" / "swoosh" / "cluster.toml").read_text(), "with a pin"
 
         machine_command = pat.does(INVITE_MACHINE).strip()
         pat.does("swoosh task add --id three 'The third' --label box")

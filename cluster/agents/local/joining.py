@@ -7,6 +7,7 @@ command finishes the job.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -18,6 +19,7 @@ from cluster.agents.local.background import exclusively, refuse_agents
 from cluster.agents.local.files import no_check_file
 from cluster.agents.local.invitation import Invitation
 from cluster.agents.local.membership import admins_of, part_from_original, refuse_own_cluster, repository_name
+from cluster.agents.local.pinned_key import Shown, shown_at
 from cluster.agents.local.project import address_of
 from cluster.agents.policy.refusals import why_not
 from cluster.agents.receipts.registry import with_certificate
@@ -26,6 +28,7 @@ from cluster.runtime.clock import Clock
 from cluster.security.key_tokens import token_for
 from swoosh import delegation
 from swoosh.client import Accepted, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
+from swoosh.client.pins import pin_in, without_pin
 from swoosh.outcome import CONDITIONS, Code
 
 LAG_SECONDS, LAG_TRIES = 0.5, 10
@@ -65,6 +68,7 @@ async def join_by_invitation(
     """
     refuse_agents(home, "join")
     remote = await _shared_remote(home, invitation, remote)
+    await _refuse_another_key(invitation, clock)
     with exclusively(home):
         refuse_own_cluster(home)
         key = home.key_for_invitation(invitation.key.principal)
@@ -97,6 +101,18 @@ async def _shared_remote(home: Home, invitation: Invitation, named: str | None) 
     )
 
 
+async def _refuse_another_key(invitation: Invitation, clock: Clock) -> None:
+    """No request would reach a server without the pinned key. This only says so sooner, and more clearly."""
+    pinned = {each: pin for each in invitation.endpoints if (pin := pin_in(each))}
+    shown = await asyncio.gather(*(shown_at(each, pin, clock) for each, pin in pinned.items()))
+    if Shown.ANOTHER_KEY in shown and Shown.THE_KEY not in shown:
+        where = without_pin([*pinned][shown.index(Shown.ANOTHER_KEY)])
+        raise ValueError(
+            f"the server at {where} has another key than the invitation pins, so it is not the cluster that invited "
+            "you. Nothing was sent to it. Name the right address with --address, or ask for a new invitation"
+        )
+
+
 async def _accept(invitation: Invitation, key: Key, policy: Policy) -> None:
     """Use the invitation for this key. The signature counts only in the cluster that has issued it."""
     async with Client(
@@ -107,7 +123,7 @@ async def _accept(invitation: Invitation, key: Key, policy: Policy) -> None:
         outcome = await with_certificate(client, key.principal, delegation.invited_by(invitation.identity), step)
         if isinstance(outcome, Accepted):
             return
-        where = ", ".join(invitation.endpoints)
+        where = ", ".join(map(without_pin, invitation.endpoints))
         if not isinstance(outcome, Refused) or outcome.code in CONDITIONS:
             why = outcome.reason if not isinstance(outcome, Refused) else outcome
             raise Unavailable(

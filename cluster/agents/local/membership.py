@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import shutil
 from collections.abc import Callable
 from contextlib import suppress
@@ -16,6 +17,7 @@ from cluster.agents.copies import original_of, record_identity, refuse_copy
 from cluster.agents.home import Home, Membership
 from cluster.agents.local.node_ports import SUMMARY, choose_base_port, ports_of, reserve, taken, write_ports
 from cluster.agents.local.nodes import LocalNodes
+from cluster.agents.local.pinned_key import keeping_pin, tls_variables
 from cluster.agents.local.project import address_of, create_project
 from cluster.agents.local.server import Server
 from cluster.agents.local.sharing import choose_address
@@ -24,7 +26,7 @@ from cluster.agents.policy.start import Rights
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
 from cluster.network.repositories import place
-from cluster.runtime.clock import Clock
+from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.key_tokens import claimed_key, token_for
 from swoosh.client import Client, Key, Policy, Rejected
 from swoosh.delegation import REGISTRAR
@@ -74,6 +76,9 @@ async def join(home: Home, wanted: Join) -> None:
     repository = await address_of(home)
     earlier = home.membership() if home.file.exists() else Membership()
     token_key = _key_of_token(earlier)
+    wanted = dataclasses.replace(
+        wanted, endpoints=await keeping_pin(wanted.endpoints, earlier.endpoints, SystemClock())
+    )
     if token_key != wanted.key.principal and not {*wanted.endpoints} & {*earlier.endpoints}:
         earlier = Membership()  # another cluster
     project = wanted.project or earlier.project or _project_name(repository_name(repository))
@@ -179,7 +184,8 @@ def own_nodes(
         raise OSError(f"a node of {home.top} is running already; stop the `swoosh serve` that runs it")
     listen, original = choose_address(home, wanted.listen), original_of(home)
     ports = _choose_ports(home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None)
-    nodes = LocalNodes(write_ports(folder, ports), clock, say, wanted.hosts, listen)
+    tls = tls_variables(home, listen, wanted.hosts, clock)
+    nodes = LocalNodes(write_ports(folder, ports), clock, say, wanted.hosts, listen, variables=tls)
     server.renew_license(folder, nodes.cluster_id)
     person, earlier = home.key(), home.membership()
     if listen or _key_of_token(earlier):  # it listens for others, or did so last time

@@ -6,7 +6,7 @@ import asyncio
 import json
 import os
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from cluster.agents.connecting import RUNNING_LOCK
@@ -35,7 +35,7 @@ class LocalNodes:
 
     With ``waits_for_room``, a node that ends on a full disk is started again once there is room, however long that
     takes. The nodes answer only to localhost, IP addresses and the names in ``hosts``. With ``listen``, they serve
-    callers at that address in place of their own, and every read needs a token.
+    callers at that address in place of their own, and every read needs a token. ``variables`` are further settings.
     """
 
     def __init__(
@@ -47,6 +47,7 @@ class LocalNodes:
         listen: Address | None = None,
         *,
         waits_for_room: bool = True,
+        variables: Mapping[str, str] | None = None,
     ) -> None:
         self._folder, self._clock, self._say = summary.parent, clock, say
         self._waits_for_room = waits_for_room
@@ -56,10 +57,8 @@ class LocalNodes:
         self.cluster_id: str = document["cluster_id"]
         nodes = document["nodes"]
         self.endpoints: tuple[str, ...] = tuple(local_endpoint(node["http"], listen) for node in nodes)
-        self._variables = {
-            node["id"]: {"SWOOSH_HTTP_HOSTS": ",".join(["localhost", *hosts]), **node_variables(node["http"], listen)}
-            for node in nodes
-        }
+        shared = {"SWOOSH_HTTP_HOSTS": ",".join(["localhost", *hosts]), **(variables or {})}
+        self._variables = {node["id"]: shared | node_variables(node["http"], listen) for node in nodes}
         self.names: tuple[str, ...] = tuple(node["id"] for node in nodes)
         self._configs: dict[str, Path] = {node["id"]: self._folder / node["config"] for node in nodes}
 
