@@ -2221,6 +2221,14 @@ components:
               certificate_until: {type: [integer, "null"], description: Seconds since 1970}
               caller_certificate_until: {type: [integer, "null"], description: "The same for the certificate that it shows to callers; null without TLS"}
               version: {type: string}
+              trust:
+                type: [object, "null"]
+                description: The certificate authorities that the node trusts for other nodes, and the one that issued its own certificate. Each is named by a hash of its key
+                required: [authorities, issuer]
+                properties:
+                  authorities: {type: array, items: {type: string}}
+                  issuer: {type: [string, "null"]}
+                additionalProperties: false
               trouble: {type: [string, "null"], description: "The problem that the node reports, or why it does not respond"}
             additionalProperties: false
       additionalProperties: false

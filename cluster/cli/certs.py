@@ -10,8 +10,10 @@ from pathlib import Path
 import click
 
 from cluster import config
+from cluster.cli.cluster_directory import refuse_while_replacing
 from cluster.cli.init import AUTHORITY_LIFE, CLOCK_SLACK
 from cluster.cli.keys import RECIPIENTS, replace
+from cluster.cli.replace_authority import replace_authority
 from cluster.cli.shared import FOLDER, fail, need, output_option, say, show
 from cluster.config import Misconfigured
 from cluster.config.reader import read
@@ -26,7 +28,10 @@ _homes = click.argument("homes", nargs=-1, required=True, type=FOLDER, metavar="
 
 @click.group()
 def certs() -> None:
-    """List and renew the TLS certificates that nodes use among themselves."""
+    """List and renew the TLS certificates that nodes use among themselves, and replace their authority."""
+
+
+certs.add_command(replace_authority)
 
 
 @certs.command("list", epilog="Example: swoosh certs list my-cluster/node-1")
@@ -66,6 +71,7 @@ def renew(homes: tuple[Path, ...], authority: Path, days: int) -> None:
     Each HOME is a node's directory. A running node reloads both within seconds.
     """
     try:
+        refuse_while_replacing(authority)
         for home in homes:
             until = _renew(home, authority, days)
             say(f"{home.name} has a new certificate, valid until {until:%Y-%m-%d}.")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -34,9 +35,19 @@ from swoosh.client import Key
 from swoosh.state import Members
 
 CONFIG, SUMMARY = "swoosh.toml", "cluster.json"
+NEXT_AUTHORITY = "ca-next.pem"
+"""The certificate and key of the next authority, while `swoosh certs replace-authority` is not finished."""
 _OWN_PATHS = ("key", "identity", "data", "snapshots")
 """Keys that say where one node keeps its own files. A new node gets their defaults."""
 _LOOPBACK = ("127.0.0.1", "::1", "localhost")
+
+
+def refuse_while_replacing(directory: Path) -> None:
+    """Raise Misconfigured if the authority in this directory must issue no more certificates."""
+    if (directory / NEXT_AUTHORITY).exists():
+        raise Misconfigured(
+            f"the certificate authority is being replaced; finish `swoosh certs replace-authority {directory}`"
+        )
 
 
 def peer_address(http: Address) -> Address:
@@ -52,9 +63,16 @@ class ClusterDirectory:
         try:
             self._summary = json.loads((path / SUMMARY).read_bytes())
             self.cluster_id: str = self._summary["cluster_id"]
-            self.urls: dict[str, str] = {each["id"]: each["http"] for each in self._summary["nodes"]}
+            self.urls: dict[str, str] = {each["id"]: self._url(each) for each in self._summary["nodes"]}
         except (OSError, ValueError, LookupError, TypeError):
             raise Misconfigured(f"{path} has no valid {SUMMARY}; name the directory that `swoosh init` made") from None
+
+    def _url(self, row: Mapping[str, str]) -> str:
+        """The URL in a row of cluster.json, with https:// if the node no longer serves plain HTTP to everybody."""
+        with suppress(Misconfigured):
+            if read(self.config_of(row["id"]), {}).file.http.plain_http != "anybody":
+                return row["http"].replace("http://", "https://", 1)
+        return row["http"]
 
     def config_of(self, node: str) -> Path:
         """A node's configuration file."""
@@ -136,7 +154,7 @@ class ClusterDirectory:
                 [row] = summary(self.cluster_id, {name: (http, peer_address(http))})["nodes"]
                 rows[name] = row | {"http": self.url_of(http)}
         self._summary["nodes"] = [rows[name] for name in sorted(rows)]
-        self.urls = {name: rows[name]["http"] for name in sorted(rows)}
+        self.urls = {name: self._url(rows[name]) for name in sorted(rows)}
         replace(self.path / SUMMARY, canonical.encode(self._summary))
 
     def _text(self, node: str) -> str:
@@ -151,8 +169,7 @@ class ClusterDirectory:
 
     def _write_keys(self, home: Path, node: str, key: Key, like: str) -> None:
         trusted = self.path / certificates.AUTHORITY
-        if (self.path / "ca-next.pem").exists():
-            raise Misconfigured("the certificate authority is being replaced (ca-next.pem exists); finish that first")
+        refuse_while_replacing(self.path)
         if not (self.path / "ca.key").exists():
             raise Misconfigured(f"a new node needs a certificate; put the authority's ca.key back into {self.path}")
         issuer = KeyPair(trusted.read_bytes(), (self.path / "ca.key").read_bytes())

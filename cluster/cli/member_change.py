@@ -17,7 +17,6 @@ from typing import Any
 
 import click
 import msgspec
-from click.core import ParameterSource
 
 from cluster import config
 from cluster.cli.cluster_directory import ClusterDirectory, peer_address
@@ -30,6 +29,7 @@ from cluster.cli.shared import (
     connected,
     fail,
     in_one_line,
+    is_given,
     key_option,
     say,
     state_of,
@@ -94,8 +94,8 @@ def change(
         with in_one_line():
             files = ClusterDirectory(directory)
             urls = [*files.urls.values(), *files.made_urls(wanted)]
-            endpoints = tuple(dict.fromkeys([*(connection.endpoints if _is_given("endpoints") else ()), *urls]))
-            admin = key if key and _is_given("key") else _admin_key(directory)
+            endpoints = tuple(dict.fromkeys([*(connection.endpoints if is_given("endpoints") else ()), *urls]))
+            admin = key if key and is_given("key") else _admin_key(directory)
             connection, guide = replace(connection, endpoints=endpoints, own_nodes=None), Guide(files, wanted, wait)
             before = connection.ask(guide.first_look)
             added = [files.url_of(http) for http in wanted.values() if http]
@@ -108,12 +108,6 @@ def change(
         fail(str(error))
     rows = [(name, files.urls.get(name)) for name in sorted(after.nodes)]
     connection.show({"config_epoch": after.config_epoch, "members": dict(rows)}, ("NODE", "HTTP"), rows)
-
-
-def _is_given(option: str) -> bool:
-    """Whether the user has chosen this value, and it is not a default or that of a surrounding repository."""
-    sources = map(click.get_current_context().get_parameter_source, (option, "cluster"))
-    return any(source in (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT) for source in sources)
 
 
 def _admin_key(directory: Path) -> Key:

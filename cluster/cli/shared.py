@@ -200,6 +200,12 @@ def connected(command: Command) -> Command:
     return wrapped
 
 
+def is_given(option: str) -> bool:
+    """Whether the user has chosen this value, and it is not a default or that of a surrounding repository."""
+    sources = map(click.get_current_context().get_parameter_source, (option, "cluster"))
+    return any(source in (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT) for source in sources)
+
+
 def _own_nodes(ctx: click.Context) -> NodesOnDemand | None:
     """The nodes of the repository around the present folder, if it has some and the command uses its cluster.
 

@@ -25,6 +25,7 @@ from cluster.node import election_log
 from cluster.node.election_log import Election
 from cluster.node.node import Node
 from cluster.runtime.clock import within
+from cluster.security.certificates import Trust
 
 routes = web.RouteTableDef()
 
@@ -55,6 +56,7 @@ class Report(msgspec.Struct, frozen=True):
     plugin_data: msgspec.Raw = msgspec.field(default=msgspec.Raw(EMPTY_MAP), name="calls")
     caller_certificate_until: int | None = None
     elections: tuple[Election, ...] = ()
+    trust: Trust | None = None
 
 
 REPORT = PeerCall[str, Report]("/peer/report", None, Decoder(Report))
@@ -108,6 +110,7 @@ class MemberReports:
             plugin_data=msgspec.Raw(self.plugin_data()),
             caller_certificate_until=health.caller_certificate_until(node),
             elections=tuple(node.elections.seen),
+            trust=None if node.certificate is None else node.certificate.trust,
         )
 
     async def reports(self) -> dict[str, Report]:

@@ -31,6 +31,7 @@ from ipaddress import ip_address
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
+from weakref import WeakSet
 
 import aiohttp
 
@@ -66,8 +67,12 @@ class PeerHttp:
         """Needs a running loop. `addresses` are the peer ports by member id, and may change."""
         self._cluster_id = cluster_id
         self._addresses = addresses
+        self._sockets: WeakSet[socket.socket] = WeakSet()
+        context = client_context(credentials, HTTP_PROTOCOL)
+        context.on_withdrawal.append(self._end_connections)
         connector = aiohttp.TCPConnector(
-            ssl=client_context(credentials, HTTP_PROTOCOL),
+            ssl=context,
+            socket_factory=self._new_socket,
             resolver=resolver(),
             limit_per_host=CONNECTIONS_PER_PEER,
             keepalive_timeout=IDLE_SECONDS,
@@ -78,6 +83,17 @@ class PeerHttp:
             timeout=aiohttp.ClientTimeout(total=None),  # the caller's deadline is the only limit
             auto_decompress=False,
         )
+
+    def _new_socket(self, address: aiohttp.AddrInfoType) -> socket.socket:
+        made = socket.socket(*address[:3])
+        self._sockets.add(made)
+        return made
+
+    def _end_connections(self) -> None:
+        """End all connections: pooled, in use, or in their handshake. To close the session would cancel requests."""
+        for each in self._sockets:
+            with suppress(OSError):
+                each.shutdown(socket.SHUT_RDWR)
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
         """Status and body of a member's reply to a POST of msgpack, or to a GET if there is no `body`.

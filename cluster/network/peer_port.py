@@ -5,7 +5,7 @@ the HTTP server gets it. Both are passed in as protocol factories, so this modul
 
 It must never read application data itself, and must only hand over connections from members of this cluster. It closes
 all others: plain TCP, an older TLS version, another certificate authority, a missing certificate, the name of another
-cluster, an unknown protocol.
+cluster, an unknown protocol. When an authority is withdrawn, it also closes those that it has handed over.
 """
 
 import asyncio
@@ -46,6 +46,8 @@ class PeerPort:
         self._members = members
         self._protocols = dict(protocols)
         self._server: asyncio.Server | None = None
+        self._handed_over: list[asyncio.Transport] = []
+        context.on_withdrawal.append(self._close_connections)
 
     async def start(self, host: str, port: int) -> None:
         """Bind and listen; port 0 picks a free one. Raises OSError if the address cannot be bound."""
@@ -69,6 +71,8 @@ class PeerPort:
     def serve(self, transport: asyncio.Transport) -> asyncio.BaseProtocol | str:
         """The protocol that takes this authenticated connection, or the reason to close it."""
         connection: ssl.SSLObject = transport.get_extra_info("ssl_object")
+        if self._context.is_outdated(connection):
+            return "a certificate authority was withdrawn during the handshake"
         try:
             name = peer_name(connection.getpeercert())
         except PeerNameError as error:
@@ -79,7 +83,15 @@ class PeerPort:
         factory = self._protocols.get(protocol or "")
         if factory is None:
             return f"{name} asks for protocol {protocol!r}; available: {sorted(self._protocols)}"
+        self._handed_over = [*self._open_connections(), transport]
         return factory()
+
+    def _open_connections(self) -> list[asyncio.Transport]:
+        return [each for each in self._handed_over if not each.is_closing()]
+
+    def _close_connections(self) -> None:
+        for each in self._open_connections():
+            each.abort()
 
 
 class _ProtocolSelector(asyncio.Protocol):

@@ -38,7 +38,7 @@ from cluster.raft.wire import Hello, Message, WireError
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, Handle, done_by
 from cluster.runtime.randomness import Entropy
-from cluster.security.tls import RAFT_PROTOCOL, PeerName, PeerNameError, peer_name
+from cluster.security.tls import RAFT_PROTOCOL, MemberContext, PeerName, PeerNameError, peer_name
 from swoosh.client.transport import resolver
 
 IDLE_SECONDS = 2.0
@@ -110,7 +110,7 @@ class PeerTransport(Transport):
         *,
         me: PeerName,
         peers: Mapping[str, Address],
-        context: ssl.SSLContext,
+        context: MemberContext,
         clock: Clock,
         entropy: Entropy,
     ) -> None:
@@ -134,7 +134,12 @@ class PeerTransport(Transport):
     async def start(self) -> None:
         """Dial every peer with a smaller id, and from now on accept those with a greater one."""
         self._running = True
+        self._context.on_withdrawal.append(self._close_links)
         self._begin_dialling()
+
+    def _close_links(self) -> None:
+        for link in list(self._open):
+            link.close("a certificate authority is no longer trusted")
 
     def set_peers(self, peer_ids: Sequence[str]) -> None:
         """End all links, also those that are still greeting, and link to these nodes. The receiver is not told."""
@@ -261,6 +266,8 @@ class PeerTransport(Transport):
         """The peer at the other end, by its certificate. Raises PeerNameError if it may not have this link."""
         self._open.add(link)
         connection: ssl.SSLObject = transport.get_extra_info("ssl_object")
+        if dialled is not None and self._context.is_outdated(connection):  # the peer port checks the others
+            raise PeerNameError("a certificate authority was withdrawn during the handshake")
         name = peer_name(connection.getpeercert())
         if name.cluster_id != self.me.cluster_id or name.node not in self._peers:
             raise PeerNameError(f"{name} is no peer of {self.me}")

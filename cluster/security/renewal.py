@@ -1,7 +1,8 @@
 """Reloads a node's certificate after a renewal, and warns before the one in use expires.
 
-New connections use the new files; open connections stay. A renewal writes two files, the certificate and its key, so
-files that do not match are read again later.
+New connections use the new files. Open connections stay, unless an authority has left `ca.crt`: then all are closed,
+since any of them may rest on it. A renewal writes two files, the certificate and its key, so files that do not match
+are read again later.
 
 A certificate that the other members would refuse is not loaded, and the node warns until it is replaced.
 """
@@ -53,14 +54,19 @@ class Renewal:
         self._newest = in_use
         self.expires_at = certificates.usable_until(in_use)
         """When the certificate or its authority's expires, whichever is first, in seconds since 1970."""
+        self.trust = certificates.trust_of(in_use)
 
     def _renew(self) -> None:
         found = self._load()
         if found == self._newest:
             return
         certificates.check_issuer(found.certificate, found.directory / certificates.AUTHORITY)
-        tls.renew(self._in_use, found)
-        self._newest, self.expires_at = found, certificates.usable_until(found)
+        trust = certificates.trust_of(found)
+        withdrawn = sorted({*self.trust.authorities} - {*trust.authorities})
+        tls.renew(self._in_use, found, withdraws=bool(withdrawn))
+        self._newest, self.expires_at, self.trust = found, certificates.usable_until(found), trust
+        if withdrawn:
+            _log.info("certificate authority no longer trusted; members connect again", authorities=withdrawn)
         _log.info("renewed certificate taken", expires_in_days=self.days_left)
 
     @property

@@ -11,7 +11,7 @@ import errno
 import os
 import re
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -71,11 +71,61 @@ class Credentials:
     authority: bytes
     certificate: bytes
     key: bytes = field(repr=False)
-    contexts: list[ssl.SSLContext] = field(default_factory=list, repr=False, compare=False)
+    contexts: list["MemberContext"] = field(default_factory=list, repr=False, compare=False)
     """The contexts that were made with these credentials; `renew` gives them new ones."""
 
 
-class PeerContext(ssl.SSLContext):
+class MemberContext(ssl.SSLContext):
+    """A context for connections between members, whose credentials can be exchanged.
+
+    OpenSSL cannot take an authority out of a context, and asyncio keeps the one that a port was opened with. So after
+    a renewal, this object passes each new connection on to a newer context.
+    """
+
+    _protocols: Sequence[str]
+    _newest: "MemberContext"
+    _since_withdrawal: list["MemberContext"]
+    on_withdrawal: list[Callable[[], None]]
+    """Called when an authority is no longer trusted. Each closes the connections that its owner has made so far."""
+
+    @classmethod
+    def of(cls, side: Any, credentials: Credentials, protocols: Sequence[str]) -> Self:
+        """``side`` is `ssl.PROTOCOL_TLS_SERVER` or `ssl.PROTOCOL_TLS_CLIENT`. Raises OSError as `load_key`."""
+        context = cls(side)
+        context.minimum_version = ssl.TLSVersion.TLSv1_3
+        context.verify_mode = ssl.CERT_REQUIRED
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        context.set_alpn_protocols(protocols)
+        if side == ssl.PROTOCOL_TLS_SERVER:
+            # A resumed session would skip the certificate check, but the certificate may have expired or been replaced.
+            context.num_tickets = 0
+        context.load_verify_locations(cadata=credentials.authority.decode("ascii", "ignore"))  # all else is comment
+        load_key(context, credentials.certificate, credentials.key)
+        context._protocols, context._newest, context._since_withdrawal = protocols, context, [context]
+        context.on_withdrawal = []
+        return context
+
+    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        """Begin a connection, with the newest credentials. Event loops make all their connections this way."""
+        return ssl.SSLContext.wrap_bio(self._newest, *arguments, **options)
+
+    def is_outdated(self, connection: ssl.SSLObject) -> bool:
+        """Whether an authority was withdrawn after this connection began, so that its handshake proves nothing."""
+        return connection.context not in self._since_withdrawal
+
+    def successor(self, credentials: Credentials) -> Self:
+        """A context like this one, with other credentials. Raises OSError as `load_key`."""
+        return self.of(self.protocol, credentials, self._protocols)
+
+    def pass_on_to(self, successor: "MemberContext", *, withdraws: bool) -> None:
+        """Have new connections use ``successor``. If that ``withdraws`` an authority, the earlier ones are closed."""
+        self._newest = successor
+        self._since_withdrawal = [successor] if withdraws else [*self._since_withdrawal, successor]
+        for close in self.on_withdrawal if withdraws else ():
+            close()
+
+
+class PeerContext(MemberContext):
     """The context of the peer port. `peer_port.peer_id` recognises requests to the peer port by this type."""
 
 
@@ -84,47 +134,31 @@ def server_context(credentials: Credentials) -> PeerContext:
 
     Raises OSError as `load_key`.
     """
-    context = PeerContext(ssl.PROTOCOL_TLS_SERVER)
-    _harden(context, credentials)
-    context.set_alpn_protocols([RAFT_PROTOCOL, HTTP_PROTOCOL])
-    # A resumed session would skip the certificate check, but the certificate may have expired or been replaced.
-    context.num_tickets = 0
+    context = PeerContext.of(ssl.PROTOCOL_TLS_SERVER, credentials, [RAFT_PROTOCOL, HTTP_PROTOCOL])
+    credentials.contexts.append(context)
     return context
 
 
-def client_context(credentials: Credentials, protocol: str) -> ssl.SSLContext:
+def client_context(credentials: Credentials, protocol: str) -> MemberContext:
     """The context for connecting to a member with `protocol`. Pass `server_hostname=str(PeerName(...))` with each
     connection.
 
     Raises OSError as `load_key`.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    _harden(context, credentials)
-    context.check_hostname = True
-    context.set_alpn_protocols([protocol])
+    context = MemberContext.of(ssl.PROTOCOL_TLS_CLIENT, credentials, [protocol])
+    credentials.contexts.append(context)
     return context
 
 
-def _harden(context: ssl.SSLContext, credentials: Credentials) -> None:
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.verify_mode = ssl.CERT_REQUIRED
-    context.verify_flags |= ssl.VERIFY_X509_STRICT
-    _load(context, credentials)
-    credentials.contexts.append(context)
+def renew(in_use: Credentials, renewed: Credentials, *, withdraws: bool) -> None:
+    """Have new connections use the renewed credentials. If they lack an authority that was trusted so far, say that
+    this ``withdraws`` it: all connections are then closed, and members connect again.
 
-
-def renew(in_use: Credentials, renewed: Credentials) -> None:
-    """Have new connections use the renewed credentials.
-
-    Raises OSError as `load_key`.
+    Raises OSError as `load_key`, and then changes nothing.
     """
-    for context in in_use.contexts:
-        _load(context, renewed)
-
-
-def _load(context: ssl.SSLContext, credentials: Credentials) -> None:
-    context.load_verify_locations(cadata=credentials.authority.decode("ascii", "ignore"))  # all else is comment
-    load_key(context, credentials.certificate, credentials.key)
+    successors = [context.successor(renewed) for context in in_use.contexts]
+    for context, successor in zip(in_use.contexts, successors, strict=True):
+        context.pass_on_to(successor, withdraws=withdraws)
 
 
 def load_key(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:

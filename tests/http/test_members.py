@@ -48,7 +48,7 @@ async def test_traffic_is_counted(desk: Desk, ask: Caller) -> None:
 async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
     at, state = desk.machine.position.index, desk.machine.cluster_hash
     peers = Answering(n2=Report("follower", 1, at + 3, at, state, 1_900_000_000, "1"), n3=Report("follower", 1, 0, 0))
-    desk.certificate = SimpleNamespace(expires_at=7)
+    desk.certificate = SimpleNamespace(expires_at=7, trust=None)
     rows = members.rows(desk, await MemberReports(desk, peers).reports(), {})  # type: ignore[arg-type]
     assert [(row["lag"], row["agrees"], row["certificate_until"]) for row in rows] == [
         (3, True, 7),

@@ -4,6 +4,7 @@ import asyncio
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -199,7 +200,7 @@ def in_memory() -> tuple[PeerTransport, Notes]:
     owner = PeerTransport(
         me=PeerName("n1", CLUSTER),
         peers={"n2": ("127.0.0.1", 0), "n3": ("127.0.0.1", 0)},
-        context=None,  # type: ignore[arg-type]
+        context=SimpleNamespace(on_withdrawal=[], is_outdated=lambda connection: False),
         clock=ManualClock(),
         entropy=SeededEntropy(0),
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import ssl
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
@@ -110,6 +111,47 @@ def test_a_certificate_of_another_authority_is_not_taken_and_is_reported(papers:
     home.key = home.credentials.key
     home.renewal.watch.look()
     assert home.renewal.trouble() is None, "the file in use is back"
+
+
+def test_a_withdrawn_authority_is_refused_in_both_directions(papers: Papers, tmp_path: Path) -> None:
+    home, new = Home(papers, tmp_path / "n1"), Papers(tmp_path / "new")
+    server, client = tls.server_context(home.credentials), tls.client_context(home.credentials, tls.RAFT_PROTOCOL)
+    closings, trusted, both = (
+        [],
+        home.file.with_name("ca.crt"),
+        new.authority.certificate + papers.authority.certificate,
+    )
+    server.on_withdrawal.append(lambda: closings.append("closed"))
+    old_peer, new_peer = (replace(each.nodes["n2"], authority=both) for each in (papers, new))
+
+    def connect(peer):
+        handshake(client, tls.server_context(peer), f"n2.{CLUSTER}")
+        return accept(peer)
+
+    def accept(peer):
+        return handshake(tls.client_context(peer, tls.RAFT_PROTOCOL), server, f"n1.{CLUSTER}")[1]
+
+    def take(authorities):
+        trusted.with_name("draft").write_bytes(authorities)
+        trusted.with_name("draft").replace(trusted)
+        home.renewal.watch.look()
+
+    take(both)
+    earlier = connect(old_peer)
+    take(new.authority.certificate)
+    assert home.renewal.trouble() and connect(old_peer), "not while its own certificate is from the old one"
+    made = certificates.make_node(new.authority, PeerName("n1", CLUSTER), **VALIDITY)
+    home.file.write_bytes(made.certificate)
+    home.key = made.key
+    take(both)
+    assert not closings and not server.is_outdated(earlier)
+    take(new.authority.certificate)
+    assert closings == ["closed"] and server.is_outdated(earlier) and not server.is_outdated(connect(new_peer))
+    for attempt in (connect, accept):
+        with pytest.raises(ssl.SSLCertVerificationError):
+            attempt(old_peer)
+    only = certificates.authority_id(new.authority.certificate)
+    assert home.renewal.trust == certificates.Trust((only,), only)
 
 
 def test_a_certificate_ends_with_the_first_of_its_chain(papers: Papers, tmp_path: Path) -> None:
