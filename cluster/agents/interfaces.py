@@ -253,6 +253,14 @@ class Workspace(Protocol):
         """
         ...
 
+    async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
+        """If the saved work changes dependencies, update its lock files and packages. It must then be saved again.
+
+        Raises:
+            SetupFailed: a lock file cannot be updated.
+        """
+        ...
+
     async def remove(self) -> None:
         """Delete the workspace.
 

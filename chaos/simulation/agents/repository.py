@@ -127,6 +127,9 @@ class FakeWorkspace:
     def unlink(self, name: str) -> None:
         self.files.pop(name, None)
 
+    async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
+        return False
+
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""
         objects = self._clone.objects

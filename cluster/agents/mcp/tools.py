@@ -252,9 +252,15 @@ def _check_messages_read(session: Session, attempt: Attempt, tool: str) -> None:
 async def _work(session: Session, attempt: Attempt, commit: str) -> Saved | None:
     """What the agent hands in: the commit that it names, or else its workspace."""
     try:
-        return await (session.repository.adopt(commit, attempt.board.rules) if commit else attempt.save())
+        if commit:
+            return await session.repository.adopt(commit, attempt.board.rules)
+        saved = await attempt.save()
+        completed = await attempt.with_dependencies(saved) if saved else None
     except RepositoryError as error:
         raise NotDone(f"{attempt.name} is still yours: {error}") from None
+    if isinstance(completed, Refusal):
+        raise NotDone("\n".join([f"{attempt.name} is still yours, and not handed in:", *completed.reasons]))
+    return completed
 
 
 async def _submission(attempt: Attempt, saved: Saved, summary: str) -> Submission:

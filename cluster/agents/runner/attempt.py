@@ -29,6 +29,8 @@ from cluster.agents.interfaces import (
     Refusal,
     Repository,
     Saved,
+    SetupFailed,
+    SetupInterrupted,
     Submission,
     Workspace,
 )
@@ -229,6 +231,18 @@ class Attempt:
             self._saved = await self.workspace.save()
             self.wrote = self._wrote_earlier or self._saved.changed or bool(self._saved.strays)
         return self._saved
+
+    async def with_dependencies(self, saved: Saved) -> Saved | Refusal:
+        """The finished work with lock files that fit its manifests. The workspace gets the packages too."""
+        if self.workspace is None or saved.problems:
+            return saved
+        try:
+            is_updated = await self.workspace.update_dependencies(saved, self.board.rules)
+        except SetupInterrupted:
+            raise
+        except SetupFailed as error:
+            return Refusal((str(error),))
+        return (await self.save() or saved) if is_updated else saved
 
     async def inspect(self, saved: Saved, title: str) -> Submission | Refusal:
         """Take saved work through the submission gate."""

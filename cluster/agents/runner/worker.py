@@ -198,7 +198,12 @@ class Worker(Agent):
                 return handed_in
 
     async def _hand_in(self, attempt: Attempt, saved: Saved) -> _Submitted | _SentBack | Ending:
-        """Take finished work through the steps that need no model: the gate, a trial merge, and the tests."""
+        """Take finished work through the steps that need no model: lock files, gate, trial merge, and tests."""
+        completing = attempt.with_dependencies(saved)
+        completed = await supervise(self.pool.clock, completing, partial(self._check_claim, attempt))
+        if isinstance(completed, Refusal):
+            return await self._send_back(attempt, saved, "\n".join(completed.reasons))
+        saved = completed
         is_unchanged = not (attempt.wrote or saved.rewritten) and saved.snapshot == saved.base
         inspected = NO_CHANGE if is_unchanged else await attempt.inspect(saved, attempt.subject)
         if isinstance(inspected, Refusal):
