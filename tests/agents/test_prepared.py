@@ -13,7 +13,10 @@ from cluster.agents.local.cleaning.items import Use
 from cluster.agents.local.cleaning.removal import remove, survey
 from cluster.agents.merging.checks import check
 from cluster.agents.merging.trial_run import Progress, trial_run
+from cluster.agents.policy.ecosystems.python import POETRY
+from cluster.agents.policy.ecosystems.setups import known_setup
 from cluster.agents.workspace import prepared
+from cluster.agents.workspace.setup import variables_for
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.scripted_claude import script
@@ -94,7 +97,12 @@ async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
 
 @pytest.mark.parametrize(
     ("setup", "trouble"),
-    [("uv sync", ""), (SETUP, "echo generated >>readme"), (SETUP, r"printf '\0%s' $PWD >.venv/library.so")],
+    [
+        ("uv sync", ""),
+        (SETUP, "rm -r .venv; exit"),
+        (SETUP, "echo generated >>readme"),
+        (SETUP, r"printf '\0%s' $PWD >.venv/library.so"),
+    ],
 )
 @pytest.mark.system
 async def test_what_may_depend_on_anything_runs_each_time(user, setup, trouble):
@@ -176,3 +184,9 @@ async def test_checks_get_ci_and_commit_hooks_do_not(user, monkeypatch, own):
     rules = TaskRules(RULES.base, RULES.target, f'test "$CI" = {own or "true"}')
     trial = await trial_run(await user.workspaces(), "main", rules, 60, Progress())
     assert trial.check.passed and not trial.warnings
+
+
+def test_poetry_installs_into_the_workspace_whatever_the_user_has_set(tmp_path):
+    users = {"VIRTUAL_ENV": "/active", "POETRY_VIRTUALENVS_IN_PROJECT": "false", "PATH": "/bin"}
+    variables = variables_for(known_setup(POETRY.setup.command), tmp_path, users)
+    assert variables == {"POETRY_VIRTUALENVS_IN_PROJECT": "true", "PATH": f"{tmp_path}/.venv/bin:/bin"}

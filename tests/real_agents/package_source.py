@@ -1,6 +1,7 @@
 """A source of packages for uv and npm on loopback. Like a real one, it is out of reach in Codex's sandbox.
 
-It has the package `pad` for both, and for Python also pytest and Ruff, packed again from this environment.
+It has the package `pad` for both, and for Python also pytest and Ruff, packed again from this environment. For
+npm it has `base` too.
 """
 
 import io
@@ -12,7 +13,6 @@ from importlib.metadata import distribution
 from aiohttp import web
 
 _TOOLS = ("pytest", "pluggy", "iniconfig", "packaging", "pygments", "ruff")
-_PAD = {"name": "pad", "version": "1.0.0"}
 
 
 def package_source(folder):
@@ -27,19 +27,26 @@ def package_source(folder):
         files = {str(each): each.read_binary() for each in wanted if ".." not in each.parts}
         files |= {f"{stem}.data/scripts/ruff": each.read_binary() for each in installed.files if each.name == "ruff"}
         _wheel(folder, stem, files)
-    with tarfile.open(folder / "pad.tgz", "w:gz") as archive:
-        for name, text in {"package.json": json.dumps(_PAD), "index.js": "exports.WIDTH = 4;\n"}.items():
-            entry = tarfile.TarInfo(f"package/{name}")
-            entry.size = len(text)
-            archive.addfile(entry, io.BytesIO(text.encode()))
+    for name in ("pad", "base"):
+        _tarball(folder, name)
     application = web.Application()
-    application.add_routes([web.get("/pad", _about_pad), web.static("/wheels", folder, show_index=True)])
+    application.add_routes([web.get("/{name:pad|base}", _about), web.static("/wheels", folder, show_index=True)])
     return application
 
 
-async def _about_pad(request):
-    version = {**_PAD, "dist": {"tarball": str(request.url.with_path("/wheels/pad.tgz"))}}
-    return web.json_response({"name": "pad", "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": version}})
+async def _about(request):
+    name = request.match_info["name"]
+    version = {"name": name, "version": "1.0.0", "dist": {"tarball": str(request.url.with_path(f"/wheels/{name}.tgz"))}}
+    return web.json_response({"name": name, "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": version}})
+
+
+def _tarball(folder, name):
+    files = {"package.json": json.dumps({"name": name, "version": "1.0.0"}), "index.js": "exports.WIDTH = 4;\n"}
+    with tarfile.open(folder / f"{name}.tgz", "w:gz") as archive:
+        for file, text in files.items():
+            entry = tarfile.TarInfo(f"package/{file}")
+            entry.size = len(text)
+            archive.addfile(entry, io.BytesIO(text.encode()))
 
 
 def _wheel(folder, stem, files):

@@ -115,14 +115,18 @@ class Prepared:
         """Those of all files in the workspace, for ``keep``."""
         return await self._stamps(self._workspace, {*os.listdir(self._workspace)} - {".git"})
 
-    async def keep(self, before: Stamps, inputs: Collection[str]) -> None:
-        """Keep what has been made since ``before``. Call it during a turn. If it fails, the setup only runs again."""
+    async def keep(self, before: Stamps, inputs: Collection[str], folders: Collection[str]) -> None:
+        """Keep what has been made since ``before``. Call it during a turn. If it fails, the setup only runs again.
+
+        Without its ``folders``, the setup may have installed somewhere else, so that a copy would lack the packages.
+        """
         draft = self._folder.with_suffix(".draft")
         try:
             with suppress(OSError):
                 await delete(draft, self._folder)
                 (draft / _FILES).mkdir(parents=True)
-                if (kept := await self._copy(before, inputs, draft / _FILES)) is None:
+                is_here = all((self._workspace / name).is_dir() for name in folders)
+                if (kept := await self._copy(before, inputs, draft / _FILES) if is_here else None) is None:
                     await delete(draft / _FILES)
                 (draft / _ABOUT).write_text(json.dumps(msgspec.to_builtins(_About(kept))))
                 draft.rename(self._folder)

@@ -23,7 +23,7 @@ from cluster.runtime.clock import Clock
 from swoosh.hashing import digest_hex
 
 COPIED = "SWOOSH has copied what this command made in an earlier workspace, since none of its inputs has changed."
-_FORMAT = 1
+_FORMAT = 2
 """Increase it if a result that an earlier version has kept must not be used."""
 _VERSION_MANAGERS = (".tool-versions", ".config/mise/config.toml")
 _FILE_BYTES_MAX = 256 << 20
@@ -34,7 +34,8 @@ def variables_for(setup: KnownSetup, workspace: Path, environment: Mapping[str, 
     unset = {name for each in setup.setups for name in each.unset}
     folders = [str(workspace / each.programs) for each in setup.setups if each.programs]
     path = os.pathsep.join([*folders, environment.get("PATH", os.defpath)])
-    return {name: value for name, value in environment.items() if name not in unset} | {"PATH": path}
+    defaults = {name: value for each, _ in setup.parts for name, value in each.variables.items()}
+    return defaults | {name: value for name, value in environment.items() if name not in unset} | {"PATH": path}
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +73,7 @@ class Installation:
                     return self._copied()
                 before = await prepared.stamps()
                 if (ended := await self._run(may_delete=True)).succeeded:
-                    await prepared.keep(before, inputs)
+                    await prepared.keep(before, inputs, self.setup.folders)
                 return ended
         return await self._run(may_delete=True)
 
