@@ -88,3 +88,19 @@ async def test_an_upgrade_is_never_dropped_and_a_failing_tool_leaves_the_conflic
         assert await merges.merge(*upgrades, RULES) == Conflict(("uv.lock",))
         user.sh("rm ../two-*.whl")
         assert await merges.merge(added, other, RULES) == Conflict(("uv.lock",))
+
+
+@pytest.mark.extended
+async def test_an_upgrade_stays_if_its_task_also_adds_a_dependency(user):
+    def adding_and_upgrading(place, package, version):
+        publish(user, "old", version)
+        return side(user, f"""sed -i 's/#{place}/"{package}",/' pyproject.toml; uv lock --upgrade""")
+
+    added = adding(user, "ours", "one")
+    upgraded, further = adding_and_upgrading("theirs", "two", 2), adding_and_upgrading("ours", "one", 3)
+    async with TrialMerges(await user.workspaces()) as merges:
+        for sides in ((added, upgraded), (upgraded, added)):
+            assert locked(user, await merges.merge(*sides, RULES)) == ["old2", "one1", "two1"]
+        taken = await merges.apply(added, "main", upgraded, RULES, runs_tools=True)
+        assert locked(user, taken) == ["old2", "one1", "two1"]
+        assert await merges.merge(upgraded, further, RULES) == Conflict(("uv.lock",))

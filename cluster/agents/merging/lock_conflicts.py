@@ -1,18 +1,21 @@
 """Resolves a conflict in lock files with their package managers, so that no agent has to.
 
-The tool starts from one side's lock file, and adds what the merged manifests ask for. It may run the project's code, so
-it gets a workspace of its own, from which nothing but the lock files is taken afterwards.
+The tool starts from one side's lock file, and adds what the merged manifests ask for. If that loses an upgrade of the
+other side, it starts from that one instead. It may run the project's code, so it gets a workspace of its own, from
+which nothing but the lock files is taken afterwards.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
 
 from cluster.agents.git.command import Git, zero_ended
-from cluster.agents.git.merge import OURS, PLAIN_MERGE, THEIRS, Unmerged, stage
+from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE, THEIRS, Unmerged, Version, stage
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.policy.ecosystems.files import LOCK_FILES, MANIFESTS
 from cluster.agents.policy.ecosystems.locks import LockFile, changes_dependencies, locks_of
+from cluster.agents.policy.lock_upgrades import loses_upgrade
 from cluster.agents.policy.paths import matches
 from cluster.agents.policy.text import scanner
 from cluster.agents.workspace.lock_files import update_lock_file
@@ -27,8 +30,21 @@ def are_lock_files(paths: Collection[str]) -> bool:
     return bool(paths) and all(matches(LOCK_FILES, path) for path in paths)
 
 
-async def choose_sides(git: Git, unmerged: Unmerged, commit: str, *, only_ours: bool) -> list[LockFile] | None:
-    """During a merge of ``commit``, check out the version of each lock file from which its tool should start.
+class _Side(NamedTuple):
+    version: Version
+    text: str
+
+
+class LockConflict(NamedTuple):
+    """A lock file's text in the merge base, and its two ``sides``. The tool starts from the first one."""
+
+    lock: LockFile
+    base: str
+    sides: tuple[_Side, _Side]
+
+
+async def choose_sides(git: Git, unmerged: Unmerged, commit: str, *, only_ours: bool) -> list[LockConflict] | None:
+    """During a merge of ``commit``, stage the version of each lock file from which its tool should start.
 
     The tool can only repeat what a side has done to its manifests. An upgrade in the lock file alone would be lost, so
     that side is the one to start from. Returns None if both are, or if a conflict is of another kind.
@@ -36,32 +52,51 @@ async def choose_sides(git: Git, unmerged: Unmerged, commit: str, *, only_ours: 
     paths, base = set(await git.entries("ls-files", "-z")), await git("merge-base", "HEAD", commit)
     ours = {} if only_ours else await _affected_locks(git, base, "HEAD", paths)
     theirs = await _affected_locks(git, base, commit, paths)
-    locks = ours | theirs
+    locks, conflicts = ours | theirs, []
     for path, stages in unmerged.items():
         if path not in locks or any(side not in stages or stages[side].mode != LOCK_MODE for side in (OURS, THEIRS)):
             return None
-    await stage(git, {path: stages[OURS if path in theirs else THEIRS] for path, stages in unmerged.items()})
-    await git(*PLAIN_MERGE, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(unmerged))
-    return [locks[path] for path in unmerged]
+        blobs = await git.blobs(each.object for each in stages.values())
+        texts = {name: blob.decode(errors="surrogateescape") for name, blob in zip(stages, blobs, strict=True)}
+        first, second = (_Side(stages[x], texts[x]) for x in ((OURS, THEIRS) if path in theirs else (THEIRS, OURS)))
+        conflicts.append(LockConflict(locks[path], texts.get(BASE, ""), (first, second)))
+    await _check_out(git, {each.lock.path: each.sides[0].version for each in conflicts})
+    return conflicts
 
 
-async def regenerate(workspace: GitWorkspace, locks: Collection[LockFile]) -> dict[str, str] | None:
-    """{path: content} as the tools write them. None if one fails, or writes a secret, such as a registry's token."""
+async def regenerate(workspace: GitWorkspace, git: Git, conflicts: Collection[LockConflict]) -> dict[str, str] | None:
+    """{path: content} as the tools write them. None if one fails, or cannot keep the upgrades of both sides."""
     written = {}
-    for lock in locks:
-        old = workspace.read(lock.path, _BYTES_MAX) or b""
-        try:
-            await update_lock_file(workspace, lock)
-        except SetupFailed:
+    for lock, base, sides in conflicts:
+        for start, other in (sides, sides[::-1]):
+            await _check_out(git, {lock.path: start.version})
+            if (text := await _updated(workspace, lock, start.text)) is None:
+                return None
+            if not loses_upgrade(base, start.text, other.text, text):
+                written[lock.path] = text
+                break
+        else:
             return None
-        new = workspace.read(lock.path, _BYTES_MAX)
-        if new is None or len(new) == _BYTES_MAX:
-            return None
-        added = b"\n".join(sorted({*new.splitlines()} - {*old.splitlines()})).decode(errors="replace")
-        if scanner().redact_text(added) != added:
-            return None
-        written[lock.path] = new.decode(errors="surrogateescape")
     return written
+
+
+async def _updated(workspace: GitWorkspace, lock: LockFile, old: str) -> str | None:
+    """None if the tool fails, or writes a secret, such as a registry's token."""
+    try:
+        await update_lock_file(workspace, lock)
+    except SetupFailed:
+        return None
+    data = workspace.read(lock.path, _BYTES_MAX)
+    if data is None or len(data) == _BYTES_MAX:
+        return None
+    new = data.decode(errors="surrogateescape")
+    added = "\n".join(sorted({*new.splitlines()} - {*old.splitlines()})).encode(errors="replace").decode()
+    return new if scanner().redact_text(added) == added else None
+
+
+async def _check_out(git: Git, files: Mapping[str, Version]) -> None:
+    await stage(git, files)
+    await git(*PLAIN_MERGE, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(files))
 
 
 async def _affected_locks(git: Git, base: str, side: str, paths: Collection[str]) -> dict[str, LockFile]:

@@ -199,7 +199,7 @@ class TrialMerges:
             if (locks := await choose_sides(git, unmerged, commit, only_ours=how is not Changelogs.MERGE)) is None:
                 return None
             merged = await self._export_index(workspace, git, onto, commit)
-            if (files := await regenerate(workspace, locks)) is None:
+            if (files := await regenerate(workspace, git, locks)) is None:
                 return None
         finally:
             await workspace.discard()
