@@ -93,6 +93,45 @@ async def test_a_file_that_was_left_out_of_a_squash_is_asked_about(story):
     assert "one (your branch has only a part of this work)" in (await story.needs())["work_in_doubt"]
 
 
+def numbered(**edits):
+    return "".join(f"{edits.get(f'line{number}', number)}\n" for number in range(30))
+
+
+@extended
+async def test_work_that_builds_on_a_squashed_and_corrected_task_does_not_conflict(story):
+    await story.merged(one={"shop": numbered()})
+    await story.work("two", {"shop": numbered(line20="two")}, after=TARGET)
+    story.squash()
+    story.atlas.commit({"shop": numbered(line2="mine")})
+    await story.merge()
+    assert (story.text("shop") + "\n", await story.untaken()) == (numbered(line2="mine", line20="two"), ["two"])
+
+
+@extended
+@pytest.mark.parametrize("path", ["shop", "renamed"])
+async def test_a_squash_into_a_file_that_the_user_has_changed_is_recognized(story, path):
+    story.atlas.commit({"shop": numbered()})
+    await story.merged(one={"shop": numbered(line20="one")})
+    story.atlas.commit({path: numbered(line2="mine")}, gone={"shop"} - {path})
+    story.squash()
+    story.atlas.commit({path: numbered(line2="mine", line20="corrected")})
+    await story.merge()
+    assert (await story.needs(), await story.untaken(), story.atlas.git("diff", "main", TARGET)) == ({}, [], "")
+
+
+@extended
+@pytest.mark.parametrize(("place", "untaken"), [(0, []), (2, ["one"])])
+async def test_the_same_edit_by_the_user_counts_only_in_the_same_place(story, place, untaken):
+    def blocks(edited=None):
+        return "".join(f"part {x}\n" + "a\nb\nc\n" + "new\n" * (x == edited) + "d\ne\nf\n" for x in range(3))
+
+    story.atlas.commit({"shop": blocks()})
+    await story.merged(one={"shop": blocks(0)})
+    story.atlas.commit({"shop": blocks(place), "more": "text"})
+    await story.merge()
+    assert (await story.needs(), await story.untaken()) == ({}, untaken)
+
+
 # --- rewriting --------------------------------------------------------------------------------------------------------
 
 

@@ -48,12 +48,16 @@ async def read_edits(git: Git, changes: Sequence[Change]) -> dict[Change, frozen
     for field in fields:
         if field.startswith(":"):
             old_mode, new_mode, old, new, _ = field[1:].split()
-            found[-1].append(FileEdit(next(fields), f"{old_mode} {old}", f"{new_mode} {new}"))
+            found[-1].append(FileEdit(next(fields), _version(old_mode, old), _version(new_mode, new)))
         else:
             found.append([])
     if len(found) != len(changes):
         raise GitError("git diff-tree: a commit is missing or damaged; `git fsck` says which")
     return dict(zip(changes, map(frozenset, found), strict=True))
+
+
+def _version(mode: str, content: str) -> str | None:
+    return f"{mode} {content}" if int(mode) else None
 
 
 def _parse(record: str) -> Commit:

@@ -63,11 +63,11 @@ class Change(NamedTuple):
 
 
 class FileEdit(NamedTuple):
-    """What a change does to one file. ``old`` and ``new`` each identify a mode and a content."""
+    """What a change does to one file. ``old`` and ``new`` each identify a mode and a content, if it exists."""
 
     path: str
-    old: str
-    new: str
+    old: str | None
+    new: str | None
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,10 +62,8 @@ class Search:
         self._made_by: dict[FileEdit, list[str]] = defaultdict(list)
         """The user's commits that make each edit, and have not been matched with a change yet."""
         self._touching: dict[str, list[Commit]] = defaultdict(list)
-        for commit in self._commits:
-            for edit in edits[commit.change] if len(commit.parents) < 2 else ():
-                self._made_by[edit].append(commit.id)
-                self._touching[edit.path].append(commit)
+        """The user's commits that change each file, also after they may have renamed it."""
+        self._index_commits()
         self._old = {each.id: each for each in (*histories.line, *histories.others.values())}
         self._old_edits = {x for name in histories.dropped & self._old.keys() for x in self._edits_of(name)}
         self._places = {each.id: place for place, each in enumerate(self._commits)}
@@ -89,6 +87,21 @@ class Search:
         new = {each.id for each in self._histories.theirs}
         partly = (w.id for w in self._left() for x in self._new_edits(w) if not new.isdisjoint(self._made_by[x]))
         return Found(self._taken, set(partly))
+
+    def _index_commits(self) -> None:
+        """A file that appears while one of the work disappears may be that one. A probe then lets git decide."""
+        of_work = {path for edits in self._own.values() for path in _paths(edits)}
+        former_names: dict[str, set[str]] = defaultdict(set)
+        for commit in (each for each in self._commits if len(each.parents) < 2):
+            edits = self._edits[commit.change]
+            deleted = _paths(each for each in edits if each.new is None)
+            renamed = (deleted & of_work).union(*(former_names[path] for path in deleted))
+            for edit in edits:
+                self._made_by[edit].append(commit.id)
+                if edit.old is None:
+                    former_names[edit.path] = renamed
+            for path in _paths(edits).union(*(former_names[each.path] for each in edits)):
+                self._touching[path].append(commit)
 
     def _left(self) -> list[Work]:
         return [each for each in self._work if each.id not in self._taken]
