@@ -59,6 +59,11 @@ class Expectations:
         if is_rewrite:
             self._unsure |= (self._removed | self._deleted) & self._work - self._seen
 
+    def on_left_out(self, lines: Set[Line]) -> None:
+        """The user has edited these lines out of a squash. Whether that takes their task depends on its message."""
+        self._deleted |= lines
+        self._unsure |= lines
+
     def on_followed(self, base: Tip) -> None:
         """The target has got this commit of the user's branch."""
         self._seen.update(base.lines)
