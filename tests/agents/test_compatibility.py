@@ -8,7 +8,7 @@ from cluster.agents.plans.reading import read_plan
 from cluster.agents.policy.plan import PlanError
 from cluster.agents.policy.refusals import is_chart_too_old
 from swoosh.client.tasks import Ending, Report
-from swoosh.state import ConflictSource, Usage
+from swoosh.state import ConflictSource, Unpushed, Usage
 from tests.helpers.merging import sure
 from tests.helpers.virtual_team import on_virtual_time
 
@@ -17,6 +17,16 @@ WORK = "1" * 40
 
 def compatible(board):
     return CompatibleBoard(board.client, board.project)
+
+
+def test_before_statechart_6_a_submission_that_was_not_pushed_is_held():
+    async def run(team):
+        await team.begin("parser")
+        await team.claim("parser")
+        sure(await compatible(team.worker).done("parser", commit=WORK, unpushed=Unpushed("laptop", "refused", "401")))
+        assert all(each in team.task("parser").holds[0] for each in ("laptop", f"git push REMOTE {WORK}:", "401"))
+
+    on_virtual_time(run, chart=5)
 
 
 @pytest.mark.parametrize(("chart", "failures"), [(4, 2), (5, 0), (None, 0)])

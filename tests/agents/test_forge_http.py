@@ -241,6 +241,13 @@ async def test_a_missing_right_is_named():
         await gitlab.client().repository()
 
 
+async def test_the_user_token_of_an_app_has_an_empty_list_of_scopes():
+    """That is the token of a Codespace; see cli/cli#2207."""
+    github, found = GitHubServer(), {"default_branch": "main", "permissions": {"push": True}}
+    answer_with(github, reply_of(200, found, x_oauth_scopes=""))
+    assert (await github.client().repository()).may_push
+
+
 # --- redirects and odd answers ----------------------------------------------------------------------------------------
 
 
