@@ -8,6 +8,7 @@ from chaos.simulation.agents.evidence_checks import RESOLVED, SENT_BACK, TESTED
 from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
+from chaos.simulation.agents.pushes import WAITED, WITHHELD
 from chaos.simulation.agents.run import run
 from chaos.simulation.agents.truth import Guarantee
 from tests.simulation.test_simulation import simulate, trace_of
@@ -51,6 +52,12 @@ def test_workers_test_their_work_before_the_review_under_faults(seed, seen):
     result = run(agent_plans.make(seed))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
     assert seen <= result.told.keys()
+
+
+def test_withheld_and_refused_work_waits_on_its_machine():
+    result = run(agent_plans.make(6))
+    assert result.violation is None, "\n".join([*result.events, str(result.violation)])
+    assert {WITHHELD, WAITED} <= result.told.keys()
 
 
 def test_each_guarantee_has_a_planted_bug():

@@ -198,7 +198,7 @@ class AgentChecks:
 
     def _on_submission(self, name: str, task: BoardTask) -> None:
         objects = self._world.objects
-        if task.commit not in objects.history(*self._world.branches.values()):
+        if not task.awaited_push and task.commit not in objects.history(*self._world.branches.values()):
             self._broken(Guarantee.NOTHING_LOST, f"the submission for {name} is on no branch")
         for path, content in objects.files(task.commit).items():
             if isinstance(content, Link):

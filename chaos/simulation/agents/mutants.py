@@ -9,7 +9,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from chaos.simulation.agents import history_bugs
+from chaos.simulation.agents import history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.evidence import examiner
@@ -380,6 +380,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.PROGRESS,
+        ("redo-refused-work", 6, "an agent runs again because its push was refused", pushes.redo_refused_work),
         ("never-bisect", 1033, "a batch that has failed is checked again whole", _never_bisect),
         ("fail-for-free", 1397, "a failure costs no try, and free retries have no bound", _fail_for_free),
         ("never-wake-blocked-tasks", 27, "a blocked task waits for merges that never come", _never_wake_blocked_tasks),
@@ -412,6 +413,10 @@ MUTANTS = {
     **_of(
         Guarantee.FOLLOWS,
         ("stay-after-a-squash", 23, "a branch with copies of work is not followed", history_bugs.stay_after_a_squash),
+    ),
+    **_of(
+        Guarantee.SECRETS_STAY,
+        ("push-withheld-work", 6, "held work is pushed before anybody has allowed it", pushes.push_withheld_work),
     ),
     **_of(
         Guarantee.LABELS,

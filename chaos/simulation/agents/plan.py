@@ -332,8 +332,32 @@ def _history(draft: Draft) -> None:
             kind(draft)
 
 
+def _pushes(draft: Draft) -> None:
+    """Workers on two machines, tasks with a secret, and a remote that refuses all their pushes now and then."""
+    chance = draft.chance
+    approvals = chance.choice([0, 1])
+    draft.add("rules", at=0.0, approvals=approvals, tries=3)
+    draft.add("scan_pushes", at=0.0)
+    for number, role in enumerate(["work", "work", "review"][: 2 + approvals]):
+        draft.add("pool", f"p{number}", at=0.0, role=role, adapter=True, machine=number % 2, count=1, lease=60)
+    draft.add("merger", "m0", at=0.0, machine=0)
+    for number in draft.times(4, 7):
+        trait, at = "needs_a_secret" if number % 2 else "plain", draft.between(0.0, 0.6 * plans.SECONDS)
+        draft.add("task", f"t{number}", at=at, trait=trait, needs=[], shares_a_file=chance.random() < 0.25)
+    for _ in draft.times(1, 3):
+        draft.add("refuse_pushes", seconds=draft.between(30.0, 200.0))
+    for _ in draft.times(2, 5):
+        draft.add("help")
+    for kind in (KINDS["pools are killed and restarted"], KINDS["a person takes tasks back"], plans.KINDS["restarts"]):
+        if chance.random() < 0.4:
+            kind(draft)
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
+    if seed % 32 == 6:
+        _pushes(draft := Draft(seed, 1))
+        return with_steps(seed, 1, Http(), _stretched(draft))
     if is_about_history(seed):
         _history(draft := Draft(seed, 1))
         return with_steps(seed, 1, Http(), _stretched(draft))

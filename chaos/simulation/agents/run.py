@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing
 from contextvars import Context as Variables
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -31,6 +32,8 @@ from chaos.simulation.agents.planning import Planning
 from chaos.simulation.agents.planning_checks import PlanningChecks
 from chaos.simulation.agents.pools import PoolTerminal
 from chaos.simulation.agents.processes import Machine, Process, Terminal
+from chaos.simulation.agents.pushes import PushChecks, ScanningRepository
+from chaos.simulation.agents.repository import Clone
 from chaos.simulation.agents.rewriting import OWNER, Rewriter
 from chaos.simulation.agents.steering import Steering
 from chaos.simulation.agents.steering_checks import SteeringChecks, is_day_spent
@@ -59,9 +62,11 @@ from cluster.agents.policy import scheduling, status
 from cluster.agents.policy.evidence.conclusions import EvidenceMode
 from cluster.agents.policy.news import news
 from cluster.agents.policy.routing import Workers, worker_pool
+from cluster.agents.policy.unpushed import is_due
 from cluster.agents.receipts.registry import registration
+from cluster.agents.runner.pusher import Pusher
 from swoosh import budgets
-from swoosh.client import Accepted
+from swoosh.client import Accepted, Board
 from swoosh.client.client import Draft
 from swoosh.client.tasks import Seen
 from swoosh.machine import Applied
@@ -106,6 +111,7 @@ class AgentSimulation(Simulation):
         self._guarantees = AgentChecks(world, self._agents, self._checks.broken)
         self._evidence_checks = EvidenceChecks(world, self._checks.broken)
         self._merge_checks = MergeChecks(world, self._checks.broken)
+        self._push_checks = PushChecks(world, self._checks.broken)
         self._uses_git = any(step.do == "use_git" for step in plan.steps)
         self._history_checks = HistoryChecks(world, self._checks.broken, is_on=self._uses_git)
         self._merge_checks.on_moved.append(self._history_checks.on_move)
@@ -190,6 +196,16 @@ class AgentSimulation(Simulation):
         rules = next((step.with_ for step in self._context.plan.steps if step.do == "rules"), {})
         await self._person.step(self._person.board.configure, TaskRules(BASE, TARGET, CHECK, **rules))
         self._context.losses = losses
+        for clone in self._world.clones if self._world.scans_pushes else ():
+            await self._start_pusher(clone)
+
+    async def _start_pusher(self, clone: Clone) -> None:
+        """That of a `swoosh up` which runs on the clone's machine all the time."""
+        name, clock = f"pusher-{clone.number}", self._context.clock
+        await self._register([name], AGENT_ROLES)
+        repository = ScanningRepository(self._world, clone, partial(clock.sleep, 0.1))
+        board = Board(self._nodes.client(name, key_of(name)), PROJECT)
+        _ = self._loop.create_task(Pusher(board, repository, clock, partial(self._world.note, name)).run())
 
     async def _register(self, names: list[str], roles: tuple[str, ...]) -> None:
         identities = {key_of(name).principal: name for name in names}
@@ -276,8 +292,12 @@ class AgentSimulation(Simulation):
     def _perform(self, step: Step) -> None:
         world, person, board = self._world, self._person, self._person.board
         match step.do:
-            case "rules" | "no_remote" | "broken_base" | "midnight":
+            case "rules" | "scan_pushes" | "no_remote" | "broken_base" | "midnight":
                 pass  # set before the run began
+            case "refuse_pushes":
+                world.refuses_pushes_until = max(world.refuses_pushes_until, world.now + step.seconds)
+                world.troubled_until = max(world.troubled_until, world.refuses_pushes_until)
+                self._actions[step.do] += 1
             case "burst":
                 self._start(self._burst(step))
             case "use_git":
@@ -338,6 +358,7 @@ class AgentSimulation(Simulation):
             self._guarantees.on_entry(before, records)
             self._steering_checks.on_entry(before, usage_before, records)
             self._evidence_checks.on_entry(before)
+            self._push_checks.on_entry(before)
             self._merge_checks.on_entry(before)
             self._history_checks.on_entry()
             self._planning_checks.on_entry(before, records)
@@ -419,7 +440,7 @@ class AgentSimulation(Simulation):
     def _is_at_rest(self) -> bool:
         """Whether the board tells the user that only they can help, or a command that never works waits for them."""
         board, suspect = self._world.board, self._guarantees.looks_like_a_broken_command
-        if any(run.is_running for run in self._world.runs):
+        if any(run.is_running for run in self._world.runs) or any(map(is_due, board.tasks.values())):
             return False
         if self._history_checks.need():
             return True
@@ -479,6 +500,7 @@ class AgentSimulation(Simulation):
         told += (
             self._guarantees.counts
             + self._evidence_checks.counts
+            + Counter(self._push_checks.seen)
             + self._merge_checks.counts
             + self._steering_checks.counts
             + self._planning_checks.counts

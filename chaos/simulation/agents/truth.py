@@ -32,6 +32,7 @@ class Guarantee(StrEnum):
     NOTHING_LOST = "nothing is lost"
     USERS_THINGS = "the user's things stay theirs"
     INDEPENDENT_APPROVAL = "independent approval"
+    SECRETS_STAY = "a secret stays on its machine"
     TESTED_FIRST = "work is tested before its review"
     CHECKED = "checked"
     MERGED_ONCE = "merged once"
@@ -310,6 +311,8 @@ class World:
         """The commits that the person has put on the target, and has not given up since."""
         self.deleted: set[str] = set()
         """The commits that the person has given up by deleting the target."""
+        self.scans_pushes = any(step.do == "scan_pushes" for step in context.plan.steps)
+        self.refuses_pushes_until = 0.0
         self.troubled_until = 0.0
         """When the last of the faults so far ends."""
         self.on_run: list[Callable[[ProgramRun], None]] = []
@@ -338,8 +341,9 @@ class World:
 
     @property
     def accepted(self) -> list[str]:
-        """The tasks that wait for their merge. An accepted goal does not."""
-        return [name for name in self.board.in_state(TaskState.ACCEPTED) if self.board.tasks[name].commit]
+        """The tasks that wait for their merge. An accepted goal does not, nor does work that is not pushed yet."""
+        accepted = ((name, self.board.tasks[name]) for name in self.board.in_state(TaskState.ACCEPTED))
+        return [name for name, task in accepted if task.commit and not task.awaited_push]
 
     def calm_seconds(self, since: float) -> float:
         """For how long there has been no fault, counted from ``since`` at the earliest."""
