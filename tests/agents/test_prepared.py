@@ -190,3 +190,11 @@ def test_poetry_installs_into_the_workspace_whatever_the_user_has_set(tmp_path):
     users = {"VIRTUAL_ENV": "/active", "POETRY_VIRTUALENVS_IN_PROJECT": "false", "PATH": "/bin"}
     variables = variables_for(known_setup(POETRY.setup.command), tmp_path, users)
     assert variables == {"POETRY_VIRTUALENVS_IN_PROJECT": "true", "PATH": f"{tmp_path}/.venv/bin:/bin"}
+
+
+@pytest.mark.system
+async def test_the_sandbox_is_not_started_with_programs_of_the_workspace(user):
+    workspace = await user.open(SandboxMode.PROTECT, setup=SETUP)
+    for name in ("env", "bwrap"):
+        script(workspace.folder / ".venv" / "bin" / name, "echo replaced")
+    assert inside(workspace, "tool") == "hello"

@@ -113,8 +113,14 @@ def _wrapper(options: Sequence[str]) -> tuple[str, ...]:
     """
     user = ("--unshare-user", "--uid", _ORDINARY_ID, "--gid", _ORDINARY_ID) if os.geteuid() == 0 else ()
     isolation = ("--unshare-pid", "--die-with-parent", "--cap-drop", "ALL", *user)
-    before, after = ("env", f"--ignore-signal={_SIGNALS}"), ("env", f"--default-signal={_SIGNALS}", "--")
-    return (*before, "bwrap", *isolation, *options, "--", *after)
+    env, bwrap = _installed("env"), _installed("bwrap")
+    before, after = (env, f"--ignore-signal={_SIGNALS}"), (env, f"--default-signal={_SIGNALS}", "--")
+    return (*before, bwrap, *isolation, *options, "--", *after)
+
+
+def _installed(program: str) -> str:
+    """The program's full path. The PATH of a command may begin with a folder that agents write, such as .venv/bin."""
+    return os.path.abspath(shutil.which(program) or f"/usr/bin/{program}")
 
 
 @dataclass(frozen=True, slots=True)
