@@ -114,7 +114,7 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
 
     up = terminal(UP)
     up.until_said(f"{TASK} is merged as", DEADLINE)
-    assert repository.git("rev-parse", "HEAD") == before, "the person's branch waits for their merge"
+    assert repository.git("rev-parse", "HEAD") == before, "the person's branch waits until they take the work"
     assert f"{TASK}.txt" in (home / "checked").read_text().split(), "the check ran on the agent's work"
 
     said = output(terminal(SECOND_TERMINAL))
