@@ -9,6 +9,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
+from textwrap import indent
 from typing import Generic, TypeVar
 
 import msgspec
@@ -63,12 +64,12 @@ class Teller:
     def tell(self, text: str) -> None:
         """What was done."""
         with suppress(OSError):
-            print(f"  {legible(text)}", flush=True)
+            print(indent(legible(text), "  "), flush=True)
 
     def warn(self, text: str) -> None:
         """What went wrong."""
         with suppress(OSError):
-            print(f"  {legible(text)}", file=sys.stderr, flush=True)
+            print(indent(legible(text), "  "), file=sys.stderr, flush=True)
 
 
 class Injector(ABC, Generic[N]):

@@ -6,6 +6,7 @@ import html
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain, count, pairwise
+from textwrap import indent
 
 from cluster.chaos.result import Ending, Result, Sample, percentiles
 
@@ -33,7 +34,8 @@ def lines(result: Result) -> Iterator[str]:
     """The verdict and the main figures, for a terminal."""
     name, _, says = ENDINGS[result.ending]
     yield f"Verdict:  {name}. {says}"
-    yield from (f"  {line}" for line in (*result.wrong, *result.thin, *(f"skipped: {why}" for why in result.skipped)))
+    reasons = (*result.wrong, *result.thin, *(f"skipped: {why}" for why in result.skipped))
+    yield from (indent(reason, "  ") for reason in reasons)
     counts = Counter(result.counts)
     yield (
         f"Checked:  {counts['acknowledged']:,} acknowledged writes, {counts['unknown']:,} with an unknown outcome, "
@@ -133,9 +135,12 @@ def _bars(result: Result) -> Iterator[str]:
 
 
 def _new_leaders(result: Result) -> Iterator[str]:
+    """One mark for each term. A leader that answers again after a pause is not a new one."""
+    term = next((sample.term for sample in result.samples[:1] if "leader" in sample.roles.values()), 0)
     for before, after in pairwise(result.samples):
         for node, role in after.roles.items():
-            if role == "leader" and before.roles[node] != "leader":
+            if role == "leader" and before.roles[node] != "leader" and after.term > term:
+                term = after.term
                 yield f'<text x="{x_of(result, after.at) - 4}" y="{_y(result, node) - 1}">▼</text>'
 
 

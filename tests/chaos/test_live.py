@@ -401,7 +401,7 @@ def test_percentiles_are_values_that_occurred() -> None:
 
 @pytest.fixture
 def run() -> Result:
-    leads = [Sample(at / 2, dict(zip(NODES, roles, strict=True)), 3) for at, roles in enumerate(
+    leads = [Sample(at / 2, dict(zip(NODES, roles, strict=True)), 3 + at // 20) for at, roles in enumerate(
         [("leader", "follower", "follower")] * 20 + [("silent", "follower", "leader")] * 20
     )]  # fmt: skip
     return Result(
@@ -449,6 +449,8 @@ def test_the_picture_has_a_lane_for_each_node_a_bar_for_each_fault_and_a_mark_fo
     assert sorted(titles) == ["follower", "follower", "kill  DISK", "leader", "leader", "silent"]
     texts = [text.firstChild.data for text in picture.getElementsByTagName("text")]  # type: ignore[union-attr]
     assert [node for node in NODES if node in texts] == list(NODES) and texts.count("▼") == 1
+    resumed = Sample(20.0, dict(zip(NODES, ("leader", "follower", "leader"), strict=True)), 4)
+    assert report.timeline(replace(run, samples=[*run.samples, resumed])).count("▼") == drawn.count("▼")
 
 
 @pytest.mark.parametrize(("hours", "last"), [(0.01, "30 s"), (2, "110 min"), (10, "9 h"), (72, "65 h")])

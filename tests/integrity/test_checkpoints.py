@@ -82,6 +82,7 @@ def test_a_checkpoint_changes_no_hash() -> None:
     with Group(1021, pace=Pace(checkpoint_entries=EVERY)) as group:
         leader = group.leading()
         work(group, leader.name)
+        group.run(2.0)  # the leader takes the first steps of the new projects by itself
         before = group.converge()
         settled = leader.node.store.checkpoint
         assert settled is not None
