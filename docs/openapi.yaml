@@ -2379,6 +2379,16 @@ components:
                   Authors: {type: object, additionalProperties: {type: integer}, description: "Who may have written part of the work, each with the number of their first attempt"}
                   Holds: {type: array, items: {type: string}, description: Why only an operator may approve the submission}
                   Remarks: {type: array, items: {type: string}, description: What a reviewer should look at}
+                  Unpushed:
+                    description: Only the worker's machine has the submission. It counts while the task is DONE or ACCEPTED
+                    type: object
+                    required: [Machine, Cause, Reason, SinceMs, Allowed]
+                    properties:
+                      Machine: {type: string, description: The host and the folder of the repository}
+                      Cause: {type: string, description: "withheld (a likely secret, or a protected CI file) or refused (by the remote)"}
+                      Reason: {type: string, description: "The findings, or the remote's words"}
+                      SinceMs: {type: integer}
+                      Allowed: {type: boolean, description: An operator has allowed the push}
                   PullRequest: {$ref: "#/components/schemas/PullRequest"}
                   Handled: {$ref: "#/components/schemas/Handled"}
 
