@@ -9,9 +9,11 @@ from collections.abc import Sequence
 from cluster.agents.policy.commit_message import commit_body
 from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.submission import title_message
-from cluster.agents.policy.trailers import ChangeName
+from cluster.agents.policy.trailers import ChangeName, changes_named
 from swoosh.state import BoardTask
 
+SUBJECTS_READ = 20
+"""How many of the newest commits show the style of a repository."""
 _SUBJECT_CHARS = 72
 _CONVENTIONAL = re.compile(r"(?:build|chore|ci|docs|feat|fix|perf|refactor|revert|style|test)(?:\([^()]+\))?!?: \S")
 _TYPES = {
@@ -38,10 +40,27 @@ def messages_for(
 
     ``more`` are further trailers.
     """
-    trailers = "\n".join([*_KEPT_TRAILER.findall(merged), name.trailer, *more])
-    bodies = dict.fromkeys([commit_body(task.text, task.note).strip(), ""])
-    subjects = _subjects(name.task, task.title, submitted, conventional)
-    return ["\n\n".join(filter(None, (subject, body, trailers))) + "\n" for subject in subjects for body in bodies]
+    trailers = [*_KEPT_TRAILER.findall(merged), name.trailer, *more]
+    return messages_with(name.task, task, submitted, trailers, conventional=conventional)
+
+
+def messages_with(
+    name: str, task: BoardTask, submitted: str, trailers: Sequence[str], *, conventional: bool = False
+) -> list[str]:
+    """As ``messages_for``, with exactly these trailers."""
+    bodies, end = dict.fromkeys([commit_body(task.text, task.note).strip(), ""]), "\n".join(trailers)
+    subjects = _subjects(name, task.title, submitted, conventional)
+    return ["\n\n".join(filter(None, (subject, body, end))) + "\n" for subject in subjects for body in bodies]
+
+
+def done_by(merged: str) -> list[str]:
+    """The trailer that names the agent, from the message of a task's merge."""
+    return [each for each in _KEPT_TRAILER.findall(merged) if each.startswith("Done-by")]
+
+
+def naming(name: ChangeName, message: str) -> str:
+    """A message with the trailer for this change, which a hook may have removed."""
+    return message if name in changes_named(message) else f"{message.rstrip()}\n\n{name.trailer}\n"
 
 
 def _subjects(task: str, title: str, submitted: str, conventional: bool) -> list[str]:

@@ -29,7 +29,7 @@ from cluster.agents.names import hold
 from cluster.agents.policy.following.work import Doubt
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.take import Offer, choose, has_passed
-from cluster.agents.policy.take_messages import are_conventional, messages_for
+from cluster.agents.policy.take_messages import SUBJECTS_READ, are_conventional, messages_for, naming
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import listed, named_files
 from cluster.agents.policy.trailers import ChangeName
@@ -41,13 +41,11 @@ from cluster.agents.receipts.text import command_line
 from cluster.agents.receipts.verify import verify
 from cluster.agents.receipts.writing import without_secrets
 from cluster.agents.taking.destination import Destination, restore_checkout
-from cluster.agents.taking.message_hooks import accepted_messages
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_hooks import HookRefused
+from cluster.agents.workspace.message_hooks import accepted_messages
 from swoosh.client.tasks import Seen
 from swoosh.state import MergeQueue
-
-_SUBJECTS_READ = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,7 +208,7 @@ class Taker:
 
     async def _messages(self, to: Destination, applied: Sequence[_Applied], user: UserCommits) -> list[str]:
         repository = GitMergeRepository(to.home, self.workspaces.clock)
-        recent = await repository.history(to.start, most=_SUBJECTS_READ)
+        recent = await repository.history(to.start, most=SUBJECTS_READ)
         conventional = are_conventional([each.subject for each in recent if len(each.parents) <= 1])
         merges = await repository.commits([each.work.merge for each in applied])
         submitted = {each.id: each.message for each in await repository.commits([each.parents[-1] for each in merges])}
@@ -221,15 +219,17 @@ class Taker:
             candidates.append((name, messages_for(name, task, *texts, conventional=conventional, more=more)))
         if self.request.dry_run or not self.request.runs_hooks:
             return [messages[0] for _, messages in candidates]
+        asked = [(name.task, messages) for name, messages in candidates]
         try:
-            return await accepted_messages(
-                self.workspaces, self.board.rules, to.start, to.branch, user.identity, candidates
+            found = await accepted_messages(
+                self.workspaces, self.board.rules, to.start, to.branch, user.identity, asked
             )
         except HookRefused as refusal:
             raise ValueError(
                 f"{refusal}\nIf it wants a sign-off, add --signoff. Otherwise add --no-verify, and reword the commits "
                 "with `git rebase -i`"
             ) from None
+        return [naming(name, message) for (name, _), message in zip(candidates, found, strict=True)]
 
     def _check_state(self, tree: str) -> CheckState:
         if not self.board.rules.check:

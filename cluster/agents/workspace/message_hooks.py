@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.git.command import MERGER
-from cluster.agents.policy.trailers import ChangeName, changes_named
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_hooks import HookRefused, Hooks, installed_hooks
 from swoosh.state import TaskRules
@@ -21,12 +20,12 @@ async def accepted_messages(
     base: str,
     branch: str,
     identity: Mapping[str, str],
-    candidates: Sequence[tuple[ChangeName, Sequence[str]]],
+    candidates: Sequence[tuple[str, Sequence[str]]],
 ) -> list[str]:
-    """For each change, the first of its messages that the hooks accept, as they leave it.
+    """For each task, the first of its messages that the hooks accept, as they leave it.
 
     Raises:
-        HookRefused: they accept none for a change.
+        HookRefused: they accept none for a task.
         RepositoryError: their workspace cannot be set up.
     """
     installed = await installed_hooks(workspaces.home, base)
@@ -44,15 +43,13 @@ async def accepted_messages(
         await workspace.discard()
 
 
-async def _first_accepted(hooks: Hooks, name: ChangeName, messages: Sequence[str]) -> str:
+async def _first_accepted(hooks: Hooks, task: str, messages: Sequence[str]) -> str:
     refusals = []
     for message in messages:
         try:
-            accepted = await hooks.ask_about_message(message)
+            return await hooks.ask_about_message(message)
         except HookRefused as refusal:
             refusals.append(refusal)
             if refusal.timed_out:
                 break
-        else:
-            return accepted if name in changes_named(accepted) else f"{accepted.rstrip()}\n\n{name.trailer}\n"
-    raise HookRefused(f"for task {name.task}, with the subject `{messages[0].splitlines()[0]}`, {refusals[0]}")
+    raise HookRefused(f"for task {task}, with the subject `{messages[0].splitlines()[0]}`, {refusals[0]}")
