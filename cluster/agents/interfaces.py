@@ -24,6 +24,7 @@ from typing import Protocol
 from cluster.agents.policy.evidence.conclusions import Evidence
 from cluster.agents.policy.evidence.diff import Combination
 from cluster.agents.policy.evidence.results import RunResult
+from cluster.agents.policy.forge.dependencies import Delivered
 from cluster.agents.policy.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.runs import Run
 from cluster.agents.policy.submission import FileChange
@@ -48,6 +49,10 @@ class SetupInterrupted(SetupFailed):
 
 class MergeMissing(RepositoryError):
     """The base branch lacks the merge of a task that another one comes after. Only a person can change that."""
+
+
+class DependenciesUnfit(RepositoryError):
+    """A task cannot begin on the unmerged work that it depends on. It can after a merge."""
 
 
 class SandboxMode(StrEnum):
@@ -103,14 +108,16 @@ class ForgeHistory:
     """What an attempt must respect if a forge merges the work on its task.
 
     Attributes:
-        delivered: the submission that was last delivered to the task's pull request, unless that is merged.
+        delivered: the commit that was last delivered to the task's pull request, unless that is merged.
         bases: the commits on which earlier attempts began. What the base branch lacks of them is left out.
         merges: the commit in which each task was merged that this one comes after.
+        dependencies: the unmerged work on top of which it begins.
     """
 
     delivered: str | None = None
     bases: tuple[str, ...] = ()
     merges: Mapping[str, str] = field(default_factory=dict)
+    dependencies: tuple[Delivered, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

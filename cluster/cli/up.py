@@ -75,6 +75,12 @@ def _ip_address(_context: click.Context, _option: click.Parameter, value: str | 
     help="Take tasks from the issues at GitHub, GitLab or Gitea, and open pull requests there instead of merging. "
     "It is remembered. See docs/forges.md.",
 )
+@click.option(
+    "--stack/--no-stack",
+    default=None,
+    help="With --forge: let a task begin on the open pull requests of the tasks before it, and not only after their "
+    "merge. It is remembered. Default: on, unless an earlier release has set up --forge.",
+)
 @forge_options("It is remembered. ")
 @click.option(
     "--goal",
@@ -225,6 +231,7 @@ def up(
     lists: tuple[Path, ...],
     tag: str | None,
     forge: bool | None,
+    stack: bool | None,
     forge_token_file: Path | None,
     forge_api: str | None,
     goal: str | None,
@@ -271,7 +278,7 @@ def up(
     the agents. Ctrl-C stops it, and the next `swoosh up` continues from there.
 
     Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups, --forge,
-    --listen and the budgets.
+    --stack, --listen and the budgets.
     """
     from cluster.agents.local.forge_use import ForgeOptions
     from cluster.agents.local.membership import Join, OwnCluster
@@ -329,7 +336,7 @@ def up(
         new_goal = None if goal is None else acting.new_goal(goal, auto_accept=yes)
     except (Invalid, ValueError) as error:
         fail(str(error))
-    at_forge = ForgeOptions(forge, forge_token_file, forge_api)
+    at_forge = ForgeOptions(forge, forge_token_file, forge_api, stack)
     if dry_run:
         _dry_run(repository, lists, tag, base, at_forge)
         return

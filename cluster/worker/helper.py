@@ -185,7 +185,7 @@ class Helper:
             await discovery.create_label(connection, found)
             issues.append(IssueSync(board, forge, self.clock, board.tell, label=LABEL))
         board.tell(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
-        delivery = Delivery(forge.kind.value, reopens=kind is not None)
+        delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
         await until_one_ends(merger(forge=forge, delivery=delivery).run(), *(each.run() for each in issues))
 
     async def _connect(self, remote: GitRemote, access: ForgeAccess) -> Connection:

@@ -150,7 +150,7 @@ class Run:
             (merged,) = [each for each in requests if each.merged]
             assert (task.state, task.merged, task.pull_request.number) == ("MERGED", merged.merged, merged.number)
             reported = [each["commit"] for each in team.taken("TASK_MERGED") if each["task"] == name]
-            assert all(team.objects.contains(merged.head, each) for each in reported)
+            assert all(team.objects.files(merged.head)[name] == team.objects.files(each)[name] for each in reported)
             assert not any(each.is_open for each in requests)
             assert self.owed[name] <= set(_WORD.findall("".join(team.prompts)))
         for request in self.forge.pulls():

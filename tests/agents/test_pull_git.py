@@ -1,112 +1,26 @@
 """Attempts and a helper work on pull requests with real git, in a clone of the repository at a forge."""
 
-import re
-from textwrap import dedent
+import subprocess
 
 import pytest
 
-from cluster.agents.home import home_of
-from cluster.agents.interfaces import Identity, MergeMissing, Refusal, SandboxMode, Shell
-from cluster.agents.merging.merger import Merger
+from cluster.agents.interfaces import MergeMissing, Refusal, Shell
+from cluster.agents.merging import pull_commits
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.reset import TargetResetter
 from cluster.agents.merging.revert import Reverter
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.forge.text import BREAK
 from cluster.agents.policy.target import TARGET
-from cluster.agents.receipts.format import parse_commit, parse_receipt
 from cluster.agents.runner import prompts
-from cluster.agents.runner.attempt import Attempt
-from cluster.agents.runner.connection import Connection
-from cluster.agents.workspace.factory import Workspaces
-from cluster.agents.workspace.repository import GitRepository
-from swoosh import statements
 from swoosh.state import Delivery
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.merging import Story, sure
+from tests.helpers.forge_team import LINES, read, team
+from tests.helpers.merging import sure
+from tests.helpers.needs import needs
 from tests.helpers.worker_world import PROJECT
 
+__all__ = ["team"]
 BRANCH = "swoosh/tasks/parser"
-LINES = "".join(f"line {number}\n" for number in range(1, 10))
-
-
-class Team(Story):
-    """``atlas`` is the repository at the forge, and ``mine`` the user's clone."""
-
-    async def begin(self, check=""):
-        self.mine = self.clone("mine", "--no-hardlinks")
-        self.atlas.git("switch", "--quiet", "--detach")
-        self.forge, self.home = GitHubServer(self.clock, self.atlas.path), await home_of(self.mine)
-        self.workspaces = Workspaces(self.home, self.clock, SandboxMode.OFF)
-        await self.rules(check, target=TARGET)
-        sure(await self.board("op").set_delivery(Delivery("github")))
-        sure(await self.board("op").add([{"id": "parser", "title": "Write the parser"}]))
-        return self
-
-    def git(self, *words):
-        return self.atlas.git("-C", str(self.mine), *words)
-
-    def commit_locally(self, file):
-        (self.mine / file).write_text("not pushed\n")
-        self.git("add", file)
-        self.git("commit", "--quiet", "--message", "Private")
-        return self.git("rev-parse", "HEAD")
-
-    def push(self, branch, files):
-        """A person commits at the forge."""
-        self.atlas.git("switch", "--quiet", "--detach", branch)
-        return self.forge.push(branch, self.atlas.commit(files))
-
-    def helper(self):
-        repository = GitMergeRepository(self.home, self.clock)
-        return Merger(self.board("pam"), repository, self.clock, self.say, forge=self.forge.client())
-
-    async def help(self):
-        await self.helper().catch_up()
-
-    async def attempt(self, name="parser"):
-        connection = Connection(self.board("alice").client, PROJECT, self.clock, 600)
-        attempt = await Attempt.claim(Identity("claude", "claude"), connection, GitRepository(self.workspaces), name)
-        await attempt.open()
-        return attempt
-
-    async def hand_in(self, attempt, files, *, approve=True):
-        for file, text in files.items():
-            (attempt.workspace.folder / file).write_text(text)
-        saved = await attempt.save()
-        submission = await attempt.inspect(saved, attempt.task.title)
-        await attempt.submit(submission, await attempt.publish(saved, submission), "I wrote it.")
-        await attempt.close()
-        if approve:
-            sure(await self.board("bob").judge(attempt.name, submission.commit, "approve", reason="Looks right"))
-        return submission.commit
-
-    async def deliver(self, files, name="parser"):
-        await self.hand_in(await self.attempt(name), files)
-        await self.help()
-        assert (await self.task(name)).is_delivered, self.said
-        return self.forge.pulls()[-1]
-
-    async def send_back(self, request):
-        self.forge.review("grace", request.number, "request_changes", "Not yet")
-        await self.help()
-
-    async def task(self, name="parser"):
-        return (await self.tasks())[name]
-
-    def files(self, commit):
-        return self.atlas.git("ls-tree", "--name-only", commit).split()
-
-
-@pytest.fixture
-async def team(tmp_path, monkeypatch):
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return await Team(tmp_path).begin()
-
-
-def read(attempt, file):
-    return (attempt.workspace.folder / file).read_text()
 
 
 async def test_rework_reaches_the_request_only_once_it_is_accepted(team):
@@ -122,8 +36,9 @@ async def test_rework_reaches_the_request_only_once_it_is_accepted(team):
     assert team.forge.tip(BRANCH) == first
     sure(await team.board("bob").judge("parser", second, "approve"))
     await team.help()
-    assert (team.forge.tip(BRANCH), team.forge.pulls()) == (second, [request])
-    assert team.atlas.git("rev-list", f"main..{BRANCH}") == second
+    assert (team.atlas.git("diff", second, BRANCH), team.forge.pulls()) == ("", [request])
+    assert team.log(f"main..{BRANCH}", "%s by %ae %ce") == ["Write the parser by pat@example.org pat@example.org"]
+    assert team.atlas.git("rev-parse", "refs/swoosh/submissions/parser") == second
     assert team.forge.tip("swoosh/kept/parser/rework") is None
 
 
@@ -142,18 +57,19 @@ async def test_the_next_attempt_has_the_commits_of_people_and_its_own_rework(tea
     attempt = await team.attempt()
     assert read(attempt, "parser") == reworked.replace("line 9", "by Grace")
     assert "people have pushed" in prompts.work("parser", attempt.board, attempt.workspace.resumed, Shell.ANY).text
-    second = await team.hand_in(attempt, {"parser": reworked.replace("line 9", "by Grace, and the agent")})
+    final = reworked.replace("line 9", "by Grace, and the agent")
+    await team.hand_in(attempt, {"parser": final})
     await team.help()
-    assert team.forge.tip(BRANCH) == second
-    (merge,) = team.atlas.git("rev-parse", f"{second}^@").split()  # a rebase would drop edits in a merge commit
-    parents = [theirs, team.forge.tip("main")]
-    assert team.atlas.git("rev-parse", f"{merge}^@").split() == parents
-    assert team.atlas.git("rev-parse", f"{merge}^{{tree}}") == team.atlas.git("merge-tree", "--write-tree", *parents)
+    second = team.forge.tip(BRANCH)
+    assert team.atlas.git("rev-parse", f"{second}^@") == theirs
 
     await team.send_back(request)
     await team.deliver({"tests": "text\n"})
     assert team.atlas.git("rev-parse", f"{BRANCH}^@") == second
     assert team.atlas.git("diff", "--name-only", f"main...{BRANCH}").split() == ["parser", "tests"]
+    await team.merge_at_forge(request, "rebase")
+    assert team.atlas.git("show", "main:parser") == final.strip()
+    assert ((await team.task()).state, bool((await team.task()).pull_request.altered)) == ("MERGED", False)
 
 
 @pytest.mark.system
@@ -229,13 +145,15 @@ async def test_a_merged_task_is_taken_back_by_a_request_and_not_by_a_reset(team)
 
 
 @pytest.mark.system
-async def test_entries_of_a_changelog_conflict_at_a_forge_and_the_next_attempt_has_both(team):
+async def test_entries_of_a_changelog_conflict_at_a_forge_and_are_combined_without_an_agent(team):
     team.push("main", {"CHANGELOG.md": "# Changes\n"})
     await team.deliver({"CHANGELOG.md": "# Changes\n- A parser\n"})
+    team.push(BRANCH, {"typo": "by Grace\n"})
     team.push("main", {"CHANGELOG.md": "# Changes\n- A lexer\n"})
     await team.help()
-    assert (await team.task()).conflicts == ("CHANGELOG.md",)
-    assert read(await team.attempt(), "CHANGELOG.md") == "# Changes\n- A lexer\n- A parser\n"
+    assert ((await team.task()).is_delivered, (await team.task()).claims) == (True, 1)
+    assert team.atlas.git("show", f"{BRANCH}:CHANGELOG.md") == "# Changes\n- A lexer\n- A parser"
+    assert team.log(f"main..{BRANCH}", "%an: %s") == ["Pat: Write the parser", "Ada: a story"]
 
 
 @pytest.mark.system
@@ -248,24 +166,18 @@ async def test_work_that_fails_the_check_gets_no_request(team):
     assert "broken" in task.reasons[0]
 
 
-async def test_the_request_closes_no_other_issue_and_its_receipt_is_signed_for_the_checked_merge(team):
+async def test_the_request_closes_no_other_issue_and_passes_the_audit_for_ci(team):
     attempt = await team.attempt()
     (attempt.workspace.folder / "parser").write_text("text\n")
     team.atlas.git("-C", str(attempt.workspace.folder), "add", ".")
     team.atlas.git("-C", str(attempt.workspace.folder), "commit", "--message", "Add a parser\n\nFixes #7, cc @grace")
-    commit, base = await team.hand_in(attempt, {}), team.push("main", {"news": "text\n"})
+    await team.hand_in(attempt, {})
+    team.push("main", {"news": "text\n"})
     await team.help()
     assert "#7" not in team.atlas.git("log", "--format=%B", f"main..{BRANCH}").replace(f"F{BREAK}ixes #7", "")
     (request,) = team.forge.pulls()
-    assert f"the merge of {commit} into {base}" in request.text
     assert "bob has approved it:\n\n> Looks right" in request.text
-    assert not parse_commit("squash", f"tree 0\n\n{request.text}".encode()).has_receipt
-
-    message = dedent(re.search(r"(?ms)^    Merge task.*?\n(?=\n</details>)", request.text)[0])
-    tree = team.atlas.git("merge-tree", "--write-tree", base, commit)
-    merge = team.atlas.git("commit-tree", tree, "-p", base, "-p", commit, data=message.encode())
-    signed = parse_receipt(parse_commit(merge, f"{team.atlas.git('cat-file', 'commit', merge)}\n".encode()))
-    assert statements.verify(team.world.solo.principals["pam"], signed.covered, signed.signature.hex())
+    assert await team.verified(f"main..{BRANCH}") == ["parser"]
 
 
 @pytest.mark.parametrize(("ours", "theirs"), [("docs", "docs/index"), ("docs/index", "docs")])
@@ -279,3 +191,119 @@ async def test_a_request_conflicts_when_the_base_gets_a_folder_for_its_file_or_t
     team.push("main", {theirs: "theirs\n"})
     await helper.catch_up()
     assert (await team.task("parser")).state == "OPEN"
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("style", ["squash", "rebase", "merge"])
+async def test_the_audit_verifies_each_merge_style_although_the_context_has_changed(team, style):
+    team.push("main", {"parser": LINES})
+    request = await team.deliver({"parser": LINES.replace("line 4", "by the agent")})
+    moved = team.push("main", {"parser": LINES.replace("line 6", "by Grace")})
+    await team.merge_at_forge(request, style)
+    assert ((await team.task()).state, bool((await team.task()).pull_request.altered)) == ("MERGED", False)
+    assert await team.verified(f"{moved}..main") == ["parser"]
+
+
+@pytest.mark.extended
+async def test_a_commit_that_a_person_has_amended_is_theirs(team):
+    request = await team.deliver({"parser": LINES})
+    await team.send_back(request)
+    attempt = await team.attempt()
+    team.atlas.git("switch", "--quiet", "--detach", BRANCH)
+    (team.atlas.path / "parser").write_text(LINES.replace("line 9", "by Grace"))
+    team.atlas.git("commit", "--all", "--amend", "--no-edit")
+    amended = team.forge.push(BRANCH, team.atlas.git("rev-parse", "HEAD"))
+    await team.hand_in(attempt, {"parser": LINES.replace("line 1", "by the agent")})
+    await team.help()
+    assert ((await team.task()).state, team.forge.tip(BRANCH)) == ("OPEN", amended)
+    await team.deliver({})
+    assert {"by Grace", "by the agent"} <= set(team.atlas.git("show", f"{BRANCH}:parser").splitlines())
+
+
+@pytest.mark.extended
+async def test_after_a_conflict_the_commits_of_people_are_copied_or_else_kept_and_named(team):
+    request = await team.deliver({"parser": "text\n"})
+    team.push(BRANCH, {"typo": "by Grace\n"})
+    conflicting = team.push(BRANCH, {"readme": "by Grace\n"})
+    team.push("main", {"readme": "on main\n"})
+    await team.send_back(request)
+    await team.deliver({"readme": "on main, by Grace\n"})
+    assert team.log(f"main..{BRANCH}", "%an %cn") == ["Pat Pat", "Ada Pat", "Pat Pat"]
+    assert team.forge.tip(f"swoosh/kept/parser/{conflicting[:12]}") == conflicting
+    assert any(conflicting in text for _, text in team.forge.comments(request.number))
+    await team.merge_at_forge(request, "rebase")
+    assert (team.atlas.git("show", "main:readme"), "typo" in team.files("main")) == ("on main, by Grace", True)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("files", [{"parser": "by Grace\n"}, {"typo": "by Grace\n"}])
+async def test_work_that_people_have_altered_is_merged_and_marked(team, files):
+    request = await team.deliver({"parser": "text\n"})
+    team.push(BRANCH, files)
+    await team.merge_at_forge(request)
+    assert ((await team.task()).state, (await team.task()).pull_request.altered) == ("MERGED", True)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("case", ["has none of its change", "was merged into release"])
+async def test_a_task_whose_change_the_base_lacks_is_not_merged_and_can_be_retried(team, case):
+    request = await team.deliver({"readme": "text\n"})
+    if "release" in case:
+        team.forge.push("release", team.forge.tip("main"))
+        request.base = "release"
+    else:
+        team.push(BRANCH, {"readme": "one\ntwo\nthree\n", "other": "by Grace\n"})
+    await team.merge_at_forge(request)
+    await team.help()
+    task = await team.task()
+    assert (task.state, task.pull_request.state, case in task.wait.reason) == ("STUCK", "merged", True)
+    sure(await team.board().reopen("parser", "Once more"))
+    again = await team.deliver({"readme": "text\n"})
+    await team.merge_at_forge(again)
+    assert (again is not request, (await team.task()).state) == (True, "MERGED")
+
+
+@pytest.mark.extended
+async def test_the_hooks_choose_the_message_and_see_the_user(team):
+    hook = team.mine / ".git/hooks/commit-msg"
+    hook.write_text('#!/bin/sh\necho "Signed-off-by: $(git var GIT_COMMITTER_IDENT | cut -d" " -f1-2)" >> "$1"\n')
+    hook.chmod(0o755)
+    await team.deliver({"parser": "text\n"})
+    assert team.log(f"main..{BRANCH}", "%(trailers:key=Signed-off-by,valueonly)") == ["Pat <pat@example.org>"]
+
+
+def is_signed(team):
+    return "\ngpgsig " in team.atlas.git("cat-file", "commit", BRANCH)
+
+
+@needs("ssh-keygen")
+@pytest.mark.extended
+@pytest.mark.parametrize("cause", ["rule", "swoosh.sign", "commit.gpgSign"])
+async def test_commits_are_signed_if_the_forge_requires_it_or_the_user_asks(team, tmp_path, cause):
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "key"], check=True)
+    team.git("config", "gpg.format", "ssh")
+    team.git("config", "user.signingKey", str(tmp_path / "key"))
+    if cause == "rule":
+        team.forge.require(signed=True)
+    else:
+        team.git("config", cause, "true")
+    await team.deliver({"parser": "text\n"})
+    assert is_signed(team) == (cause != "commit.gpgSign")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("program", ["exit 1", "exec sleep 600"])
+async def test_work_waits_while_the_signing_program_fails_or_asks(team, tmp_path, monkeypatch, program):
+    monkeypatch.setattr(pull_commits, "SIGNING_SECONDS", 2.0)
+    (tmp_path / "gpg").write_text(f"#!/bin/sh\n{program}\n")
+    (tmp_path / "gpg").chmod(0o755)
+    team.git("config", "gpg.program", str(tmp_path / "gpg"))
+    team.forge.require(signed=True)
+    await team.hand_in(await team.attempt(), {"parser": "text\n"})
+    await team.help()
+    task = await team.task()
+    assert (task.state, task.failures, team.forge.pulls()) == ("ACCEPTED", 0, [])
+    assert "must be signed" in task.delay and "git config swoosh.sign false" in task.delay
+    team.git("config", "swoosh.sign", "false")
+    await team.help()
+    assert ((await team.task()).is_delivered, is_signed(team)) == (True, False)

@@ -141,7 +141,7 @@ def test_a_check_of_the_last_submission_does_not_count_against_the_next():
 
 
 def test_feedback_waits_for_the_record_of_a_submission_that_has_been_pushed():
-    assert decide(task(commit=SECOND), RULE, request(CHANGES, head=SECOND)) is None
+    assert decide(task(commit=SECOND), RULE, replace(request(CHANGES), unrecorded=Record(SECOND))) is None
     assert kind_of(decide(task(commit=SECOND), RULE, request(CHANGES))) is RequestChanges
 
 
@@ -236,7 +236,9 @@ def test_a_merge_counts_in_any_state_after_the_log_has_caught_up():
     for state in ("OPEN", "CLAIMED", "ACCEPTED", "STUCK", "DROPPED"):
         assert decide(task(state), RULE, request(CHANGES, state="merged")) == ReportMerge()
     assert decide(task(commit=SECOND), RULE, request(state="merged")) == ReportMerge()
-    assert decide(task(commit=SECOND), RULE, request(state="merged", head=SECOND)) == Record(SECOND)
+    assert decide(task(commit=SECOND), RULE, replace(request(state="merged"), unrecorded=Record(SECOND))) == Record(
+        SECOND
+    )
     assert decide(task("STUCK", "closed"), RULE, request(state="merged")) == Record(FIRST)
     assert decide(task("OPEN", "merged"), RULE, request(state="merged")) is None
 
@@ -262,16 +264,16 @@ ISSUE = "https://forge.example/ada/atlas/issues/3"
 def test_a_description_closes_only_the_tasks_own_issue():
     hostile = "Fixes #1, cc @grace\n/merge\n<!-- swoosh:end -->\n```"
     written = task(note=hostile, text=hostile, agent="``` @grace", source=ISSUE, remarks=(hostile,))
-    part = description.part("parser", written, EVIDENCE)
+    part = description.part("parser", written, EVIDENCE, {})
     assert f"\nCloses {ISSUE}\n" in part
     assert not any(each in part for each in ("Fixes #1", "@grace", "> /merge", "\n``` "))
     assert part.count("<!-- swoosh:end -->") == 1
-    assert "Closes" not in description.part("parser", task(source=ISSUE, added_by="an agent"), EVIDENCE)
+    assert "Closes" not in description.part("parser", task(source=ISSUE, added_by="an agent"), EVIDENCE, {})
     assert "Fixes #1" not in description.title(BoardTask("Fixes\n#1", 1))
 
 
 def test_a_new_description_keeps_what_people_have_written():
-    old, new = (description.part("parser", task(note=note), EVIDENCE) for note in ("Old", r"New \1"))
+    old, new = (description.part("parser", task(note=note), EVIDENCE, {}) for note in ("Old", r"New \1"))
     edited = f"Above\n\n{old}\n\nBelow".replace("\n", "\r\n")
     assert description.with_part(edited, new) == f"Above\r\n\r\n{new}\r\n\r\nBelow"
     assert description.with_part("All my own", new) == f"All my own\n\n{new}"

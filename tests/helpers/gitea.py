@@ -64,6 +64,17 @@ ALLOWED_HOST_LIST = loopback
 [log]
 LEVEL = Warn
 """
+_SIGNING = """
+[repository.signing]
+SIGNING_FORMAT = ssh
+SIGNING_KEY = {key}.pub
+SIGNING_NAME = Gitea
+SIGNING_EMAIL = gitea@example.invalid
+TRUSTED_SSH_KEYS = {trusted}
+INITIAL_COMMIT = never
+CRUD_ACTIONS = never
+MERGES = commitssigned
+"""
 PAGE_SIZE = 5
 """Small, so that a few items fill several pages."""
 
@@ -77,9 +88,13 @@ class Refused(Exception):
 
 
 class Gitea:
-    """The server. `tokens` has one with all scopes for each person."""
+    """The server. `tokens` has one with all scopes for each person.
 
-    def __init__(self, port=None):
+    With `trusted_key`, a public SSH key, it takes commits with that signature as verified, and signs their merges.
+    """
+
+    def __init__(self, port=None, trusted_key=None):
+        self._trusted_key = trusted_key
         self.port = port or free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self.folder = Path(tempfile.mkdtemp(prefix="gitea-"))
@@ -95,10 +110,16 @@ class Gitea:
         settings.write_text(
             _SETTINGS.format(user=user.pw_name, folder=self.folder, port=self.port, page_size=PAGE_SIZE)
         )
+        owned = [self.folder, settings]
+        if self._trusted_key:
+            key = self.folder / "signing"
+            subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
+            settings.write_text(settings.read_text() + _SIGNING.format(key=key, trusted=self._trusted_key))
+            owned.append(key)
         how = {"cwd": self.folder, "env": {"HOME": str(self.folder), "USER": user.pw_name, "PATH": os.environ["PATH"]}}
         if is_root:
             program = shutil.copy(PROGRAM, self.folder)
-            for each in (self.folder, settings):
+            for each in owned:
                 os.chown(each, user.pw_uid, user.pw_gid)
             how |= {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
         command, log = [program, "--config", settings], self.folder / "log.txt"

@@ -22,6 +22,7 @@ from cluster.agents.git.branches import rework_branch, task_branch
 from cluster.agents.interfaces import Shell
 from cluster.agents.merging.interfaces import CheckResult, CheckStatus
 from cluster.agents.merging.merger import Merger
+from cluster.agents.policy.forge.branch import trailer_in
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.runner import prompts
 from cluster.config import packaged_chart
@@ -224,7 +225,8 @@ class VirtualTeam:
         self.prompts.append(prompts.work(name, board, None, Shell.ANY).text)
         is_rework = task.pull_request and task.pull_request.state != "merged"
         head = self.branches.get(task_branch(name), base) if is_rework else base
-        pushed = any(objects.commits[each].author == PERSON for each in objects.history(head) - objects.history(base))
+        commits = [objects.commits[each] for each in objects.history(head) - objects.history(base)]
+        pushed = any(each.author == PERSON and not trailer_in(each.message) for each in commits)
         below = {**objects.files(head), **objects.files(base)} if pushed else objects.files(base)
         files = {**below, **(files or {name: f"attempt {task.claims}\n"})}
         commit = objects.commit(files, [head, base] if pushed else [base], "claude", name, dated=True)

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapp
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from chaos.simulation.agents.git import Tree, changed_paths, merged_files
+from chaos.simulation.agents.pull_commits import FakePullCommits
 from chaos.simulation.agents.repository import Clone
 from cluster.agents.interfaces import RemoteAway, RepositoryError
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged
@@ -29,7 +30,7 @@ class FakeMergeRepository:
     Args:
         call: surrounds each call, and is given its name. It takes the call's time, and lets faults strike.
         run_check: runs the setup command and the check on a commit.
-        on_move: is shown the old and the new commit of each branch that this merger moves.
+        on_move: is shown each branch that this merger moves, with its old and its new commit.
     """
 
     def __init__(
@@ -37,10 +38,11 @@ class FakeMergeRepository:
         clone: Clone,
         call: Callable[[str], AbstractAsyncContextManager[None]],
         run_check: Callable[[str, TaskRules], Awaitable[CheckResult]],
-        on_move: Callable[[str, str], None] = lambda _old, _new: None,
+        on_move: Callable[[str, str, str], None] = lambda _branch, _old, _new: None,
     ) -> None:
         self._clone, self._objects = clone, clone.objects
         self._call, self._run_check, self._on_move = call, run_check, on_move
+        self.pull_commits = FakePullCommits(clone, call, PERSON)
 
     @property
     def place(self) -> str:
@@ -95,7 +97,7 @@ class FakeMergeRepository:
                 self._clone.branches.pop(branch, None)
             elif tip == old:
                 self._clone.branches[branch] = commit
-                self._on_move(old, commit)
+                self._on_move(branch, old, commit)
             return self._clone.branches.get(branch, "") == commit
 
     async def pin(self, commit: str) -> None:

@@ -70,7 +70,7 @@ class MergerProcess(Process):
             self.loses_answer = False
             raise RemoteAway("the connection was reset")
 
-    def _on_move(self, old: str, new: str) -> None:
+    def _on_move(self, branch: str, old: str, new: str) -> None:
         self._world.note(self.terminal.name, f"moves the target from {old[:8] or 'nothing'} to {new[:8]}")
         self.terminal.checks.on_move(self.terminal.name, old, new, self._entries_known)
 

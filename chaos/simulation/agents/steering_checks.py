@@ -80,7 +80,7 @@ class SteeringChecks:
         runs = self._runs(name, old.claims)
         if new.state in (TaskState.DONE, TaskState.ACCEPTED) and runs:
             for message in old.messages or ():
-                if not any(message.text in run.heard for run in runs):
+                if not any(_has_heard(run, message.text) for run in runs):
                     self._broken(Guarantee.STEERING, f"{name} is submitted, but {old.agent} has missed {message.text}")
         attempt = attempt_of(new, old.claims)
         if attempt and attempt.cause == AttemptCause.BUDGET and runs and runs[-1].was_stopped:
@@ -115,7 +115,7 @@ class SteeringChecks:
         verdicts = [each for each in task.past_verdicts or () if each.attempt < attempt and not only_resolves]
         texts = [each.text for each in task.messages or () if each.number <= messages]
         texts += [comment.text for last in verdicts[-1:] for comment in last.comments]
-        if missing := [text for text in texts if text not in run.heard]:
+        if missing := [text for text in texts if not _has_heard(run, text)]:
             self._broken(Guarantee.STEERING, f"the prompt of {run.agent} for {run.task} lacks {missing}")
 
     def _check_resumed(self, run: ProgramRun, task: BoardTask) -> None:
@@ -159,7 +159,7 @@ class SteeringChecks:
             yield Guarantee.BUDGETS, f"has been over the {budget}'s budget", OVERSHOOT_SECONDS
         elif is_work and not rules.paused:
             for message in (task.messages or ()) if run.life.takes_messages else ():
-                if message.text not in run.heard:
+                if not _has_heard(run, message.text):
                     yield Guarantee.STEERING, f"has not been told {message.text}", REACTION_SECONDS
             if task.request and task.request.text == run.asks and task.request.answer:
                 yield Guarantee.STEERING, "has not had its answer", REACTION_SECONDS
@@ -258,3 +258,8 @@ def _used_today(usage: ProjectUsage, now_ms: int) -> Amount:
 def _is_spent(budget: Budget, used: Amount) -> bool:
     limits = {"tokens": budget.tokens, "micros": budget.cost_micros}
     return any(limit and used[figure] >= limit for figure, limit in limits.items())
+
+
+def _has_heard(run: ProgramRun, text: str) -> bool:
+    """A prompt quotes a text line by line."""
+    return all(line in run.heard for line in text.splitlines())

@@ -20,6 +20,7 @@ from cluster.agents.changes.reapply import reapply
 from cluster.agents.changes.visible import spelled_out
 from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
 from cluster.agents.git.command import GitError
+from cluster.agents.git.dependencies import own_start
 from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.target import start_branches
@@ -166,7 +167,7 @@ class TaskWork:
 
     async def _against(self, work: Work, commit: str, target: str) -> Comparison:
         """A commit against the point where it left ``target``."""
-        if not self._rules.delivery and (base := await self._branches.departure(target, commit)):
+        if base := await own_start(self._branches, self._rules, target, commit):
             return Comparison(work, commit, base, base, commit)
         bases = await self._merge_bases(target, commit) or [target]
         if bases == [commit]:

@@ -11,7 +11,9 @@ from tempfile import mkdtemp
 
 from cluster.agents import process
 from cluster.agents.evidence.reporting import Reporting, runners_for
+from cluster.agents.git.branches import Branches
 from cluster.agents.git.command import MERGER, Git, signing_as, temporary_folder
+from cluster.agents.git.dependencies import start_of
 from cluster.agents.git.merge import Version, stage
 from cluster.agents.interfaces import SetupFailed, SetupInterrupted
 from cluster.agents.merging.check_output import running_file
@@ -44,6 +46,8 @@ class GitChecker:
         workspaces = self._workspaces()
         if (tip := await GitRepository(workspaces).base(rules)) == base:
             return ()
+        if rules.delivery and await start_of(Branches(self._home.git_folder), base, tip):
+            return ()  # it needs unmerged work, which the target lacks; its delivery finds any conflict
         async with TrialMerges(workspaces) as merges:
             merged = await merges.apply(tip, base, commit, rules, runs_tools=True)
         return merged.files if isinstance(merged, Conflict) else ()

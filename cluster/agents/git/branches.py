@@ -18,7 +18,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError, git
-from cluster.agents.git.remote import ContentRefused, SharedRemote, Update, Withheld
+from cluster.agents.git.remote import ContentRefused, NotPushed, SharedRemote, Update, Withheld
 from cluster.agents.policy.pushes import SECRETS_ONLY, Scan
 
 RECORDED = "refs/swoosh/target"
@@ -203,6 +203,13 @@ class Branches:
         if not await self.tip(branch):
             await self.move(branch, commit, "", scan)
         return branch
+
+    async def keep_submission(self, task: str, commit: str) -> None:
+        """Keep a submission on the remote, on a ref for which no CI runs, or else on a kept branch."""
+        try:
+            await self.shared.push([Update(f"refs/swoosh/submissions/{task}", commit)], SECRETS_ONLY, "--force")
+        except NotPushed:
+            await self.keep_separately(task, commit)
 
     async def delete_merged(self, tasks: Sequence[str], tip: str) -> None:
         """Delete the branches of these tasks that ``tip`` contains and nobody has checked out. Errors are ignored."""

@@ -11,7 +11,7 @@ from cluster.agents.git.merge import OURS, PLAIN_MERGE, Unmerged, Version, parse
 
 async def has_own_edits(git: Git, tree: str, parents: Sequence[str]) -> bool:
     """Whether a commit is a merge that git would not have made by itself. If git cannot tell, it counts as one."""
-    return len(parents) > 1 and (len(parents) > 2 or await _merge(git, *parents) != (tree, {}))
+    return len(parents) > 1 and (len(parents) > 2 or await merged_tree(git, *parents) != (tree, {}))
 
 
 async def plain_merge(git: Git, commits: Sequence[str], author: str) -> str:
@@ -19,7 +19,7 @@ async def plain_merge(git: Git, commits: Sequence[str], author: str) -> str:
     independent = (await git("merge-base", "--independent", *commits)).split() if commits[1:] else commits
     result, *others = [each for each in dict.fromkeys(commits) if each in independent]
     for other in others:
-        tree, unmerged = await _merge(git, result, other) or (f"{result}^{{tree}}", {})
+        tree, unmerged = await merged_tree(git, result, other) or (f"{result}^{{tree}}", {})
         if unmerged:
             with temporary_folder(git.folder / await git("rev-parse", "--git-common-dir")) as folder:
                 index, deleted = git.having(GIT_INDEX_FILE=str(folder / "index")), Version("0", "0" * len(tree))
@@ -31,7 +31,7 @@ async def plain_merge(git: Git, commits: Sequence[str], author: str) -> str:
     return result
 
 
-async def _merge(git: Git, one: str, other: str) -> tuple[str, Unmerged] | None:
+async def merged_tree(git: Git, one: str, other: str) -> tuple[str, Unmerged] | None:
     """The tree and its conflicts. None without a common history, and with git before 2.38."""
     try:
         _, printed = await git.answer(*PLAIN_MERGE, "merge-tree", "--write-tree", "--no-messages", "-z", one, other)

@@ -1,25 +1,48 @@
 """The branch of a task's pull request, as the attempts that rework it see it.
 
-Only accepted submissions and the commits of people are on that branch. A new submission replaces an earlier one. But
-once people have pushed there, attempts begin with their commits, and each submission is made on top of them.
+Only delivered work and the commits of people are on that branch; policy/forge/delivery.py describes it. Once people
+have pushed there, attempts begin with their commits, and each submission contains them.
 """
 
 from __future__ import annotations
 
 from cluster.agents.git.branches import Branches
+from cluster.agents.git.change_id import fingerprints
 from cluster.agents.git.command import AGENTS_AT, MERGER, GitError, signing_as
 from cluster.agents.git.merge import PLAIN_MERGE
 from cluster.agents.git.plain_merge import plain_merge
+from cluster.agents.policy.forge.branch import Trailer, trailer_in
 
 
 async def has_peoples_commits(branches: Branches, tip: str, base: str) -> bool:
-    """Whether ``tip`` has commits that ``base`` lacks and that no agent has made."""
-    committers = await branches.git("rev-list", "--no-commit-header", "--format=%ce", tip, f"^{base}", "--")
-    return any(not each.endswith(AGENTS_AT) for each in committers.splitlines())
+    """Whether ``tip`` has commits that ``base`` lacks, and that neither an agent nor a delivery has made."""
+    delivered = await _delivered(branches, tip, base)
+    rows = await branches.git("rev-list", "--no-commit-header", "--format=%H %ce", tip, f"^{base}", "--")
+    return any(not row.endswith(AGENTS_AT) and row.split()[0] not in delivered for row in rows.splitlines())
+
+
+async def last_dependency(branches: Branches, task: str, tip: str, base: str) -> str | None:
+    """The commit after which a task's own commits begin on its branch. None if no work of other tasks is below them."""
+    found = None
+    for commit, trailer in reversed((await _delivered(branches, tip, base)).items()):
+        if trailer.name.task == task:
+            break
+        found = commit
+    return found
+
+
+async def _delivered(branches: Branches, tip: str, base: str) -> dict[str, Trailer]:
+    """The commits that are still as a delivery has made them, newest first."""
+    words = ("rev-list", "--topo-order", "--min-parents=1", "--max-parents=1", "--no-commit-header", "--encoding=UTF-8")
+    records = await branches.git.entries(*words, "--format=%P %H%n%B%x00", tip, f"^{base}", "--")
+    rows = (each.removeprefix("\n").partition("\n") for each in records)
+    claimed = [(names.split(), trailer) for names, _, message in rows if (trailer := trailer_in(message))]
+    changes = await fingerprints(branches.git, [(parent, commit) for (parent, commit), _ in claimed])
+    return {names[1]: each for (names, each), change in zip(claimed, changes, strict=True) if each.fits(change.id)}
 
 
 async def combined(branches: Branches, work: str, pushed: str, delivered: str) -> str | None:
-    """A commit with the ``work`` that agents, and the commits that people, have added to a ``delivered`` submission.
+    """A commit with the ``work`` that agents, and the commits that people, have added to the commit ``delivered``.
 
     Conflicts are marked in its files. None if git cannot make it without a checkout, as before version 2.38.
     """

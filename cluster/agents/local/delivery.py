@@ -12,6 +12,7 @@ from contextlib import suppress
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.compatibility.merger_board import MergerBoard
 from cluster.agents.forges.discovery import LABEL, find_remote
 from cluster.agents.forges.interface import Forge
@@ -120,7 +121,7 @@ class Deliverer:
 
 
 async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -> TaskRules:
-    """Record what --forge or --no-forge asks for, and prepare this clone for the rule. Returns the project's rules.
+    """Record what --forge, --stack or their opposites ask for, and prepare this clone. Returns the project's rules.
 
     Raises:
         ValueError: the cluster has refused the rule.
@@ -129,9 +130,17 @@ async def settle_rule(board: Board, use: ForgeUse, say: Callable[[str], None]) -
     before = await board.read()
     rule = stored = before.rules.delivery or None
     if use.options.wanted is not None:
-        rule = Delivery(use.connection.address.kind.value) if use.options.wanted and use.connection else None
+        kind = use.connection.address.kind.value if use.options.wanted and use.connection else None
+        rule = Delivery(kind, stacks=stored.stacks if stored else True) if kind else None
+    if use.options.stacks is not None:
+        if rule is None:
+            raise ValueError("--stack and --no-stack are about pull requests; add --forge")
+        rule = replace(rule, stacks=use.options.stacks or UNSET)
     if rule != stored:
-        project.require_stored("--forge" if rule else "--no-forge", await board.set_delivery(rule))
+        option = "--no-forge" if rule is None else "--forge" if use.options.stacks is None else "--stack"
+        steps = board if use.options.stacks else CompatibleBoard(board.client, board.project)  # a default may give way
+        project.require_stored(option, await steps.set_delivery(rule))
+        rule = (await board.read()).rules.delivery or None
         if rule is None:
             say(_after_last_request(before))
     if not is_of_forge_option(rule) and (use.options.token_file or use.options.api):

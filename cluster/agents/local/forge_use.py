@@ -36,11 +36,15 @@ TROUBLES = (RepositoryError, OSError, ValueError)
 
 @dataclass(frozen=True, slots=True)
 class ForgeOptions:
-    """What the user has said. ``wanted`` is True for --forge, False for --no-forge, and None to keep the rule."""
+    """What the user has said. ``wanted`` is True for --forge, False for --no-forge, and None to keep the rule.
+
+    ``stacks`` is the same for --stack.
+    """
 
     wanted: bool | None = None
     token_file: Path | None = None
     api: str | None = None
+    stacks: bool | None = None
 
 
 class Remembered(msgspec.Struct, frozen=True):

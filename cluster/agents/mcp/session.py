@@ -22,7 +22,7 @@ from cluster.agents.connecting import client_of
 from cluster.agents.evidence.checker import GitChecker
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.home import Home, home_of
-from cluster.agents.interfaces import Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
+from cluster.agents.interfaces import DependenciesUnfit, Identity, MergeMissing, RepositoryError, SandboxMode, Workspace
 from cluster.agents.merging.checks import seconds_for_checks
 from cluster.agents.policy import outcomes, supervision
 from cluster.agents.policy.evidence.conclusions import EvidenceMode
@@ -95,6 +95,9 @@ class Session:
         """The workspace of an attempt. If it cannot be made, the task is given back."""
         try:
             return attempt.workspace or await attempt.open()
+        except DependenciesUnfit as error:
+            await self.give_back(attempt, attempt.blocked_by(error))
+            raise RepositoryError(f"{attempt.name} waits for a merge, because {error}; take another task") from None
         except MergeMissing as error:
             await self.give_back(attempt, outcomes.question(str(error)))
             raise RepositoryError(f"{attempt.name} waits for a person: {error}") from None

@@ -105,10 +105,8 @@ class Batches:
             if task.base and snapshot.following.replaced and not await self._repository.has(task.base):
                 return await self._send_back_without(snapshot, target, name, task.base)  # a purge has deleted both
             return self._delay(name, f"{self._repository.place} lacks its commit {task.commit}")
-        if tip := await self._discarded_tip_in(snapshot, target, task.commit):
-            reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
-            source = ConflictSource(ConflictCause.DISCARDED_WORK, tip)
-            await self._log.conflicts(name, task, ConflictReport(source, reason))
+        if conflict := await self.discarded_work_in(snapshot, target, task.commit):
+            await self._log.conflicts(name, task, conflict)
             return Progress.CHANGED
         change = await self._own_change(snapshot, target, name)
         if isinstance(change, Entangled):
@@ -130,13 +128,12 @@ class Batches:
         return Progress.CHANGED
 
     async def _own_change(self, snapshot: Snapshot, target: Target, name: str) -> Change | Entangled | None:
-        """A pull request shows the submission itself, so nothing is carried over for one."""
         if self._changes[0] != target:
             self._changes = target, {}
         task, known = snapshot.waiting[name], self._changes[1]
-        if task.commit not in known and not snapshot.rules.delivery:
+        if task.commit not in known:
             known[task.commit] = await own_change(self._repository, snapshot, target, task)
-        return known.get(task.commit)
+        return known[task.commit]
 
     async def _row(
         self, snapshot: Snapshot, target: Target, names: Sequence[str], results: Results
@@ -192,6 +189,13 @@ class Batches:
             task.commit, task.branch
         )
 
+    async def discarded_work_in(self, snapshot: Snapshot, target: Target, commit: str) -> ConflictReport | None:
+        """The conflict of a submission that would bring back work which was discarded from the target."""
+        if (tip := await self._discarded_tip_in(snapshot, target, commit)) is None:
+            return None
+        reason = f"it builds on work that was discarded from {target.branch}; the next attempt begins without that"
+        return ConflictReport(ConflictSource(ConflictCause.DISCARDED_WORK, tip), reason)
+
     async def _discarded_tip_in(self, snapshot: Snapshot, target: Target, commit: str) -> str | None:
         """The discarded tip of the target whose work a submission would bring back, if there is one."""
         if (commit, snapshot.queue.discarded) in self._usable:
@@ -220,6 +224,10 @@ class Batches:
             if len(self._merges) > _MERGES_KEPT:
                 self._merges.popitem(last=False)
         return self._merges[onto, work]
+
+    def forget_merges(self) -> None:
+        """For after an error. Git may have pruned the commits of the trial merges."""
+        self._merges.clear()
 
     def _delay(self, name: str, why: str) -> Progress:
         self._notes.delay(submission_error(name, why))

@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple, Protocol
 
+from cluster.agents.policy.forge.delivery import SigningSettings
 from cluster.agents.policy.target import Change, Commit, FileEdit
 from cluster.agents.receipts.change_format import Sign
+from cluster.agents.receipts.format import Identity
 from swoosh.state import TaskRules
 
 OnStart = Callable[[], Awaitable[None]] | None
@@ -61,6 +63,40 @@ class CheckResult:
         return self.status is CheckStatus.PASSED
 
 
+class PullCommits(Protocol):
+    """The commits of pull requests, which are in the user's name, and their receipts. Errors are as below."""
+
+    async def signing_settings(self) -> SigningSettings:
+        """What the user has set in git."""
+        ...
+
+    async def accepted_message(self, task: str, base: str, rules: TaskRules, messages: Sequence[str]) -> str | None:
+        """The first of these messages that the hooks of ``base`` accept, as they leave it. None if they accept none."""
+        ...
+
+    async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
+        """Write a commit on no branch. Its author is the user, or that of the commit ``author_of``.
+
+        Raises:
+            SigningFailed: the key does not work, or not without a person.
+        """
+        ...
+
+    async def keep_submission(self, task: str, commit: str) -> None:
+        """Let other machines fetch a submission after it has left the task's branch."""
+        ...
+
+    async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
+        """Sign that these changes are the work of a merge that has this merger's receipt, and share that."""
+        ...
+
+    async def extend_receipt(
+        self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
+    ) -> None:
+        """The same for one more change of a submission whose receipt any merger has stored."""
+        ...
+
+
 class MergeRepository(Protocol):
     """The user's repository, with the remote that machines share if there is one.
 
@@ -80,6 +116,11 @@ class MergeRepository(Protocol):
     @property
     def machine(self) -> str:
         """A few hex digits that differ between the places where checks run, and stay the same over a restart."""
+        ...
+
+    @property
+    def pull_commits(self) -> PullCommits:
+        """What only a project with pull requests needs."""
         ...
 
     def reserved(self) -> AbstractAsyncContextManager[bool]:

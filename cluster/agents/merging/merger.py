@@ -34,11 +34,13 @@ from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import BLOCKING, Notes
 from cluster.agents.merging.pull_log import PullLog
+from cluster.agents.merging.pull_merges import PullMerges
 from cluster.agents.merging.pull_requests import Deliveries
 from cluster.agents.merging.pull_watcher import PullWatcher
 from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress, TargetKeeper
 from cluster.agents.merging.warnings import Warnings
+from cluster.agents.policy.forge import blockers
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.queue import BATCH_MAX
 from cluster.agents.policy.rules import CHECK_SECONDS
@@ -80,7 +82,15 @@ _KEEP_COMMITS_OUT = (
     *(Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, *BLOCKING),
 )
 _OF_OTHER_ROLE = {
-    _Role.MERGES: (Problem.TARGET_AHEAD, Problem.TARGET_BEHIND, Problem.FORGE_UNAVAILABLE, Problem.PULL_REQUEST_ERROR),
+    _Role.MERGES: (
+        Problem.TARGET_AHEAD,
+        Problem.TARGET_BEHIND,
+        Problem.FORGE_UNAVAILABLE,
+        Problem.PULL_REQUEST_ERROR,
+        *blockers.CODES,
+        Problem.NOT_REBUILT,
+        Problem.DEPENDENCY_UNMERGED,
+    ),
     _Role.DELIVERS: (*NOT_FOLLOWED, Problem.BASE_MISSING),
 }
 """The warnings that no longer apply once the project's rules give mergers this role."""
@@ -120,9 +130,10 @@ class Merger:
         self._forge, self._pulls = forge, PullLog(board, clock, delivery, may_record=repository.is_remote)
         self._base = BaseBranch(board, repository, self._warnings)
         if forge:
-            parts = self._log, self._pulls, self._batches, self._messages, self._notes
+            parts = self._log, self._pulls, self._batches, checks, self._messages, self._notes
             self._deliveries = Deliveries(forge, repository, *parts, clock)
-            self._watcher = PullWatcher(board, forge, repository, self._base, self._pulls, self._notes, clock)
+            merges = PullMerges(repository, self._pulls, self._messages, self._warnings)
+            self._watcher = PullWatcher(board, forge, repository, self._base, self._pulls, merges, self._notes, clock)
         self._role = _Role.STANDS_BY
         self._bell = Bell()
         self._idle_at: Target | None = None

@@ -13,10 +13,17 @@ from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import Target
 from cluster.agents.policy.text import listed, one_line
 from cluster.agents.receipts.evidence import with_evidence
-from cluster.agents.receipts.format import BatchCheck, with_receipt
+from cluster.agents.receipts.format import BatchCheck, Identity, with_receipt
 from cluster.agents.receipts.registry import Registry
 from cluster.agents.receipts.text import command_line
-from cluster.agents.receipts.writing import batch_check, evidence_of, receipt_for, uncertified, without_secrets
+from cluster.agents.receipts.writing import (
+    batch_check,
+    certificate_chain,
+    evidence_of,
+    receipt_for,
+    uncertified,
+    without_secrets,
+)
 from swoosh.client import Board
 from swoosh.state import BoardTask, Check, MergeWarning, TaskRules
 
@@ -47,15 +54,20 @@ class Messages:
         self.sign = board.client.sign_statement
         self._uncertified: set[str] = set()
 
-    async def evidence(self, landing: Landing, check: Check, target: Target) -> Evidence:
-        """What a pull request shows of the review and the check of its submission.
+    async def evidence(self, landing: Landing, check: Check, target: Target, parent: str) -> Evidence:
+        """What a pull request shows of the review and the check of its submission, which was applied to ``parent``.
 
         Raises:
             Unavailable: no node answered in time.
         """
-        receipt = await self.message([landing], 0, target.tip, check, target.rules)
+        receipt = await self.message([landing], 0, parent, check, target.rules)
         names = {who: self._registry.name(who) for who in landing.task.verdicts}
         return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
+
+    async def signer(self) -> tuple[Identity, ...]:
+        """This merger's key, and those that vouch for it. Raises Unavailable."""
+        await self._registry.refresh()
+        return certificate_chain(self._board.client.principal, self._registry)
 
     async def message(
         self, batch: Sequence[Landing], index: int, parent: str, check: Check, rules: TaskRules, unsigned: int = 0

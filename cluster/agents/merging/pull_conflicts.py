@@ -1,4 +1,4 @@
-"""Finds the open pull requests that conflict with the base branch, and sends their tasks back.
+"""Finds the open pull requests that conflict with the base branch.
 
 A request is merged on trial once, and again only when the base branch has changed one of its files. So a move of that
 branch costs one git process, however many requests are open.
@@ -13,9 +13,7 @@ from cluster.agents.forges.interface import Forge, NotFound
 from cluster.agents.git.branches import task_branch
 from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
-from cluster.agents.merging.log import QueueLog, Snapshot
-from cluster.agents.merging.reasons import file_conflict
-from cluster.agents.merging.target import Progress
+from cluster.agents.merging.log import Snapshot
 from cluster.agents.policy.target import Target
 from swoosh.state import PullState
 
@@ -23,11 +21,11 @@ from swoosh.state import PullState
 class PullConflicts:
     """Examines the delivered submissions of one project."""
 
-    def __init__(self, forge: Forge, repository: MergeRepository, log: QueueLog, batches: Batches) -> None:
-        self._forge, self._repository, self._log, self._batches = forge, repository, log, batches
+    def __init__(self, forge: Forge, repository: MergeRepository, batches: Batches) -> None:
+        self._forge, self._repository, self._batches = forge, repository, batches
         self._tip: str | None = None
         self._fitting: dict[str, tuple[str, frozenset[str]]] = {}
-        """For each task whose request merges into that tip: its submission, and the files that the request changes."""
+        """For each task whose request merges into that tip: its last pushed commit, and the files that it changes."""
 
     async def base_moved(self, target: Target) -> None:
         """Forget the results that may not hold for this commit of the base branch."""
@@ -41,22 +39,21 @@ class PullConflicts:
             }
         self._tip = target.tip
 
-    async def examine(self, snapshot: Snapshot, target: Target, name: str) -> Progress:
-        """Send a delivered task back if its request conflicts."""
-        task, repository = snapshot.waiting[name], self._repository
-        if name in self._fitting and self._fitting[name][0] == task.commit:
-            return Progress.NOTHING
-        assert task.pull_request, "the task is delivered"
-        merged = await self._merge(snapshot, target, name, task.commit)
+    async def has_conflict(self, snapshot: Snapshot, target: Target, name: str) -> bool:
+        """Whether the forge cannot merge the request of a delivered task."""
+        record = snapshot.waiting[name].pull_request
+        assert record, "the task is delivered"
+        if name in self._fitting and self._fitting[name][0] == record.pushed:
+            return False
+        merged = await self._merge(snapshot, target, name, record.pushed)
         if isinstance(merged, Conflict):  # it may have been merged since, or people may have solved the conflict
-            head = await self._head(task.pull_request.number, target)
+            head = await self._head(record.number, target)
             merged = await self._merge(snapshot, target, name, head) if head else None
         if isinstance(merged, Conflict):
-            await self._log.conflicts(name, task, await file_conflict(repository, task.commit, merged.files, target))
-            return Progress.CHANGED
-        files = await repository.changed_files(target.tip, merged.commit) if merged else ()
-        self._fitting[name] = task.commit, frozenset(files)
-        return Progress.NOTHING
+            return True
+        files = await self._repository.changed_files(target.tip, merged.commit) if merged else ()
+        self._fitting[name] = record.pushed, frozenset(files)
+        return False
 
     async def _merge(self, snapshot: Snapshot, target: Target, name: str, commit: str) -> Merged | Conflict | None:
         """The merge as a forge would make it, for which entries of changelogs conflict. None without the commit."""

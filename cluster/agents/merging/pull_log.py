@@ -9,10 +9,10 @@ from cluster.agents.actions.base import AtForge
 from cluster.agents.actions.relaying import relay, relay_steering
 from cluster.agents.actions.verdicts import Reject
 from cluster.agents.forges.comment_claims import CommentClaims
-from cluster.agents.merging.log import OVERTAKEN, NotRecorded
+from cluster.agents.merging.log import OVERTAKEN, NotRecorded, Recorded
 from cluster.agents.policy.forge.comments import person
 from cluster.agents.policy.forge.pulls import Decline, Record, Reopen, RequestChanges, Steer
-from cluster.agents.policy.refusals import why_not
+from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.steps import FORBIDDEN, refused_by, with_text
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board, Outcome, Refused
@@ -65,7 +65,15 @@ class PullLog:
 
     async def delivered(self, name: str, number: int, url: str, record: Record) -> bool:
         """Record a task's request."""
-        return _taken(await self._board.delivered(name, number, url, record.commit, closed=record.closed))
+        step = partial(self._board.delivered, closed=record.closed, content=record.content, altered=record.altered)
+        return _taken(await step(name, number, url, record.commit))
+
+    async def merge_missed(self, name: str, number: int, reason: str) -> Recorded:
+        """Report that the forge has merged a task's request, and that the base branch lacks its change."""
+        outcome = await with_text(partial(self._board.merge_missed, name, number), reason)
+        if is_chart_too_old(outcome):
+            return Recorded.UNSUPPORTED
+        return Recorded.YES if _taken(outcome) else Recorded.OVERTAKEN
 
     async def merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Report that the forge has merged a task's request in ``commit``."""

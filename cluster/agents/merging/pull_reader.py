@@ -211,7 +211,7 @@ class PullReader:
 
     async def _is_newest(self, pull: Pull, task: BoardTask) -> bool:
         """For a moment after a push, a forge still names the earlier commit as the request's newest."""
-        if task.pull_request and task.pull_request.commit == pull.head:
+        if task.pull_request and task.pull_request.pushed == pull.head:
             return True
         return (await self._repository.tips(pull.branch)).get(pull.branch) == pull.head
 

@@ -7,7 +7,7 @@ a request only tells whether something may be due. Before each action, it reads 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from cluster.agents.compatibility.merger_board import MergerBoard
@@ -20,6 +20,7 @@ from cluster.agents.merging.log import NotRecorded
 from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_log import PullLog
+from cluster.agents.merging.pull_merges import PullMerges, unrecorded_delivery
 from cluster.agents.merging.pull_reader import PullReader
 from cluster.agents.policy.forge import blockers, description, polling, pulls
 from cluster.agents.policy.forge.blockers import Blockers
@@ -57,12 +58,14 @@ class PullWatcher:
         repository: MergeRepository,
         base: BaseBranch,
         log: PullLog,
+        merges: PullMerges,
         notes: Notes,
         clock: Clock,
     ) -> None:
         self._board, self._forge, self._repository, self._base = board, forge, repository, base
         self._log, self._notes, self._warnings, self._clock = log, notes, notes.warnings, clock
         self._reader = PullReader(forge, repository, clock, self._warn_of_rights)
+        self._merges = merges
         self._bell, self._changed_at = Bell(), clock.monotonic()
         self._settled: dict[str, tuple[BoardTask, Delivery, Request]] = {}
         """For each task, what the policy has last found nothing to do about."""
@@ -212,6 +215,8 @@ class PullWatcher:
     async def _read(self, name: str, task: BoardTask, *, fresh: bool) -> Request:
         """Read a task's request, and note what blocks it."""
         request = await self._reader.read(name, task, fresh=fresh, with_feedback=self._board.takes_feedback)
+        if (record := task.pull_request) and record.commit != task.commit and request.pull.head != record.pushed:
+            request = replace(request, unrecorded=await unrecorded_delivery(self._repository, name, task, request.pull))
         if found := blockers.blockers_of(task, request):
             self._blocked[name] = found
         else:
@@ -246,16 +251,11 @@ class PullWatcher:
         """Tasks that wait for this one begin at once, so the base branch must show the merge first."""
         assert task.pull_request, "it is followed"
         repository, now = self._repository, self._clock.monotonic()
-        merged, base = pull.merged or pull.head or task.pull_request.commit, await self._base.sync()
+        merged, base = pull.merged or pull.head or task.pull_request.pushed, await self._base.sync()
         is_shown = pull.base != base.branch or await repository.contains(base.tip, merged)
         if not is_shown and now < self._merged_since.setdefault(pull.number, now) + MERGE_SECONDS:
             return False
-        with suppress(RepositoryError):
-            if pull.head and await repository.has(pull.head):
-                await repository.forget([name], pull.head)
-        if await self._log.merged(name, task, pull.number, merged) and not task.is_delivered:
-            text = f"{name} was merged at {pull.url}, without any work that was done on it since its delivery"
-            self._warnings.event(MergeWarning(Problem.REWORK_UNMERGED, text, task=name, commit=merged))
+        await self._merges.report(name, task, pull, base, merged)
         self._merged_since.pop(pull.number, None)
         return True
 

@@ -20,6 +20,7 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.checks import check, remember_sandbox
 from cluster.agents.merging.history import read_commits, read_edits, read_history
 from cluster.agents.merging.interfaces import CheckResult, Conflict, Merged, OnStart
+from cluster.agents.merging.pull_commits import GitPullCommits
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.policy.target import Change, Commit, FileEdit
 from cluster.agents.receipts.change_format import Sign
@@ -36,7 +37,7 @@ class GitMergeRepository:
     def __init__(self, home: Home, clock: Clock, sandbox: SandboxMode = SandboxMode.OFF) -> None:
         self._home, self._workspaces = home, Workspaces(home, clock, sandbox)
         self._branches, self.trial_merges = Branches(home.git_folder, home.remote), TrialMerges(self._workspaces)
-        self._git = self._branches.git
+        self._git, self.pull_commits = self._branches.git, GitPullCommits(self._workspaces)
         self._last_tree = ("", "")
         """The commit whose tree was last asked for, and that tree. Each pass asks for that of the target."""
         self._former: tuple[object, frozenset[str]] = (None, frozenset())

@@ -61,6 +61,12 @@ class Problem(StrEnum):
     """A check that fails for pull requests fails on the base branch too."""
     RULES_UNREAD = "rules_unread"
     """The token may not read all rules of the base branch."""
+    NOT_REBUILT = "not_rebuilt"
+    """A pull request is outdated, and an error keeps it from being rebuilt."""
+    DEPENDENCY_UNMERGED = "dependency_unmerged"
+    """Work does not fit, and the cause is another task that is not merged yet."""
+    CHANGE_MISSING = "change_missing"
+    """The forge has merged a pull request, and the base branch lacks its change. Statechart 6 records that itself."""
     REWORK_UNMERGED = "rework_unmerged"
     """A pull request was merged while its task was being reworked."""
 
@@ -77,6 +83,7 @@ HEADINGS: dict[str, Heading] = {
     Problem.FORGE_UNAVAILABLE: Heading("Forge", "Pull requests are not followed", after_ms=GRACE_MS),
     Problem.PULL_REQUEST_BLOCKED: Heading("Pull request", "More pull requests are blocked", "merge"),
     Problem.BASE_CHECK_FAILS: Heading("Forge", "A check fails on the base branch", "merge"),
+    Problem.NOT_REBUILT: Heading("Forge", "A pull request is not rebuilt", after_ms=GRACE_MS),
     Problem.PULL_REQUEST_ERROR: Heading("Forge", "A pull request is not followed", after_ms=GRACE_MS),
 }
 """The warnings that are needs until a merger clears them. The report lists all others as warnings."""
@@ -86,6 +93,7 @@ EVENTS = frozenset(
         Problem.WORK_LOST,
         Problem.WORK_RESTORED,
         Problem.REWORK_UNMERGED,
+        Problem.CHANGE_MISSING,
         Problem.FORGE_RIGHTS,
         Problem.RULES_UNREAD,
         Problem.KEYS_UNCERTIFIED,

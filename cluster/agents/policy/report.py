@@ -35,6 +35,7 @@ from cluster.agents.policy.task_status import (
     OutOfTries,
     PlanProposed,
     Queued,
+    is_altered,
     status_of,
 )
 from cluster.agents.policy.text import SHORT, listed, one_line
@@ -144,12 +145,13 @@ class NeedEntry(msgspec.Struct, frozen=True):
 
 
 class MergedTask(msgspec.Struct, frozen=True):
-    """A task, the commit that merged it, and whether that was checked."""
+    """A task, the commit that merged it, whether that was checked, and whether people have altered its work."""
 
     task: str
     title: str
     commit: str
     check: CheckStatus
+    altered: bool = False
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
@@ -259,7 +261,7 @@ def _warnings(source: Source, started_ms: int) -> Iterator[str]:
 
 def _merged(name: str, board: Seen) -> MergedTask:
     task = board.tasks[name]
-    return MergedTask(name, task.title, task.merged, check_status(task))
+    return MergedTask(name, task.title, task.merged, check_status(task), is_altered(task))
 
 
 def counts_of(tasks: Mapping[str, BoardTask]) -> dict[str, int]:
@@ -380,7 +382,8 @@ def _finished_lines(report: Report) -> Iterator[str]:
     if report.merged and (len(report.merged) <= LISTED_BELOW_FINDINGS or not to_read):
         yield "\nMerged:" if earlier <= 0 else f"\nMerged, after {earlier} earlier ones (`swoosh tasks --all`):"
         for each in report.merged[-LISTED_MAX:]:
-            yield f"  {each.task}: {one_line(each.title)} ({each.check})" + ", with findings" * (each.task in to_read)
+            how = "altered at the forge" if each.altered else each.check
+            yield f"  {each.task}: {one_line(each.title)} ({how})" + ", with findings" * (each.task in to_read)
     if report.reverted:
         yield f"\nMerged, and then reverted: {listed([each.task for each in report.reverted], LISTED_MAX)}"
     if report.unchanged:

@@ -10,6 +10,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from cluster.agents.policy.forge.dependencies import TASKS_NAMED, recorded_dependencies
 from cluster.agents.policy.goals import plan_command
 from cluster.agents.policy.queue_status import counted, why_not_merged
 from cluster.agents.policy.result import evidence_lines
@@ -42,7 +43,7 @@ from cluster.agents.policy.task_status import (
     Working,
     status_of,
 )
-from cluster.agents.policy.text import SHORT, one_line, short_line
+from cluster.agents.policy.text import SHORT, listed, one_line, short_line
 from cluster.agents.policy.usage import budget_text, task_budget_use, used, used_by
 from swoosh import budgets, limits
 from swoosh.client.check_status import CheckStatus
@@ -56,6 +57,7 @@ from swoosh.state import (
     AttemptRole,
     BoardTask,
     ProjectUsage,
+    PullState,
     RequestKind,
     RunningCheck,
     TaskRules,
@@ -291,6 +293,8 @@ def summary(name: str, board: Seen, running: RunningCheck | None = None, workers
             note = f"look: {diff_command(name)}"
         case Merged(is_reverted=True):
             note = "reverted"
+        case Merged(is_altered=True):
+            note = "altered at the forge"
         case Merged(check=check) if check is not CheckStatus.CHECKED:
             note = check
         case _:
@@ -311,6 +315,10 @@ def details(
         yield reverted
     if pull := task.pull_request:
         yield f"Pull request ({pull.state}): {one_line(pull.url)}"
+        if pull.altered:
+            yield "People have altered the work there, so the merge is not what was approved in SWOOSH."
+        elif pull.state == PullState.OPEN and (first := [each.task for each in recorded_dependencies(task)]):
+            yield f"It is a draft until these tasks are merged: {listed(first, TASKS_NAMED)}"
     if task.state in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK):
         yield from _line_comments(task)
     if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED):

@@ -177,11 +177,12 @@ class Completed(Struct, frozen=True):
 
 
 class Merged(Struct, frozen=True):
-    """Its work has reached the target."""
+    """Its work has reached the target. ``is_altered``: people have changed it in its pull request."""
 
     commit: str
     check: CheckStatus
     is_reverted: bool
+    is_altered: bool = False
 
 
 class Dropped(Struct, frozen=True):
@@ -211,9 +212,14 @@ def status_of(
         case TaskState.ACCEPTED:
             return _accepted(name, task, running)
         case TaskState.MERGED:
-            return Merged(task.merged, check_status(task), is_reverted(name, board.tasks))
+            return Merged(task.merged, check_status(task), is_reverted(name, board.tasks), is_altered(task))
         case _:
             return Dropped(task.note)
+
+
+def is_altered(task: BoardTask) -> bool:
+    """Whether the forge has merged another change than the one that was approved in SWOOSH."""
+    return bool(task.pull_request and task.pull_request.altered)
 
 
 def awaited_input(task: BoardTask) -> AwaitsInput | None:

@@ -41,7 +41,7 @@ def upcoming(tasks: Mapping[str, BoardTask], submitted: Iterable[str], now_ms: i
     awaited = {name: until_ms for name in submitted if (until_ms := _worth_waiting_until(tasks[name])) > now_ms}
     for name in dict.fromkeys(dependent for each in awaited for dependent in index.dependents(each)):
         task = tasks[name]
-        if task.state == TaskState.OPEN and all(each in awaited or tasks[each].is_finished for each in task.after):
+        if task.state == TaskState.OPEN and all(each in awaited for each in task.waits_for(tasks)):
             ends = [awaited[each] for each in task.after if each in awaited]
             if ends:
                 yield Upcoming(name, index.ranks(tasks)[name], min(ends))

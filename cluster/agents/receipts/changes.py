@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from cluster.agents.git.change_id import NO_CHANGE, Fingerprint
 from cluster.agents.git.command import AGENTS_AT
+from cluster.agents.policy.forge.branch import trailer_in
 from cluster.agents.policy.trailers import CHANGE_TRAILER, ChangeName, changes_named
 from cluster.agents.receipts.change_format import PassedCheck, StoredReceipt
 from cluster.agents.receipts.format import Commit, receipt_line
@@ -109,8 +110,18 @@ class ChangeVerifier:
             if (match := self._match(series, names)) and (names or not match.faults):
                 return match
         if len(names) != 1:
-            return Status.SEVERAL_TASKS if names else Status.NO_RECEIPT
+            return Status.SEVERAL_TASKS if names else self._delivered(commit)
         return self._mismatch(commit, names[0])
+
+    def _delivered(self, commit: Commit) -> Match | Status:
+        """Why the commit of a pull request is not verified. A squash keeps its trailer also if people have added to it,
+        so another change is no fault here.
+        """
+        if (trailer := trailer_in(commit.message.decode(errors="replace"))) is None:
+            return Status.NO_RECEIPT
+        if not self._by_name[trailer.name]:
+            return Status.RECEIPT_NOT_FOUND
+        return self._match((commit.id,), [trailer.name]) or Status.NO_RECEIPT
 
     def _match(self, series: Series, names: Sequence[ChangeName]) -> Match | None:
         if (own := self._fingerprints.get(series)) is None:

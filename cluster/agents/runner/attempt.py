@@ -23,6 +23,7 @@ from functools import partial, reduce
 from cluster.agents.evidence.examiner import Examiner, Failed, Work
 from cluster.agents.git.remote import ContentRefused, NotPushed, Withheld
 from cluster.agents.interfaces import (
+    DependenciesUnfit,
     Execution,
     ForgeHistory,
     Identity,
@@ -40,10 +41,11 @@ from cluster.agents.policy.evidence import conclusions
 from cluster.agents.policy.evidence.diff import Diff
 from cluster.agents.policy.evidence.sources import ignored_earlier, still_missing
 from cluster.agents.policy.findings import sentence
+from cluster.agents.policy.forge.dependencies import TASKS_NAMED, Delivered, included_work, unmerged_dependencies
 from cluster.agents.policy.permissions import how_to_allow, is_untrusted
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.policy.submission import notes
-from cluster.agents.policy.text import SHORT, head, one_line
+from cluster.agents.policy.text import SHORT, head, listed, one_line
 from cluster.agents.runner.connection import Connection
 from cluster.agents.runner.requests import Requests
 from cluster.agents.runner.supervisor import LOOK_SECONDS
@@ -184,7 +186,19 @@ class Attempt:
             for name, other in before.items()
             if other.state == TaskState.MERGED and other.merged[:SHORT] not in asked
         }
-        return ForgeHistory(delivered, self._bases(), merges)
+        return ForgeHistory(delivered, self._bases(), merges, self._dependencies() if rules.delivery.stacks else ())
+
+    def _dependencies(self) -> tuple[Delivered, ...]:
+        """The unmerged work that the task builds on, by the newest board. Raises DependenciesUnfit."""
+        tasks = self._connection.latest.board.tasks
+        dependencies = unmerged_dependencies(self.name, tasks)
+        if missing := [each.task for each in dependencies if each.commit is None]:
+            raise DependenciesUnfit(f"it builds on {listed(missing, TASKS_NAMED)}, which is in no open pull request")
+        return included_work(dependencies, tasks)
+
+    def blocked_by(self, error: DependenciesUnfit) -> Ending:
+        """The end of an attempt that cannot begin. No agent has run, and none does before the next merge."""
+        return Ending(AttemptOutcome.BLOCKED, head(str(error)), until_merges=self.merges + 1)
 
     def _bases(self) -> tuple[str, ...]:
         """The commits on which earlier work on the task began, as far as they are known."""
@@ -249,7 +263,9 @@ class Attempt:
         resumed = self.workspace.resumed if self.workspace else None
         is_rejected = any(each.verdict == REJECT for each in self.task.verdicts.values())
         unchanged = resumed.commit if resumed and not saved.changed else saved.snapshot
-        if is_rejected and self.task.commit == unchanged:
+        record = self.task.pull_request
+        delivered = record.pushed if record and record.commit == self.task.commit else None
+        if is_rejected and unchanged in (self.task.commit, delivered):
             return Refusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
         body = commit_body(self.task.text, "" if self.summary == title else self.summary)
@@ -408,8 +424,8 @@ class Attempt:
 
 
 def delivered_commit(task: BoardTask) -> str | None:
-    """The submission in the task's pull request, if that is open or could be reopened."""
-    return task.pull_request.commit if task.pull_request and task.pull_request.state != PullState.MERGED else None
+    """The commit that was delivered to the task's pull request, if that is open or could be reopened."""
+    return task.pull_request.pushed if task.pull_request and task.pull_request.state != PullState.MERGED else None
 
 
 def usage_of(executions: Sequence[Execution]) -> Usage:

@@ -90,7 +90,8 @@ def _dropped(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
 
 def _has_summary(task: BoardTask) -> bool:
     """The note of a dropped task is the reason for dropping it."""
-    return task.is_finished and task.state != TaskState.DROPPED and not task.outside and bool(task.note.strip())
+    is_done = task.is_finished or task.is_delivered
+    return is_done and task.state != TaskState.DROPPED and not task.outside and bool(task.note.strip())
 
 
 def _dependencies(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:

@@ -18,7 +18,16 @@ from typing import Any, NamedTuple, TypeVar
 
 from cluster.agents.evidence.examiner import Failed
 from cluster.agents.git.remote import ContentRefused
-from cluster.agents.interfaces import NO_CHANGE, Job, MergeMissing, Refusal, RepositoryError, Saved, Submission
+from cluster.agents.interfaces import (
+    NO_CHANGE,
+    DependenciesUnfit,
+    Job,
+    MergeMissing,
+    Refusal,
+    RepositoryError,
+    Saved,
+    Submission,
+)
 from cluster.agents.policy import findings, outcomes, supervision, text
 from cluster.agents.policy.outcomes import Circumstances, Finished
 from cluster.agents.policy.permissions import is_untrusted
@@ -165,6 +174,8 @@ class Worker(Agent):
             self.show(Activity.WORKING, attempt.name, "saves its work")
             await self._save_and_publish(attempt)
             return stopped.ending
+        except DependenciesUnfit as error:
+            return attempt.blocked_by(error)
         except MergeMissing as error:
             return outcomes.question(str(error))
         except (RepositoryError, OSError) as error:

@@ -13,6 +13,7 @@ from tempfile import TemporaryDirectory
 
 from cluster.agents.git.branches import Branches, rework_branch, task_branch, task_patterns
 from cluster.agents.git.command import AGENTS_AT, Git, GitError
+from cluster.agents.git.dependencies import own_start, with_dependencies
 from cluster.agents.git.pull_branch import stacked, unpushed
 from cluster.agents.git.remote import AccessRefused, ContentRefused, NotPushed, Update
 from cluster.agents.interfaces import (
@@ -85,6 +86,8 @@ class GitRepository:
             for other, merge in history.merges.items():
                 if not await self._branches.contains(base, merge):
                     raise MergeMissing(lacks_merge(rules, other, merge))
+            if history.dependencies:
+                base = await with_dependencies(self._branches, base, history.dependencies)
             earlier = await choose_for_forge(self._branches, task, work, base, discarded, history, rules.base)
         return await self._workspaces.open_attempt(agent, task, number, base, earlier, rules)
 
@@ -217,8 +220,7 @@ class GitRepository:
         """What a submission changes."""
         await self._get(commit, *filter(None, [branch]))
         tip = await self.base(rules)
-        departure = None if rules.delivery else await self._branches.departure(tip, commit)
-        since = departure or await self._branches.fork(tip, commit)
+        since = await own_start(self._branches, rules, tip, commit) or await self._branches.fork(tip, commit)
         files = await self._git.entries("diff-tree", "-r", "-z", "--name-only", "--no-renames", since, commit)
         addresses = (await self._git("log", "--format=%ae%n%ce", f"{since}..{commit}", "--")).split("\n")
         authors = sorted({each.removesuffix(AGENTS_AT) for each in addresses if each.endswith(AGENTS_AT)})

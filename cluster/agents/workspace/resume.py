@@ -15,8 +15,9 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.git.branches import Branches, rework_branch, task_branch
 from cluster.agents.git.command import AGENTS_AT, MERGER, Git
+from cluster.agents.git.dependencies import start_of
 from cluster.agents.git.merge import OURS, THEIRS, Unmerged, merge_into_checkout
-from cluster.agents.git.pull_branch import combined, has_peoples_commits, unpushed
+from cluster.agents.git.pull_branch import combined, has_peoples_commits, last_dependency, unpushed
 from cluster.agents.interfaces import ForgeHistory, Resumed
 from cluster.agents.policy.submission import OTHER_VERSION
 from cluster.agents.workspace.private import NO_HOOKS
@@ -33,13 +34,14 @@ class Earlier:
     """The commit from which to resume a task, and the branches with work that it does not contain.
 
     ``lost`` are commits of the target on which that work began, and which the target no longer has. ``pushed`` is as in
-    ``Resumed``.
+    ``Resumed``. With ``since``, the work is only the difference to that commit, which has the task's dependencies.
     """
 
     commit: str
     others: tuple[str, ...]
     lost: tuple[str, ...] = ()
     pushed: str | None = None
+    since: str | None = None
 
 
 async def choose_earlier(
@@ -87,9 +89,9 @@ async def choose_for_forge(
 
     It includes what people have pushed to that request, and nothing that the user has not pushed to ``base_branch``.
     """
-    own, work, pushed = task_branch(task), dict(tips), None
+    own, work, pushed, both = task_branch(task), dict(tips), None, None
+    head, rework = tips.get(own), tips.get(rework_branch(task))
     if history.delivered:
-        head, rework = tips.get(own), tips.get(rework_branch(task))
         pushed = head if head and await has_peoples_commits(branches, head, base) else None
         if rework and (both := await combined(branches, rework, pushed, history.delivered) if pushed else rework):
             work[own] = both
@@ -99,6 +101,12 @@ async def choose_for_forge(
     if earlier is None:
         return None
     below = await _below_snapshots(branches.git, earlier.commit)
+    began = await _below_snapshots(branches.git, rework) if rework and earlier.commit == both else below
+    since = await start_of(branches, began, base)
+    if since is None and earlier.commit in (head, history.delivered):
+        since = await last_dependency(branches, task, earlier.commit, base)
+    if since:
+        return replace(earlier, lost=(since,), pushed=pushed, since=since)
     bases = [each for each in history.bases if await branches.has(each)]
     lost = await branches.shared_beyond(below, bases, [base])
     lost += await unpushed(branches, below, base_branch, [base, *filter(None, [pushed])])
@@ -127,13 +135,14 @@ async def _below_snapshots(git: Git, work: str) -> str:
     return work
 
 
-async def _to_merge(git: Git, work: str) -> str:
-    """A commit with the files of ``work``, and only the history on which they are based.
+async def _to_merge(git: Git, earlier: Earlier) -> str:
+    """A commit with the files of the earlier work, and only the history on which they are based.
 
     A snapshot also has the work that it resumed as a parent, and with it any discarded commits below that. If those
     have come back to the target, git would take the snapshot to have undone them.
     """
-    below = await _below_snapshots(git, work)
+    work = earlier.commit
+    below = earlier.since or await _below_snapshots(git, work)
     return work if below == work else await git("commit-tree", f"{work}^{{tree}}", "-p", below, "-m", "Earlier work")
 
 
@@ -156,7 +165,7 @@ async def _apply(git: Git, work: str, lost: Sequence[str]) -> Unmerged:
 
 async def resume(git: Git, earlier: Earlier) -> Resumed:
     """Merge earlier work into the files and the index of a fresh checkout."""
-    work = await _to_merge(git, earlier.commit)
+    work = await _to_merge(git, earlier)
     unmerged = await _apply(git, work, earlier.lost)
     for name in ("SQUASH_MSG", "MERGE_MSG"):  # git would propose the messages of the snapshots for the next commit
         (git.folder / ".git" / name).unlink(missing_ok=True)

@@ -1,14 +1,12 @@
 """What SWOOSH writes at a pull request: its title, its part of the description, and its comments.
 
-The part lies between two hidden markers, and people may write around it. A squash merge can make a commit message of
-the description. So the receipt is indented there, where `swoosh audit` does not take it for one of that commit.
+The part lies between two hidden markers, and people may write around it.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
-from textwrap import indent
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from cluster.agents.policy import findings
@@ -32,6 +30,7 @@ ISSUE = re.compile(
 )
 """The address of an issue at GitHub, GitLab or Gitea."""
 _DROPPED = "dropped"
+_DEPENDENCIES = "### Merge these first"
 
 
 class Evidence(NamedTuple):
@@ -41,7 +40,7 @@ class Evidence(NamedTuple):
         names: the name of each principal that has approved it.
         base: the commit into which it was merged for the check.
         command: the check, without secrets; None if the project has none.
-        receipt: the signed commit message for that merge.
+        receipt: the signed commit message for that merge, which is stored with the receipts.
     """
 
     names: Mapping[str, str]
@@ -67,9 +66,10 @@ def title(task: BoardTask) -> str:
     return inert(short_line(task.title, _TITLE_CHARS))
 
 
-def part(name: str, task: BoardTask, evidence: Evidence) -> str:
-    """SWOOSH's part of the description, for the task's accepted submission."""
-    return "\n\n".join([_BEGIN.format(name=name), *_paragraphs(name, task, evidence), _END])
+def part(name: str, task: BoardTask, evidence: Evidence, dependencies: Mapping[str, BoardTask]) -> str:
+    """SWOOSH's part of the description, for the task's accepted submission and its unmerged dependencies."""
+    paragraphs = [*_dependencies(dependencies), *_paragraphs(name, task, evidence)]
+    return "\n\n".join([_BEGIN.format(name=name), *paragraphs, _END])
 
 
 def with_part(description: str, own: str) -> str:
@@ -84,10 +84,24 @@ def is_about(name: str, description: str) -> bool:
     return f"<!-- swoosh:task {name} " in description or f"Task: {name}" in description.splitlines()
 
 
+def names_dependencies(description: str) -> bool:
+    """Whether SWOOSH has written this description for a request that has to wait for others."""
+    return _DEPENDENCIES in description.splitlines()
+
+
 def update_notice(task: BoardTask) -> Notice:
     """For a request that has got a new submission. The summary may answer what people have asked."""
     summary = f"\n\n{block_quote(task.note)}" if task.note.strip() else ""
     return Notice(f"submission {task.commit}", f"{_agent(task)} has submitted {task.commit[:SHORT]}.{summary}")
+
+
+def folded_notice(commits: Sequence[str], branch: str) -> Notice:
+    """For a request that was rebuilt without some commits of people, whose changes the new submission has."""
+    text = (
+        f"SWOOSH has rebuilt this branch. These commits no longer apply by themselves: {', '.join(commits)}. The agent "
+        f"has worked their changes into the newest commit, and the originals are on the branch `{branch}`."
+    )
+    return Notice(f"folded {commits[-1]}", text)
 
 
 def stuck_notice(task: BoardTask) -> Notice:
@@ -126,6 +140,21 @@ def is_drop_notice(marker: str | None) -> bool:
     return marker is not None and marker.startswith(_DROPPED)
 
 
+def _dependencies(tasks: Mapping[str, BoardTask]) -> Iterator[str]:
+    if not tasks:
+        return
+    yield _DEPENDENCIES
+    lines = []
+    for name, task in tasks.items():
+        record = task.open_pull_request
+        where = (
+            f"{inert_markdown(record.url)}, included here as a commit" if record else "no open request, left out here"
+        )
+        lines.append(f"- `{name}`: {where}")
+    yield "\n".join(lines)
+    yield "This request is a draft until then. SWOOSH rebuilds it whenever one of them is merged, changed or closed."
+
+
 def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]:
     if task.note.strip():
         yield from ("### Summary", block_quote(task.note))
@@ -152,10 +181,8 @@ def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]
         yield "The project has no check in SWOOSH."
     else:
         yield from (f"Merged into {evidence.base[:SHORT]}, it has passed the check:", code_block(evidence.command))
-    yield "<details><summary>Receipt</summary>"
-    yield f"This message is signed for the merge of {task.commit} into {evidence.base}."
-    yield from (indent(evidence.receipt.rstrip("\n"), "    "), "</details>")
-    yield "A review, a comment on a line, or a comment that begins with `/swoosh` sends this back to an agent."
+    yield "To verify this in a clone, before or after the merge, type `swoosh receipts fetch` and `swoosh audit`."
+    yield "A review that does not approve, or a comment that begins with `/swoosh`, sends this back to an agent."
 
 
 def _agent(task: BoardTask) -> str:

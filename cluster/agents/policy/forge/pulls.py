@@ -14,7 +14,7 @@ from cluster.agents.policy.forge.comments import marker_of
 from cluster.agents.policy.forge.feedback import Bundle, Discussion, Remark, Weight, bundle, failures, name_of, remarks
 from cluster.agents.policy.forge.items import Comment, Event, EventKind, Pull
 from cluster.agents.policy.task_status import Asked, awaited_input
-from swoosh.state import BoardTask, Delivery, PullRequest, PullState, SteeringAction, TaskState
+from swoosh.state import BoardTask, Delivery, PullContent, PullRequest, PullState, SteeringAction, TaskState
 
 _OWN_CLOSING_MS = 60_000
 """If a request was closed so soon after SWOOSH's comment that it would close it, SWOOSH has done that."""
@@ -22,10 +22,12 @@ _OWN_CLOSING_MS = 60_000
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """Record that the request has this submission, and whether it is closed."""
+    """Record that the request has this submission, and whether it is closed. The rest is as in ``PullRequest``."""
 
     commit: str
     closed: bool = False
+    content: PullContent | None = None
+    altered: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,11 +84,15 @@ Action = Record | ReportMerge | RequestChanges | Decline | Reopen | Steer | Post
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A pull request as the forge shows it. ``posted`` has the markers of comments that it may not show."""
+    """A pull request as the forge shows it. ``posted`` has the markers of comments that it may not show.
+
+    ``unrecorded`` is set if it has the task's newest submission, although the log does not say so yet.
+    """
 
     pull: Pull
     discussion: Discussion
     posted: frozenset[str] = frozenset()
+    unrecorded: Record | None = None
 
     @property
     def own_comments(self) -> list[Comment]:
@@ -137,7 +143,7 @@ def decide(task: BoardTask, delivery: Delivery, request: Request) -> Action | No
         return None
     match request.pull.state, PullState(record.state):
         case PullState.MERGED, _:
-            return _merged(task, record, request.pull)
+            return _merged(record, request)
         case PullState.CLOSED, PullState.OPEN:
             return _closed(task, record, delivery, request)
         case PullState.CLOSED, _:
@@ -162,10 +168,9 @@ def told(name: str, step: RequestChanges | Decline | Reopen | Steer, pull: Pull)
             return None
 
 
-def _merged(task: BoardTask, record: PullRequest, pull: Pull) -> Action:
+def _merged(record: PullRequest, request: Request) -> Action:
     """The log may lag: a helper can die between its push and its step, and miss that the request was reopened."""
-    commit = task.commit if pull.head == task.commit else record.commit
-    return Record(commit) if (commit, PullState.OPEN) != (record.commit, record.state) else ReportMerge()
+    return request.unrecorded or (ReportMerge() if record.state == PullState.OPEN else Record(record.commit))
 
 
 def _closed(task: BoardTask, record: PullRequest, delivery: Delivery, request: Request) -> Action | None:
@@ -218,7 +223,7 @@ def _open(task: BoardTask, record: PullRequest, request: Request) -> Action | No
         return Close() if request.has(notice) else notice
     if task.is_finished or task.state == TaskState.DONE:  # no agent reads anything until the review has ended
         return None
-    if task.state == TaskState.ACCEPTED and record.commit != task.commit == request.pull.head:
+    if task.state == TaskState.ACCEPTED and request.unrecorded:
         return None  # its delivery is under way, and must be recorded first
     said = remarks(task, request.discussion)
     if task.state != TaskState.ACCEPTED or task.commit == record.commit:  # else they are about an earlier submission

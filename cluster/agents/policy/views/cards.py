@@ -176,7 +176,9 @@ def _line(name: str, source: Source) -> str | None:
 
 def _badges(name: str, source: Source) -> Iterator[Badge]:
     task, rules, found = source.board.tasks[name], source.board.rules, source.status(name)
-    if isinstance(found, Merged) and found.check is not CheckStatus.CHECKED:
+    if isinstance(found, Merged) and found.is_altered:
+        yield Badge("Altered at the forge", Tone.WARNING)
+    elif isinstance(found, Merged) and found.check is not CheckStatus.CHECKED:
         is_doubtful = rules.check and found.check is not CheckStatus.AT_FORGE
         yield Badge(found.check.capitalize(), Tone.WARNING if is_doubtful else Tone.NEUTRAL)
     if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED) and (reasons := reasons_to_read(task)):

@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from cluster.agents.policy import merge_problems, notices, status
+from cluster.agents.policy.forge.dependencies import recorded_dependencies
 from cluster.agents.policy.goals import plan_command, planned_goals
 from cluster.agents.policy.notices import GRACE_MS
 from cluster.agents.policy.outages import lasting_outage
@@ -51,6 +52,7 @@ from swoosh.state import (
     AgentRequest,
     AttemptCause,
     AttemptRole,
+    BoardTask,
     CheckPurpose,
     PushCause,
     RequestKind,
@@ -438,7 +440,7 @@ def _accepted(source: Source) -> Iterator[Need]:
             delivered,
             source,
             f"{len(delivered):,} pull requests are open",
-            f"Review and merge at the forge: {listed(delivered, _NAMED_MAX)}.",
+            _what_to_merge(delivered, tasks),
             event=budgets.day_of(source.now_ms),  # the forge notifies of each one
         )
 
@@ -467,6 +469,13 @@ def _pushes(source: Source) -> Iterator[Need]:
             detail=visible(push.reason) if is_refused else None,
             is_transient=not is_refused and source.now_ms - since_ms < GRACE_MS,
         )
+
+
+def _what_to_merge(delivered: Sequence[str], tasks: Mapping[str, BoardTask]) -> str:
+    drafts = [name for name in delivered if recorded_dependencies(tasks[name])]
+    ready = [name for name in delivered if not recorded_dependencies(tasks[name])]
+    first = f"Review and merge at the forge: {listed(ready, _NAMED_MAX)}. " if ready else ""
+    return (first + (f"Drafts that wait for other tasks: {listed(drafts, _NAMED_MAX)}." if drafts else "")).strip()
 
 
 def _labels(source: Source) -> Iterator[Need]:

@@ -1,0 +1,59 @@
+"""``PullCommits`` in memory. No hook runs, and a receipt is only the list of the changes that were signed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+
+from chaos.simulation.agents.repository import Clone
+from cluster.agents.git.user_commits import SigningFailed
+from cluster.agents.interfaces import RemoteAway, RepositoryError
+from cluster.agents.policy.forge.delivery import SigningSettings
+from cluster.agents.policy.target import Change
+from cluster.agents.receipts.change_format import Sign
+from cluster.agents.receipts.format import Identity
+from swoosh.state import TaskRules
+
+
+class FakePullCommits:
+    """Commits in the name of ``user``. ``call`` is as in ``FakeMergeRepository``."""
+
+    def __init__(self, clone: Clone, call: Callable[[str], AbstractAsyncContextManager[None]], user: str) -> None:
+        self._clone, self._objects, self._call, self._user = clone, clone.objects, call, user
+        self.settings, self.has_key = SigningSettings(), True
+        self.signed: set[str] = set()
+        self.receipts: list[Change] = []
+
+    async def signing_settings(self) -> SigningSettings:
+        return self.settings
+
+    async def accepted_message(self, task: str, base: str, rules: TaskRules, messages: Sequence[str]) -> str | None:
+        return messages[0]
+
+    async def write(self, tree: str, parent: str, message: str, *, sign: bool, author_of: str | None = None) -> str:
+        async with self._call("write"):
+            if self._clone.is_disk_full:
+                raise RepositoryError("No space left on device; delete something")
+            if sign and not self.has_key:
+                raise SigningFailed("git cannot sign with your key: there is none")
+            objects = self._objects
+            commit = objects.commit(objects.trees[tree], [parent], self._user, message, dated=True)
+            if author_of:
+                objects.originals[commit] = objects.original(author_of)
+            self._clone.fetched.add(commit)
+            self.signed |= {commit} if sign else set()
+            return commit
+
+    async def keep_submission(self, task: str, commit: str) -> None:
+        async with self._call("keep_submission"):
+            if self._clone.is_remote_away:
+                raise RemoteAway("the remote does not answer")
+            self._clone.keep(commit)
+
+    async def store_receipt(self, merge: str, changes: Sequence[Change], sign: Sign) -> None:
+        self.receipts += changes
+
+    async def extend_receipt(
+        self, task: str, submission: str, change: Change, signer: tuple[Identity, ...], sign: Sign
+    ) -> None:
+        self.receipts.append(change)
