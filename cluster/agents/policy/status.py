@@ -10,7 +10,6 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.agents.policy.forge.dependencies import TASKS_NAMED, recorded_dependencies
 from cluster.agents.policy.goals import plan_command
 from cluster.agents.policy.queue_status import counted, why_not_merged
 from cluster.agents.policy.result import evidence_lines
@@ -317,8 +316,9 @@ def details(
         yield f"Pull request ({pull.state}): {one_line(pull.url)}"
         if pull.altered:
             yield "People have altered the work there, so the merge is not what was approved in SWOOSH."
-        elif pull.state == PullState.OPEN and (first := [each.task for each in recorded_dependencies(task)]):
-            yield f"It is a draft until these tasks are merged: {listed(first, TASKS_NAMED)}"
+        elif pull.state == PullState.OPEN and pull.content and pull.content.dependencies:
+            first = [each.task for each in pull.content.dependencies]
+            yield f"It is a draft until these tasks are merged: {listed(first)}"
     if task.state in (TaskState.OPEN, TaskState.CLAIMED, TaskState.STUCK):
         yield from _line_comments(task)
     if task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED):
