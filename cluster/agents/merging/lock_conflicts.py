@@ -13,12 +13,12 @@ from typing import NamedTuple
 from cluster.agents.git.command import Git, zero_ended
 from cluster.agents.git.merge import BASE, OURS, PLAIN_MERGE, THEIRS, Unmerged, Version, stage
 from cluster.agents.interfaces import SetupFailed
-from cluster.agents.policy.ecosystems.files import LOCK_FILES, MANIFESTS
-from cluster.agents.policy.ecosystems.locks import LockFile, changes_dependencies, locks_of
+from cluster.agents.policy.ecosystems.files import LOCK_FILES
+from cluster.agents.policy.ecosystems.locks import LockFile
 from cluster.agents.policy.lock_upgrades import loses_upgrade
 from cluster.agents.policy.paths import matches
 from cluster.agents.policy.text import scanner
-from cluster.agents.workspace.lock_files import update_lock_file
+from cluster.agents.workspace.lock_files import dependency_changes, update_lock_file
 from cluster.agents.workspace.workspace import GitWorkspace
 
 LOCK_MODE = "100644"
@@ -49,9 +49,9 @@ async def choose_sides(git: Git, unmerged: Unmerged, commit: str, *, only_ours: 
     The tool can only repeat what a side has done to its manifests. An upgrade in the lock file alone would be lost, so
     that side is the one to start from. Returns None if both are, or if a conflict is of another kind.
     """
-    paths, base = set(await git.entries("ls-files", "-z")), await git("merge-base", "HEAD", commit)
-    ours = {} if only_ours else await _affected_locks(git, base, "HEAD", paths)
-    theirs = await _affected_locks(git, base, commit, paths)
+    base = await git("merge-base", "HEAD", commit)
+    ours = {} if only_ours else await _affected_locks(git, base, "HEAD")
+    theirs = await _affected_locks(git, base, commit)
     locks, conflicts = ours | theirs, []
     for path, stages in unmerged.items():
         if path not in locks or any(side not in stages or stages[side].mode != LOCK_MODE for side in (OURS, THEIRS)):
@@ -99,16 +99,6 @@ async def _check_out(git: Git, files: Mapping[str, Version]) -> None:
     await git(*PLAIN_MERGE, "checkout-index", "--force", "--index", "-z", "--stdin", send=zero_ended(files))
 
 
-async def _affected_locks(git: Git, base: str, side: str, paths: Collection[str]) -> dict[str, LockFile]:
+async def _affected_locks(git: Git, base: str, side: str) -> dict[str, LockFile]:
     """The lock files of the manifests in which one side has changed dependencies, by their paths."""
-
-    async def text(commit: str, path: str) -> str:
-        blob = await git.resolve(f"{commit}:{path}")
-        return await git("cat-file", "-p", blob) if blob else ""
-
-    manifests = [
-        path
-        for path in await git.entries("diff-tree", "-r", "-z", "--name-only", base, side)
-        if matches(MANIFESTS, path) and changes_dependencies(path, await text(base, path), await text(side, path))
-    ]
-    return {lock.path: lock for lock in locks_of(manifests, paths, "")}
+    return {lock.path: lock for lock in (await dependency_changes(git, base, side)).locks}
