@@ -78,12 +78,12 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 .PHONY: test-extended
 test-extended: WORKERS = 0
 test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a time (FAILED=1, WORKERS=)
-	@$(SLOW_TESTS) -m extended
+	@$(SLOW_TESTS) -m extended --ignore tests/ecosystems
 
 .PHONY: test-all
 test-all: ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, AGENTS=)
 	@$(PYTHON) .ci/steps.py $(if $(FAILED),--failed) \
-	  $(foreach target,venv test-tools check check-js test test-system test-extended test-agents sim,'make $(target)') \
+	  $(foreach target,venv test-tools check check-js test test-system test-extended test-ecosystems test-agents sim,'make $(target)') \
 	  'make sim-agents SEEDS=30' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants'
 
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
@@ -106,6 +106,13 @@ go: ## Install Go from conda-forge for the tests of the Go client, unless it is 
 .PHONY: test-tools
 test-tools: gitea go ## Install the programs that the slow suite drives: Gitea, Go, and from npm a coding agent, an inspector of MCP servers, and axe-core
 	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
+
+.PHONY: test-ecosystems
+test-ecosystems: $(STAMP) go ## Merge work in projects of uv, Poetry, pip, tox, npm, pnpm, Cargo, Go and CMake, with the real tools (FAILED=1)
+	@$(BIN)/uv venv --quiet --allow-existing --python $(BIN)/python $(TOOLS)/python
+	@$(BIN)/uv pip install --quiet --compile-bytecode --python $(TOOLS)/python poetry==2.5.4 tox==4.71.1
+	@$(NPM_INSTALL) $(TOOLS)/pnpm pnpm@10.34.10
+	@$(PYTEST) -m system tests/ecosystems
 
 AGENTS ?= claude codex gemini opencode
 REAL_AGENTS = bwrap --dev-bind / / --unshare-net $(PYTEST) -m system -k '$(subst $() , or ,$(strip $(AGENTS)))'
@@ -310,7 +317,7 @@ bench-take: $(STAMP) ## Measure the CPU time of `swoosh take` for 100 and 1,000 
 	@$(BIN)/python -m chaos take
 
 .PHONY: bench-workspaces
-bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` (REPOSITORY=)
+bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` and `npm ci` (REPOSITORY=)
 	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
 
 .PHONY: bench-agents
