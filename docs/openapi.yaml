@@ -2399,6 +2399,7 @@ components:
       properties:
         Forge: {type: string, description: "The forge's API: github, gitlab or gitea. Forgejo counts as gitea"}
         Reopens: {type: boolean, description: "If true, closing a pull request reopens its task and costs a try. If false, the task waits for a person"}
+        Stacks: {type: boolean, description: "If true, a task may begin once the tasks before it are in open pull requests"}
 
     PullRequest:
       description: The task's latest pull request. The field is absent until the task has had one
@@ -2409,6 +2410,19 @@ components:
         Url: {type: string}
         Commit: {type: string, description: The submitted commit that was last delivered to the pull request}
         State: {enum: [open, merged, closed]}
+        Content:
+          description: The commits that were made for the submission. Without it, the pull request has the submitted commit itself
+          type: object
+          required: [Base, Head, Dependencies]
+          properties:
+            Base: {type: string, description: "The commit after which the task's own change begins"}
+            Head: {type: string, description: "The commit with which that change ends"}
+            Dependencies:
+              description: The unmerged tasks that it builds on, each with the submission that it includes, or null
+              type: array
+              items: {type: object, properties: {Task: {type: string}, Commit: {type: [string, "null"]}}}
+        Stackable: {type: boolean, description: "If true, other tasks may begin on top of it"}
+        Altered: {type: boolean, description: "If true, people have changed the work before they merged it"}
 
     Handled:
       description: The comments, reviews and other events at the forge that were acted on for the task. Each takes effect only once
