@@ -14,7 +14,7 @@ class Choice(Enum):
     """What the user can do, as the prompt shows it. The letter in brackets chooses it."""
 
     APPROVE = "[a]pprove"
-    ALLOW_PUSH = "allow its [p]ush"
+    ALLOW_PUSH = "[p]ush it unapproved"
     ACCEPT = "[a]ccept"
     REJECT = "[r]equest changes"
     ANSWER = "[a]nswer"
