@@ -136,7 +136,7 @@ class TaskWork:
     async def _submission(self, commit: str) -> Comparison:
         if not await self.has(commit):
             if commit == self.task.commit and (unpushed := waiting_text(self.task)):
-                raise RepositoryError(f"{spelled_out(unpushed)}. `swoosh task diff {self.name}` shows it there")
+                raise NothingToShow(f"{spelled_out(unpushed)}. `swoosh task diff {self.name}` shows it there")
             remote = self.home.remote
             advice = f"push it to {remote}" if remote else "machines share work by `git config swoosh.remote`"
             raise RepositoryError(f"commit {spelled_out(commit[:SHORT])} is not in this repository; {advice}")

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from playwright.async_api import expect
 
 from swoosh.client.tasks import Ending, Report
-from swoosh.state import Budget, Choice, Usage
+from swoosh.state import Budget, Choice, Unpushed, Usage
 from tests.helpers.page import accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -238,6 +238,23 @@ async def test_usage_tells_unknown_from_zero_and_budgets_are_changed(up, page, w
 
 def review_bar(page):
     return page.get_by_role("region", name="Review")
+
+
+@pytest.mark.extended
+async def test_the_push_of_work_on_another_machine_is_allowed(up, page, watch):
+    watch.expect("404")  # its diff
+    await up.add("key", "Add the key")
+    await up.claim("key")
+    async with up.board("ada") as board:
+        unpushed = Unpushed("laptop:/src/atlas", "withheld", "it adds a secret")
+        accepted(await board.done("key", commit="1" * 40, holds=["it adds a secret"], unpushed=unpushed))
+    await visit(page, up, "/tasks/key")
+    await expect(page.get_by_text("The work is only on laptop:/src/atlas").first).to_be_visible()
+    await review_bar(page).get_by_role("button", name="Allow the push").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("everybody who can read the remote")
+    await submit_dialog(page, "Allow the push")
+    await expect(review_bar(page).get_by_role("button", name="Allow the push")).to_have_count(0)
+    assert (await up.until("key", "DONE")).is_push_allowed
 
 
 @pytest.mark.extended
