@@ -19,7 +19,7 @@ from cluster.agents.policy.rules import LOWERED, approved_enough
 from cluster.agents.policy.start import ChangeRules, Configure, LimitFollowUps, Rights, SetBudgets, rule_steps
 from cluster.agents.policy.target import TARGET
 from cluster.network.repositories import repository_of
-from swoosh.client import Accepted, Board, Client, Outcome, Refused
+from swoosh.client import Accepted, Board, Client, Outcome, Refused, Unavailable
 from swoosh.client.tasks import Seen
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
@@ -84,7 +84,14 @@ async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
 async def activate_chart(client: Client, server: Server, nodes: Sequence[str]) -> None:
     """After an upgrade, put the statechart of this version into force. All nodes were just started with it."""
     chart_hash, version = server.chart()
-    if (await client.health())["chart_hash"] != chart_hash:
+    try:
+        health = await client.health()
+    except Unavailable as error:
+        raise Unavailable(
+            f"the repository's nodes have not started in time ({error}). If the machine is very busy, try again. "
+            "Otherwise read their logs in .git/swoosh/cluster"
+        ) from None
+    if health["chart_hash"] != chart_hash:
         inputs = {"chart_hash": chart_hash, "version": version, "supported_by": nodes}
         _require(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
 
