@@ -25,6 +25,8 @@ from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import TaskRules
 
+_START_TRIES = 4
+
 
 async def default_base(home: Home, wanted: str | None) -> str:
     """The branch on which agents begin, unless the board names one. It may be empty after the first start.
@@ -84,16 +86,23 @@ async def check_new_base(home: Home, rules: TaskRules, base: str) -> None:
 async def activate_chart(client: Client, server: Server, nodes: Sequence[str]) -> None:
     """After an upgrade, put the statechart of this version into force. All nodes were just started with it."""
     chart_hash, version = server.chart()
+    if await _chart_in_force(client) != chart_hash:
+        inputs = {"chart_hash": chart_hash, "version": version, "supported_by": nodes}
+        _require(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
+
+
+async def _chart_in_force(client: Client) -> str:
+    """The first question to the nodes. On a busy machine, their start can take longer than the client waits."""
+    for _ in range(_START_TRIES - 1):
+        with suppress(Unavailable):
+            return str((await client.health())["chart_hash"])
     try:
-        health = await client.health()
+        return str((await client.health())["chart_hash"])
     except Unavailable as error:
         raise Unavailable(
             f"the repository's nodes have not started in time ({error}). If the machine is very busy, try again. "
             "Otherwise read their logs in .git/swoosh/cluster"
         ) from None
-    if health["chart_hash"] != chart_hash:
-        inputs = {"chart_hash": chart_hash, "version": version, "supported_by": nodes}
-        _require(await client.propose("CHART_ACTIVATED", project=CLUSTER, inputs=inputs, on_stale="resubmit"))
 
 
 async def create_project(client: Client, home: Home, project: str) -> None:
