@@ -115,6 +115,13 @@ async def test_a_base_that_has_failed_in_an_outage_does_not_excuse_later_work():
     assert isinstance(await examiner.examine(work), Failed)
 
 
+@pytest.mark.parametrize(("report", "runs"), [(NoReport.MISSING, 1), (Report((), ("new",)), 1), (FAIL.report, 2)])
+async def test_new_tests_that_fail_on_the_old_code_as_they_should_are_not_repeated(report, runs):
+    checker = Checker(new_tests=[replace(FAIL, report=report)])
+    await examined(checker, CODE, TEST)
+    assert checker.calls.count("new_tests") == runs
+
+
 async def test_workers_share_one_run_of_their_base():
     checker = Checker()
     examiner = Examiner(checker, EvidenceMode.ON)

@@ -114,9 +114,9 @@ class Examiner:
         return results
 
     async def _new_tests(self, work: Work, files: Combination, base: RunResult) -> RunResult:
-        """They are expected to fail on the old code. That is repeated only if an old, flaky test may be the cause."""
+        """They are expected to fail on the old code. That is repeated only if the report blames old tests alone."""
         first = await self._run(work, files)
-        if first.outcome is not RunOutcome.FAILED or missing_from(first.tests.failed, base.tests.passed):
+        if not (first.failed and first.tests.failed) or missing_from(first.tests.failed, base.tests.passed):
             return first
         return (await self._run(work, files)).repeating(first)
 
