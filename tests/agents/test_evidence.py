@@ -168,6 +168,8 @@ async def test_an_acceptance_command_must_fail_before_and_pass_after(results, ex
         (NEW_TEST, {"acceptance": "pytest ./test_new.py::test_a"}, "acceptance_files_changed"),
         (edit("accept/a.sh"), {"acceptance": "run-parts accept/"}, "acceptance_files_changed"),
         (FileChange("accept/b.sh"), {"acceptance": "run-parts accept/ ."}, ""),
+        (edit("src/a/b.py"), {"acceptance": "PYTHONPATH=src python -c 'import a.b'"}, ""),
+        (edit("web/tests/a.js"), {"acceptance": "cd web && npm test"}, "acceptance_files_changed tests_changed"),
         (CODE, {"files": ("src/",)}, "unexpected_files"),
         (edit("src/a/b.py"), {"files": ("src/*.py",)}, ""),
         (NEW_TEST, {"files": ("src/",)}, ""),

@@ -108,12 +108,16 @@ class Diff:
                 yield from added_packages(each.path, *each.texts)
 
     def _named_by(self, command: str) -> Iterator[str]:
-        """The changed files that a command names. In a folder that it names, new files do not count."""
+        """The changed files that a command names. In a folder that it names, only existing tests and shell scripts
+        count: the rest is what it tests, as with `PYTHONPATH=src` or `cd web`."""
         words = {each.removeprefix("./").rstrip("/") for each in re.findall(r"[^\s;&|()<>'\"=:,]+", command)}
         words |= {each[1:-1] for each in re.findall(r""""[^"]*"|'[^']*'""", command)}
         patterns = [f"/{word}" for word in words if word.strip("./*")]
         for each in self.changes:
-            yield from (path for path in each.paths if path in words or (each.old and matches(patterns, path)))
+            for path in each.paths:
+                is_run = each.old and (_is_test(path) or path.endswith(".sh"))
+                if path in words or (is_run and matches(patterns, path)):
+                    yield path
 
 
 def _is_test(path: str) -> bool:
