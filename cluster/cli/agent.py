@@ -81,7 +81,8 @@ label_option = click.option(
 @click.option(
     "--review",
     is_flag=True,
-    help="Review the work of others instead of doing tasks. COMMAND approves by exiting with 0.",
+    help="Review the work of others instead of doing tasks. COMMAND ends with the line APPROVE or REJECT: REASON. "
+    "If it prints no verdict, it approves by exiting with 0.",
 )
 @allow_commands_option
 @memory_option

@@ -25,8 +25,9 @@ it all that its agent must know. Propose as few tasks as the goal needs, and at 
 
 Each task costs a run of a worker and a review. Tasks that run at the same time and change the same part of a file, such
 as an index, a list of exports or the end of a test file, conflict. Each conflict costs another run, and often a review.
-So give such a file to one task, order the tasks with `after`, or join them. Put tests into the task with their code,
-since a task whose tests fail cannot be merged.
+So give such a file to one task, order the tasks with `after`, or join them. New entries in a changelog, and lock
+files, are merged automatically, so any task may add those. Put tests into the task with their code, since a task whose
+tests fail cannot be merged.
 
 Write the plan into the file {file} in this folder. Whatever else you change here is thrown away. Its form is:
 
