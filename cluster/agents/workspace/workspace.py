@@ -64,7 +64,7 @@ class GitWorkspace:
         self._sandbox = Sandbox(record.sandbox, home, source, record)
         self._port_variables: dict[str, str] = {}
         self._setup: KnownSetup | None = None
-        self._is_removed = False
+        self._is_removed = self._has_log = False
         self._resumed_files: dict[str, int | None] = {}
         """When each file of the resumed work was last written before the agent started."""
         self.replaced_settings: tuple[str, ...] = ()
@@ -343,7 +343,8 @@ class GitWorkspace:
                 raise SetupFailed(_failure(what, ended, output))
 
     def _log(self, on_line: Callable[[str], None] | None = None) -> Output:
-        return Output(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line)
+        append, self._has_log = self._has_log, True
+        return Output(self._home.folder / "logs" / f"{self.folder.name}.setup.log", on_line, append=append)
 
     async def _run(self, command: Command, output: Output) -> Exit:
         held = [self._agent.lock] if self._agent and self._agent.lock is not None else []
