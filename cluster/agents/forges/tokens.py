@@ -5,7 +5,6 @@ A token is only ever offered to a host that it is meant for. docs/forges.md has 
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
 from collections.abc import Iterator
@@ -47,7 +46,7 @@ class Tokens:
 
     def __init__(self, file: Path | None, clock: Clock) -> None:
         self._file, self._clock = file, clock
-        self._in_file, self._asking = "", asyncio.Lock()
+        self._in_file = ""
         if file and file.is_file():
             HELD.files.add(file.absolute())
 
@@ -91,8 +90,7 @@ class Tokens:
         return Token(self._in_file, str(self._file))
 
     async def _of_login(self, forge: ForgeType, host: str) -> Token | None:
-        async with self._asking:  # a login can be renewed only once with the same refresh token
-            value = await forge.login_token(host, partial(self._printed, forge))
+        value = await forge.login_token(host, partial(self._printed, forge))
         return Token(value, f"the login of {forge.program}") if value else None
 
     async def _printed(self, forge: ForgeType, *arguments: str) -> str:
