@@ -56,6 +56,13 @@ async def test_a_node_on_a_full_disk_waits_for_room(tmp_path, monkeypatch):
     assert started.exists() and said == ["node-1 has stopped, and starts again once there is room: the disk is full"]
 
 
+async def test_a_node_that_ends_with_an_error_says_why_at_once(tmp_path, monkeypatch):
+    said = []
+    with pytest.raises(nodes.NodeFailed):
+        await local_nodes(tmp_path, monkeypatch, "echo cannot listen; exit 69", said).run()
+    assert said[0] == f"node-1 ended with code 69 and starts again: cannot listen (its log: {tmp_path}/node-1.log)"
+
+
 async def test_a_node_gets_no_token_of_a_forge(tmp_path, monkeypatch):
     monkeypatch.setenv("GH_TOKEN", "sesame")
     with pytest.raises(nodes.NodeFailed, match="ended 3 times with code 1: the token is unset"):

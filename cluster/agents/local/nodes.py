@@ -95,10 +95,10 @@ class LocalNodes:
                 del self.notices[node]
                 continue
             quick = quick + 1 if self._clock.monotonic() - began < QUICK_SECONDS else 0
+            why = f"{_last_reason(self._log(node))} (its log: {self._log(node)})"
             if quick >= QUICK_ENDS_MAX:
-                log = self._log(node)
-                raise NodeFailed(f"{node} ended {quick} times with code {code}: {_last_reason(log)} (its log: {log})")
-            self._say(f"{node} ended with code {code} and starts again")
+                raise NodeFailed(f"{node} ended {quick} times with code {code}: {why}")
+            self._say(f"{node} ended with code {code} and starts again" + (f": {why}" if code > 0 else ""))
             await self._clock.sleep(PAUSE_SECONDS)
 
     async def _start(self, node: str, watchdog: Watchdog) -> asyncio.subprocess.Process:
