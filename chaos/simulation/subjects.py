@@ -6,10 +6,11 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from chaos.simulation import mutants, plan, run
+from chaos.simulation.agents import forge_run
 from chaos.simulation.agents import mutants as agent_mutants
 from chaos.simulation.agents import plan as agent_plan
-from chaos.simulation.agents import run as agent_run
 from chaos.simulation.agents.checks import HANDED_OVER
+from chaos.simulation.agents.forge_checks import KEPT_COMMITS, REBUILT_REQUEST, STACKED
 from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
@@ -37,8 +38,9 @@ NODES = Subject("", "", plan.make, run.run, mutants.MUTANTS)
 _OF_AGENTS = (
     *(BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED),
     *(REBUILT, TAKEN, ANSWERED),
+    *(STACKED, REBUILT_REQUEST, KEPT_COMMITS),
 )
-AGENTS = Subject("--agents", "agent-", agent_plan.make, agent_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
+AGENTS = Subject("--agents", "agent-", agent_plan.make, forge_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 MEMBERS = Subject("--members", "member-", member_plan.make, member_run.run, member_mutants.MUTANTS, member_run.EXPECTED)
 
 

@@ -5,11 +5,12 @@ import pytest
 from chaos.simulation import plan as plans
 from chaos.simulation.agents import plan as agent_plans
 from chaos.simulation.agents.evidence_checks import RESOLVED, SENT_BACK, TESTED
+from chaos.simulation.agents.forge_checks import KEPT_COMMITS, REBUILT_REQUEST, STACKED
+from chaos.simulation.agents.forge_run import run
 from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.pushes import WAITED, WITHHELD
-from chaos.simulation.agents.run import run
 from chaos.simulation.agents.truth import Guarantee
 from tests.simulation.test_simulation import simulate, trace_of
 
@@ -58,6 +59,12 @@ def test_withheld_and_refused_work_waits_on_its_machine():
     result = run(agent_plans.make(6))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
     assert {WITHHELD, WAITED} <= result.told.keys()
+
+
+def test_pull_requests_follow_their_dependencies_and_people():
+    result = run(agent_plans.make(68))
+    assert result.violation is None, "\n".join([*result.events, str(result.violation)])
+    assert {STACKED, REBUILT_REQUEST, KEPT_COMMITS} <= result.told.keys()
 
 
 def test_each_guarantee_has_a_planted_bug():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from chaos.simulation.agents.defects import defects, is_flaky
+from chaos.simulation.agents.pull_workspaces import has_dependencies
 from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import Life, OwnCheck, ProgramRun, World
 from cluster.agents.interfaces import RemoteAway, RepositoryError
@@ -27,6 +28,8 @@ class FakeChecker:
         await self._repository.pause()
         if self._clone.is_remote_away:
             raise RemoteAway("the remote does not answer")
+        if has_dependencies(self._objects, base):
+            return ()
         conflicts = self._objects.apply(self._clone.tip(rules), commit)[1]
         if conflicts and (run := self._author_of(commit)):
             run.has_conflicted = True

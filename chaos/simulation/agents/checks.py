@@ -51,6 +51,7 @@ _TASKS_FAULT = (
     Act.LEAVE_LINK,
     Act.FAIL_AT_ONCE,
 )
+_FROM_THE_FORGE = ("TASK_DECLINED", "TASK_MERGED_AT_FORGE", "TASK_MERGE_MISSED")
 _REJECTING = (Act.REJECT, Act.REJECT_AND_QUOTE)
 _UNDECIDED = (Act.WAFFLE, Act.HANG_IN_REVIEW)
 
@@ -128,6 +129,7 @@ class AgentChecks:
         is_due = old.expires_ms <= records[-1].timestamp // 1000
         claim.is_lost = attempt.cause == AttemptCause.LEASE and (is_due or not claim.life.is_alive)
         may_end = {old.owner, self._person, key_of(SYNC).principal}
+        may_end |= {record.signer for record in records if record.transition_name in _FROM_THE_FORGE}
         if not claim.is_lost and may_end.isdisjoint(record.signer for record in records):
             self._broken(Guarantee.ONE_OWNER, f"somebody else has ended the claim of {claim.agent} on {name} early")
         if attempt.outcome == AttemptOutcome.SUBMITTED and not new.goal:

@@ -9,7 +9,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from chaos.simulation.agents import history_bugs, pushes
+from chaos.simulation.agents import forge_bugs, history_bugs, pushes
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant, wrap
 from cluster.agents.evidence import examiner
@@ -409,6 +409,18 @@ MUTANTS = {
         Guarantee.APPLIED_ONCE,
         ("lose-carried-work", 7, "a rebuild leaves out the last task", history_bugs.lose_carried_work),
         ("overlook-copies", 23, "a squash or a cherry-pick takes nothing", history_bugs.overlook_copies),
+    ),
+    **_of(
+        Guarantee.DELIVERED,
+        ("hide-rework-in-a-merge", 28, "a rebase drops the rework unnoticed", forge_bugs.hide_rework_in_a_merge),
+        ("trust-each-merge", 45, "nobody compares a merge with the delivery", forge_bugs.trust_each_merge),
+        ("push-over-people", 47, "commits of people count as SWOOSH's", forge_bugs.push_over_people),
+        ("rebuild-without-people", 47, "a rebuild drops their commits", forge_bugs.rebuild_without_later_commits),
+    ),
+    **_of(
+        Guarantee.NO_RERUNS,
+        ("rerun-for-each-rebuild", 28, "an agent does what a rebuild can", forge_bugs.rerun_for_each_rebuild),
+        ("rerun-for-ever", 28, "each delivery sends the work back for free", forge_bugs.rerun_for_ever),
     ),
     **_of(
         Guarantee.FOLLOWS,

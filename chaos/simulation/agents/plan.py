@@ -5,17 +5,20 @@ Each seed enables a random few kinds of trouble. Every third one is about the me
 tasks and much trouble for mergers, and leaves the pools in peace. In another third, a person steers the agents;
 half of those have no faults. Every fourth seed that is not about the merge queue also has priorities, labels, file
 hints and two kinds of agents, and every fifth a plan file and goals. In three of ten, workers test their work before
-the review. In place of all that, one seed in eight has a user who squashes, rebases and rewrites their branch.
+the review. In place of all that, one seed in eight has a user who squashes, rebases and rewrites their branch, and
+another has a forge.
 """
 
 from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Sequence
+from typing import Any
 
 import msgspec
 
 from chaos.simulation import plan as plans
+from chaos.simulation.agents.maintainer import ACTS
 from chaos.simulation.agents.rewriting import WAYS, WAYS_TO_TAKE
 from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Act, Trait, Work
 from chaos.simulation.plan import Draft, Http, Plan, Step
@@ -353,6 +356,47 @@ def _pushes(draft: Draft) -> None:
             kind(draft)
 
 
+# --- pull requests ----------------------------------------------------------------------------------------------------
+
+_HELPERS_CALLS = ("move", "move", "write", "check", "open_pull", "edit_pull", "set_draft", "pull", "tips")
+_AT_A_FORGE = (Act.FAIL, Act.WRITE_BUG, Act.LEAVE_SECRET, Act.REJECT)
+
+
+def has_forge(seed: int) -> bool:
+    """Whether accepted work becomes pull requests in the run of this seed."""
+    return seed % 32 in (4, 13, 15, 28)
+
+
+def _forge(draft: Draft) -> None:
+    """A plan with dependencies. The maintainer acts at any time, also between two calls of a helper."""
+    chance = draft.chance
+    approvals, names = chance.choice([0, 0, 1]), [f"t{number}" for number in draft.times(3, 6)]
+    draft.add("rules", at=0.0, approvals=approvals, tries=3)
+    for number, role in enumerate(["work", "review"][: 1 + approvals]):
+        draft.add("pool", f"p{number}", at=0.0, role=role, adapter=True, machine=number, count=2, lease=60)
+    for number, machine in enumerate(chance.choice([[0], [0, 1]])):
+        draft.add("merger", f"m{number}", at=0.0, machine=machine)
+    after = {name: chance.sample(names[:at], min(at, chance.choice([0, 1, 1, 1, 2]))) for at, name in enumerate(names)}
+    sharing = [name for name in names if chance.random() < 0.25]
+    draft.add("forge", at=0.0, stacks=chance.random() < 0.85, after=after, sharing=sharing)
+    for habit in _AT_A_FORGE:
+        if chance.random() < 0.25:
+            draft.add("habit", habit.value, at=0.0, share=0.2)
+
+    def at_a_call() -> dict[str, Any]:
+        return {"at_call": chance.choice(_HELPERS_CALLS), "calls": chance.randrange(CALLS_LATER)}
+
+    for _ in draft.times(8, 16):
+        at, when = draft.between(0.1, 1.0) * plans.SECONDS, at_a_call() if chance.random() < 0.3 else {}
+        draft.add("maintain", at=at, how=chance.choice(ACTS), **when)
+    for fault in ("kill", "kill", "stop", "freeze", "lose_answer", "offline", "remote_away", "forge_away"):
+        for _ in draft.times(1, 2) if chance.random() < 0.3 else ():
+            draft.add(fault, "", draft.between(1.0, 40.0), at=draft.between(0.0, 0.8) * plans.SECONDS, **at_a_call())
+    for name in ("pools are killed and restarted", "a person helps", "a person drops tasks"):
+        if chance.random() < 0.3:
+            KINDS[name](draft)
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
     if seed % 32 == 6:
@@ -360,6 +404,9 @@ def make(seed: int, nodes: int = 3) -> Plan:
         return with_steps(seed, 1, Http(), _stretched(draft))
     if is_about_history(seed):
         _history(draft := Draft(seed, 1))
+        return with_steps(seed, 1, Http(), _stretched(draft))
+    if has_forge(seed):
+        _forge(draft := Draft(seed, 1))
         return with_steps(seed, 1, Http(), _stretched(draft))
     nodes, is_about_merges, is_steered = nodes if seed % 5 == 4 else 1, seed % 3 == 1, seed % 3 == 2
     draft = Draft(seed, nodes)

@@ -12,8 +12,8 @@ from pathlib import Path
 from chaos.simulation.agents.checker import FakeChecker
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.programs import Account, ScriptedLauncher
+from chaos.simulation.agents.pull_workspaces import FakeForgeRepository
 from chaos.simulation.agents.pushes import ScanningRepository
-from chaos.simulation.agents.repository import FakeRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.evidence.examiner import Examiner
 from cluster.agents.interfaces import Identity, Job
@@ -88,7 +88,7 @@ class PoolProcess(Process):
             self._approve_later,
             terminal.kind or "script",
         )
-        make = partial(ScanningRepository, self._world) if self._world.scans_pushes else FakeRepository
+        make = partial(ScanningRepository, self._world) if self._world.scans_pushes else FakeForgeRepository
         repository, entropy = (
             make(self.clone, self._git_call),
             SeededEntropy(f"{self._context.plan.seed}/{self._name}"),

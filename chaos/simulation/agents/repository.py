@@ -1,8 +1,8 @@
 """``Repository`` and ``Workspace`` in memory. tests/agents/test_contract.py holds them to what the real ones do.
 
 Each call takes some virtual time and then happens at once, so a process can be killed or cancelled between any two.
-The gate applies the real rules of ``policy/submission.py``. Hooks, setup commands, the sandbox and pull requests are
-left out.
+The gate applies the real rules of ``policy/submission.py``. Hooks, setup commands and the sandbox are left out, and
+pull_workspaces.py adds pull requests.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from cluster.agents.interfaces import (
 from cluster.agents.policy import submission as gate_rules
 from cluster.agents.policy.pushes import Scan
 from cluster.agents.policy.submission import FileChange, Kind, Project
+from cluster.agents.policy.target import start_branches
 from cluster.agents.policy.text import SHORT
 from swoosh.state import TaskRules
 
@@ -79,7 +80,7 @@ class Clone:
 
     def tip(self, rules: TaskRules) -> str:
         """The commit on which new work begins."""
-        return self.branches.get(rules.target) or self.branches[rules.base]
+        return next(self.branches[name] for name in start_branches(rules) if name in self.branches)
 
     def branches_of(self, task: str) -> Refs:
         """The branches with work on a task."""
@@ -194,12 +195,8 @@ class FakeRepository:
         history: ForgeHistory | None = None,
         bases: Sequence[str] = (),
     ) -> FakeWorkspace:
-        assert history is None, "the simulation has no forge"
-        await self._reach_branches()
-        self._prepare_workspace()
-        for other in self.clone.workspaces:
-            if other.task == task and not other.is_review:
-                self._publish(task, other.save_now(), None, owner=False)
+        assert history is None, "see FakeForgeRepository"
+        await self._before_opening(task)
         base = self.clone.keep(self.clone.tip(rules))
         done = self._objects.history(base, *discarded)
         work = {name: tip for name, tip in self.clone.branches_of(task).items() if tip not in done}
@@ -216,6 +213,14 @@ class FakeRepository:
         )
         others = tuple(name for name, tip in work.items() if not self._objects.contains(newest, tip))
         return FakeWorkspace(self, agent, task, base, files, Resumed(newest, conflicts, others), number)
+
+    async def _before_opening(self, task: str) -> None:
+        """Publish what other workspaces of this machine have on a task."""
+        await self._reach_branches()
+        self._prepare_workspace()
+        for other in self.clone.workspaces:
+            if other.task == task and not other.is_review:
+                self._publish(task, other.save_now(), None, owner=False)
 
     async def open_review(self, agent: Identity, task: str, commit: str | None, rules: TaskRules) -> FakeWorkspace:
         await self._reach_branches()

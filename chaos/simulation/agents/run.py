@@ -193,9 +193,12 @@ class AgentSimulation(Simulation):
             self._terminals[-1].start()
         await self._person.step(self._person.client.propose, "PROJECT_CREATED", project=PROJECT, inputs={"brief": "A"})
         await self._person.client.ready(PROJECT)
+        await self._configure()
+        self._context.losses = losses
+
+    async def _configure(self) -> None:
         rules = next((step.with_ for step in self._context.plan.steps if step.do == "rules"), {})
         await self._person.step(self._person.board.configure, TaskRules(BASE, TARGET, CHECK, **rules))
-        self._context.losses = losses
         for clone in self._world.clones if self._world.scans_pushes else ():
             await self._start_pusher(clone)
 

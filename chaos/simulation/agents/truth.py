@@ -46,6 +46,8 @@ class Guarantee(StrEnum):
     GOALS = "a goal adds only the accepted plan"
     FOLLOWS = "agents get the user's commits, or a need says why not"
     STAYS_REMOVED = "what the user has removed stays out"
+    DELIVERED = "a pull request has all of the work, and so has the base after its merge"
+    NO_RERUNS = "no agent repeats finished work"
     APPLIED_ONCE = "no change is lost or applied twice"
 
 

@@ -1,0 +1,222 @@
+"""A forge in memory: its pull requests, which people act on directly, and ``Forge`` for one helper."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from dataclasses import dataclass, field, replace
+from enum import StrEnum, auto
+from typing import Any, NoReturn
+
+from chaos.simulation.agents.merge_repository import PERSON
+from chaos.simulation.agents.truth import BASE, World
+from cluster.agents.forges.interface import ForgeError, ForgeUnusable, NotFound
+from cluster.agents.interfaces import RemoteAway
+from cluster.agents.policy.forge.items import (
+    Comment,
+    Conversation,
+    Event,
+    EventKind,
+    ForgeCheck,
+    Pull,
+    Repository,
+    Review,
+    Reviews,
+)
+from cluster.agents.policy.forge.rules import BranchRules
+from swoosh.state import ForgeKind, PullState
+
+BOT, MAINTAINER = "bot", "maintainer"
+_URL = "https://forge.example/team/atlas"
+
+
+class Style(StrEnum):
+    """How a request is merged."""
+
+    SQUASH = auto()
+    REBASE = auto()
+    MERGE = auto()
+
+
+@dataclass
+class Request:
+    """A pull request, and all that has happened at it."""
+
+    pull: Pull
+    events: list[Event] = field(default_factory=list)
+    comments: list[Comment] = field(default_factory=list)
+    reviews: list[Review] = field(default_factory=list)
+
+    @property
+    def task(self) -> str:
+        return self.pull.branch.rpartition("/")[2]
+
+    @property
+    def is_open(self) -> bool:
+        return self.pull.state == PullState.OPEN
+
+
+class Site:
+    """The forge. Its branches are those of the world."""
+
+    def __init__(self, world: World) -> None:
+        self._world, self._objects = world, world.objects
+        self._requests: list[Request] = []
+        self._last_ms = 0
+        self.checks: dict[str, list[ForgeCheck]] = {}
+        self.is_away = False
+
+    def next_ms(self) -> int:
+        """A time that no earlier change has."""
+        self._last_ms = max(self._last_ms + 1, self._world.now_ms)
+        return self._last_ms
+
+    @property
+    def requests(self) -> list[Request]:
+        """All requests, oldest first. Open ones follow their branch, and are closed if that is deleted."""
+        for each in self._requests:
+            if each.is_open and (tip := self._world.branches.get(each.pull.branch)) != each.pull.head:
+                if tip:
+                    self.change(each, head=tip)
+                else:
+                    self.close(each, MAINTAINER)
+        return self._requests
+
+    def change(self, request: Request, **changes: Any) -> None:
+        request.pull = replace(request.pull, updated_ms=self.next_ms(), **changes)
+
+    def open(self, branch: str, title: str, text: str, *, is_draft: bool) -> Request:
+        number, head = len(self._requests) + 1, self._world.branches[branch]
+        about = f"{_URL}/pulls/{number}", PullState.OPEN, branch, BASE, head, title, text, BOT, self.next_ms()
+        self._requests.append(Request(Pull(number, *about, is_draft=is_draft)))
+        return self._requests[-1]
+
+    def close(self, request: Request, by: str) -> None:
+        self._event(request, EventKind.CLOSED, by, PullState.CLOSED)
+
+    def reopen(self, request: Request) -> None:
+        self._event(request, EventKind.REOPENED, MAINTAINER, PullState.OPEN)
+
+    def _event(self, request: Request, kind: EventKind, by: str, state: PullState) -> None:
+        request.events.append(Event(f"event-{(at_ms := self.next_ms())}", kind, by, at_ms))
+        self.change(request, state=state)
+
+    def merge(self, request: Request, style: Style) -> bool:
+        """Merge a request, unless it conflicts. A rebase leaves out merge commits, with all that only they have."""
+        objects, tip, head = self._objects, self._world.branches[BASE], request.pull.head
+        assert head is not None
+        if style is Style.REBASE:
+            for commit in objects.oldest_first(objects.history(head) - objects.history(tip)):
+                if len(objects.commits[commit].parents) == 1:
+                    files, conflicts = objects.apply(tip, commit)
+                    if conflicts:
+                        return False
+                    tip = objects.commit(files, [tip], PERSON, objects.commits[commit].message, dated=True)
+        else:
+            files, conflicts = objects.merge(tip, head)
+            if conflicts:
+                return False
+            parents = [tip, head] if style is Style.MERGE else [tip]
+            tip = objects.commit(files, parents, PERSON, request.pull.title, dated=True)
+        self._world.move_base(tip)
+        self.change(request, state=PullState.MERGED, merged=tip)
+        return True
+
+
+class FakeForge:
+    """Implements ``Forge``. ``call`` is as in ``FakeMergeRepository``, so faults strike before and after a write."""
+
+    kind = ForgeKind.GITEA
+
+    def __init__(self, site: Site, call: Callable[[str], AbstractAsyncContextManager[None]]) -> None:
+        self._site, self._process_call = site, call
+
+    @asynccontextmanager
+    async def _call(self, name: str) -> AsyncIterator[None]:
+        try:
+            async with self._process_call(name):
+                if self._site.is_away:
+                    raise RemoteAway("it does not answer")
+                yield
+        except RemoteAway as error:
+            raise ForgeUnusable(f"the forge cannot be reached: {error}", 2.0) from None
+
+    def _request(self, number: int) -> Request:
+        if not 0 < number <= len(self._site.requests):
+            raise NotFound(f"there is no pull request {number}")
+        return self._site.requests[number - 1]
+
+    async def repository(self) -> Repository:
+        return Repository(_URL, BASE, BOT, may_push=True, has_issues=False)
+
+    async def has_rights(self, login: str) -> bool:
+        return login in (BOT, MAINTAINER)
+
+    async def branch_rules(self, branch: str) -> BranchRules:
+        async with self._call("branch_rules"):
+            return BranchRules()
+
+    async def open_pulls(self) -> list[Pull]:
+        async with self._call("open_pulls"):
+            return [each.pull for each in self._site.requests if each.is_open]
+
+    async def changed_pulls(self, since_ms: int) -> list[Pull]:
+        async with self._call("changed_pulls"):
+            return [each.pull for each in self._site.requests if each.pull.updated_ms > since_ms]
+
+    async def pull(self, number: int) -> Pull:
+        async with self._call("pull"):
+            return self._request(number).pull
+
+    async def find_pull(self, branch: str, base: str) -> Pull | None:
+        async with self._call("find_pull"):
+            return next((each.pull for each in reversed(self._site.requests) if each.pull.branch == branch), None)
+
+    async def open_pull(self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False) -> Pull:
+        async with self._call("open_pull"):
+            found = [each for each in self._site.requests if each.is_open and each.pull.branch == branch]
+            try:
+                return (found[0] if found else self._site.open(branch, title, text, is_draft=is_draft)).pull
+            except KeyError:
+                raise ForgeError(f"there is no branch {branch}") from None
+
+    async def set_draft(self, number: int, *, is_draft: bool) -> None:
+        async with self._call("set_draft"):
+            self._site.change(self._request(number), is_draft=is_draft)
+
+    async def edit_pull(self, number: int, title: str, text: str) -> None:
+        async with self._call("edit_pull"):
+            self._site.change(self._request(number), title=title, text=text)
+
+    async def close_pull(self, number: int) -> None:
+        async with self._call("close_pull"):
+            if (request := self._request(number)).is_open:
+                self._site.close(request, BOT)
+
+    async def comment_on_pull(self, number: int, text: str) -> None:
+        async with self._call("comment_on_pull"):
+            request, at_ms = self._request(number), self._site.next_ms()
+            request.comments.append(Comment(f"comment-{at_ms}", BOT, at_ms, text))
+            self._site.change(request)
+
+    async def pull_conversation(self, number: int) -> Conversation:
+        async with self._call("pull_conversation"):
+            request = self._request(number)
+            return Conversation(tuple(request.events), tuple(request.comments))
+
+    async def reviews(self, number: int) -> Reviews:
+        async with self._call("reviews"):
+            return Reviews(tuple(self._request(number).reviews))
+
+    async def checks(self, commit: str) -> list[ForgeCheck]:
+        async with self._call("checks"):
+            return self._site.checks.get(commit, [])
+
+    async def check_log(self, check: ForgeCheck) -> str | None:
+        return None
+
+    async def _without_issues(self, *_: object, **__: object) -> NoReturn:
+        raise ForgeError("the repository has no issues")
+
+    ensure_label = labelled_issues = changed_issues = issue = issue_conversation = _without_issues
+    may_be_edited_since = comment_on_issue = edit_issue_comment = close_issue = _without_issues

@@ -1,0 +1,81 @@
+"""Bugs in the delivery of pull requests. Each function plants one, and the simulation must find each."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from chaos.simulation.mutants import wrap
+from cluster.agents.merging.pull_trials import PullTrials
+from cluster.agents.merging.pull_writing import PullWriter
+from cluster.agents.policy.forge import delivery
+from cluster.agents.policy.forge.branch import BranchCommit
+from cluster.agents.policy.forge.delivery import Arrival, PeoplesWork, Plan
+
+
+def hide_rework_in_a_merge() -> None:
+    """Rework on top of people's commits is a merge commit, and nobody compares the result of a rebase with it."""
+
+    def make(original: Any) -> Any:
+        async def deliver(self: PullWriter, name: Any, result: Any, parent: str, message: str, *, sign: bool) -> Any:
+            commit, repository = await original(self, name, result, parent, message, sign=sign), self._repository
+            is_on_top = any(each.id == parent for each in await repository.history(parent, without=[await _base(self)]))
+            return await repository.commit(result.tree, [parent, await _base(self)], message) if is_on_top else commit
+
+        return deliver
+
+    wrap(PullWriter, "_deliver", make)
+    trust_each_merge()
+
+
+async def _base(writer: PullWriter) -> str:
+    return (await writer._repository.tips("main"))["main"]
+
+
+def trust_each_merge() -> None:
+    """Whatever the forge has merged counts as the task's change."""
+    wrap(delivery, "arrival", lambda _: lambda *_, **__: Arrival.WHOLE)
+
+
+def push_over_people() -> None:
+    """Commits of people count as SWOOSH's own."""
+    wrap(BranchCommit, "is_peoples", lambda _: False)
+
+
+def rebuild_without_later_commits() -> None:
+    """A rebuild leaves out what people have added to a submission."""
+
+    def make(original: Any) -> Any:
+        def plan(*arguments: Any, **more: Any) -> Any:
+            found = original(*arguments, **more)
+            return replace(found, later=()) if isinstance(found, Plan) else found
+
+        return plan
+
+    wrap(delivery, "plan", make)
+
+
+def rerun_for_each_rebuild() -> None:
+    """A request whose dependencies have changed goes back to an agent."""
+
+    def make(original: Any) -> Any:
+        async def run(self: PullTrials, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any) -> Any:
+            if snapshot.waiting[branch.task].is_delivered:
+                return PeoplesWork(branch.tip or target.tip)
+            return await original(self, snapshot, target, branch, *more, **how)
+
+        return run
+
+    wrap(PullTrials, "run", make)
+
+
+def rerun_for_ever() -> None:
+    """Each delivery finds another conflict, so that no rerun costs a try."""
+
+    def make(_: Any) -> Any:
+        async def run(self: PullTrials, snapshot: Any, target: Any, branch: Any, *more: Any, **how: Any) -> Any:
+            return PeoplesWork(snapshot.waiting[branch.task].commit)
+
+        return run
+
+    wrap(PullTrials, "run", make)

@@ -1,0 +1,136 @@
+"""The guarantees of pull requests, as checks. They take the place of those of the merge queue.
+
+Every line that an agent or a person writes is unique, so the files show whose work a commit has.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+from chaos.simulation.agents.defects import defects
+from chaos.simulation.agents.forge import Site
+from chaos.simulation.agents.git import Tree, lines
+from chaos.simulation.agents.maintainer import Maintainer
+from chaos.simulation.agents.merge_checks import MergeChecks
+from chaos.simulation.agents.truth import BASE, SECRET, Guarantee, ProgramRun, World
+from swoosh.client.tasks import Seen
+from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, TaskState
+
+STACKED, REBUILT_REQUEST = "task begun on an open request", "request rebuilt without an agent"
+KEPT_COMMITS = "delivery that kept commits of people"
+
+
+class ForgeChecks(MergeChecks):
+    """The checks of one run."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None], site: Site, maintainer: Maintainer) -> None:
+        super().__init__(world, broken)
+        self._site, self._maintainer = site, maintainer
+        self._accepted_lines: set[str] = set()
+        world.on_run.append(self._on_run)
+
+    def _lines(self, commit: str) -> Counter[str]:
+        return _all_lines(self._objects.files(commit))
+
+    def _own_lines(self, submission: str) -> set[str]:
+        return self._lines(submission).keys() - self._lines(self._objects.base_of(submission)).keys()
+
+    # --- pushes -------------------------------------------------------------------------------------------------------
+
+    def on_push(self, helper: str, branch: str, old: str, new: str) -> None:
+        """Check a helper's push to the branch of a task."""
+        world, name, now = self._world, branch.rpartition("/")[2], self._lines(new)
+        if unaccepted := sorted((now.keys() & world.writers.keys()) - self._accepted_lines):
+            self._broken(Guarantee.CHECKED, f"{helper} has put {unaccepted} on {branch}, which nobody has accepted")
+        if found := defects(self._objects.files(new), world.board.rules):
+            self._broken(Guarantee.CHECKED, f"{helper} has put work on {branch} that fails the check: {sorted(found)}")
+        theirs = {line for line in (self._lines(old) if old else ()) if self._maintainer.lines.get(line) == name}
+        is_open = any(each.is_open and each.task == name for each in self._site.requests)
+        kept = now if is_open else {line for tip in world.branches.values() for line in self._lines(tip)}
+        if lost := sorted(theirs.difference(kept)):
+            self._broken(Guarantee.DELIVERED, f"{helper} has pushed over {lost} on {branch}")
+        self.counts[KEPT_COMMITS] += bool(theirs)
+
+    # --- entries of the log -------------------------------------------------------------------------------------------
+
+    def on_entry(self, before: Seen) -> None:
+        for name, new in self._world.board.tasks.items():
+            old = before.tasks.get(name, new)
+            if new.state == TaskState.ACCEPTED != old.state and new.commit:
+                self._accepted_lines |= self._own_lines(new.commit)
+            elif new.state == TaskState.MERGED != old.state:
+                self._on_merged(name, new)
+            elif old.state == TaskState.ACCEPTED and new.state == TaskState.OPEN and new.handled == old.handled:
+                self._on_sent_back(name, old, new)
+            elif old.is_delivered and new.is_delivered and old.pull_request != new.pull_request:
+                self.counts[REBUILT_REQUEST] += 1
+
+    def _on_merged(self, name: str, task: BoardTask) -> None:
+        if task.merged not in self._objects.history(self._world.branches[BASE]):
+            self._broken(Guarantee.DELIVERED, f"{name} is MERGED in {task.merged}, which {BASE} lacks")
+        elif lost := sorted(self._own_lines(task.commit) - self._lines(task.merged).keys()):
+            self._broken(Guarantee.DELIVERED, f"{name} is MERGED, but {BASE} lacks {lost}")
+        elif task.pull_request and not task.pull_request.altered:
+            theirs = {line for line in self._lines(task.merged) if self._maintainer.lines.get(line) == name}
+            if added := sorted(theirs - self._lines(task.commit).keys()):
+                self._broken(Guarantee.DELIVERED, f"{name} was merged with {added}, and is not marked as altered")
+
+    def _on_sent_back(self, name: str, old: BoardTask, new: BoardTask) -> None:
+        """A task that has only a file of its own can conflict with nothing but commits of people."""
+        world, attempt = self._world, new.ended_claim
+        if attempt and attempt.outcome == AttemptOutcome.CONFLICT:
+            if not world.natures[name].shared_files and name not in self._maintainer.touched:
+                self._broken(Guarantee.NO_RERUNS, f"{name} goes back to an agent without need: {new.reasons[-1]}")
+        elif new.failures > old.failures and not defects(self._objects.files(old.commit), world.board.rules):
+            is_disturbed = any(run.incident for run in world.check_runs)
+            if not (is_disturbed or name in self._maintainer.touched):
+                self._broken(Guarantee.FAIR_TRIES, f"{name} has lost a try, but breaks nothing: {new.reasons[-1]}")
+
+    def _on_run(self, run: ProgramRun) -> None:
+        tasks = self._world.board.tasks
+        if run.role is AttemptRole.WORK:
+            self.counts[STACKED] += any(not tasks[each].is_finished for each in tasks[run.task].after)
+            if missing := [x for x in tasks[run.task].after if x not in run.files and tasks[x].state != "DROPPED"]:
+                self._broken(Guarantee.DELIVERED, f"{run.agent} works on {run.task} without the work on {missing}")
+
+    # --- at rest, and at the end --------------------------------------------------------------------------------------
+
+    def at_rest(self) -> None:
+        """The board agrees with the forge, and a request is a draft exactly while a dependency is unfinished."""
+        tasks, base = self._world.board.tasks, self._objects.files(self._world.branches[BASE])
+        for request in self._site.requests:
+            name, pull = request.task, request.pull
+            record = tasks[name].pull_request
+            if record and record.number == pull.number and record.state != pull.state and not tasks[name].is_finished:
+                self._broken(
+                    Guarantee.PROGRESS, f"the request of {name} is {pull.state}, and recorded as {record.state}"
+                )
+            if not (request.is_open and tasks[name].is_delivered and pull.head):
+                continue
+            if any(not tasks[each].is_finished for each in tasks[name].after):
+                if not pull.is_draft:
+                    self._broken(Guarantee.DELIVERED, f"the request of {name} is no draft, although it has to wait")
+            elif not pull.is_draft and (
+                others := (self._objects.files(pull.head).keys() - base.keys()) & tasks.keys() - {name}
+            ):
+                self._broken(Guarantee.DELIVERED, f"the request of {name} would also merge {sorted(others)}")
+
+    def at_the_end(self) -> None:
+        """The base branch has each line of each merged task, once."""
+        world = self._world
+        found = self._lines(world.branches[BASE])
+        for name in world.board.in_state(TaskState.MERGED):
+            if wrong := sorted(
+                line
+                for line in self._own_lines(world.board.tasks[name].commit)
+                if not found[line] or (found[line] > 1 and line != SECRET)
+            ):
+                self._broken(Guarantee.DELIVERED, f"{BASE} does not have {wrong} of {name} exactly once")
+
+    def audit(self) -> None:
+        """The receipt of a pull request is verified by the id of its change, which takes real git."""
+
+
+def _all_lines(files: Tree) -> Counter[str]:
+    return Counter(line for content in files.values() for line in lines(content))

@@ -1,0 +1,144 @@
+"""A simulated run in which helpers deliver pull requests, and a maintainer acts on them.
+
+After the faults, the maintainer merges whatever is no draft, and the user helps, until all tasks are finished.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from contextlib import closing
+from dataclasses import dataclass, field
+from functools import partial
+
+import msgspec
+
+from chaos.simulation.agents.forge import FakeForge, Site
+from chaos.simulation.agents.forge_checks import ForgeChecks
+from chaos.simulation.agents.maintainer import Maintainer
+from chaos.simulation.agents.mergers import MergerProcess, MergerTerminal
+from chaos.simulation.agents.processes import Process
+from chaos.simulation.agents.run import AgentSimulation
+from chaos.simulation.agents.truth import PROJECT, Guarantee, Nature, Trait
+from chaos.simulation.checks import Violation
+from chaos.simulation.plan import Plan, Step
+from chaos.simulation.run import Result
+from cluster.agents.compatibility.merger_board import MergerBoard
+from cluster.agents.git.branches import task_branch
+from cluster.agents.merging.merger import Merger
+from cluster.agents.policy import scheduling
+from swoosh.state import Delivery, ForgeKind
+
+QUIET_SECONDS = 130.0
+"""Helpers look at the forge and the remote once a minute. After twice that time without a change, nothing is due."""
+ROUNDS_A_TASK = 6
+
+
+def run(plan: Plan) -> Result:
+    """Go through a plan with agents, whether it has a forge or not."""
+    began, kind = time.perf_counter(), ForgeSimulation if any(x.do == "forge" for x in plan.steps) else AgentSimulation
+    with closing(kind(plan)) as simulation:
+        return simulation.result(simulation.go(), time.perf_counter() - began)
+
+
+@dataclass(eq=False)
+class HelperTerminal(MergerTerminal):
+    """Where a user runs `swoosh helper --forge`."""
+
+    checks: ForgeChecks
+    site: Site = field(kw_only=True)
+
+    def _new_process(self) -> HelperProcess:
+        return HelperProcess(self)
+
+
+class HelperProcess(MergerProcess):
+    """A merger with a token. A call to the forge meets the same faults as one to git."""
+
+    terminal: HelperTerminal
+
+    async def _run(self) -> None:
+        board, say = MergerBoard(self._client(self.terminal.name), PROJECT, self.clock), self._world.note
+        forge = FakeForge(self.terminal.site, self._git_call)
+        await Merger(board, self._repository, self.clock, partial(say, self.terminal.name), forge=forge).run()
+
+    def _on_move(self, branch: str, old: str, new: str) -> None:
+        if branch.startswith(task_branch("")):
+            self._world.note(self.terminal.name, f"moves {branch} from {old[:8] or 'nothing'} to {new[:8]}")
+            self.terminal.checks.on_push(self.terminal.name, branch, old, new)
+
+
+class ForgeSimulation(AgentSimulation):
+    """One run."""
+
+    _merge_checks: ForgeChecks
+
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan)
+        self._site = Site(self._world)
+        self._maintainer = Maintainer(self._world, self._site)
+        self._merge_checks = ForgeChecks(self._world, self._checks.broken, self._site, self._maintainer)
+        self._last_change: tuple[object, float] = None, 0.0
+
+    async def _configure(self) -> None:
+        await super()._configure()
+        stacks = next(step.with_["stacks"] for step in self._context.plan.steps if step.do == "forge")
+        await self._person.step(self._person.board.set_delivery, Delivery(ForgeKind.GITEA, stacks=stacks))
+
+    async def _add_merger(self, name: str, machine: int) -> None:
+        await self._register([name], ("proposer:execution",))
+        where = self._world, self._nodes, name, self._machines[machine]
+        self._terminals.append(HelperTerminal(*where, self._merge_checks, site=self._site))
+
+    def _interfere(self, step: Step, merger: Process) -> None:
+        if step.do in ("maintain", "forge_away"):
+            self._perform(step)
+        else:
+            super()._interfere(step, merger)
+
+    def _perform(self, step: Step) -> None:
+        world = self._world
+        match step.do:
+            case "forge":
+                after = step.with_["after"]
+                for name in after:
+                    shared = ("shared",) if name in step.with_["sharing"] else ()
+                    world.natures[name] = Nature(Trait.PLAIN, tuple(after[name]), shared)
+                tasks = [{"id": name, "title": f"Do {name}", "after": after[name]} for name in sorted(after)]
+                self._start(self._person.step(self._person.board.add, tasks))
+            case "maintain":
+                self._maintainer.act(step.with_["how"])
+            case "forge_away":
+                self._actions[step.do] += 1
+                self._site.is_away, world.troubled_until = True, max(world.troubled_until, world.now + step.seconds)
+                self._context.clock.call_later(step.seconds, partial(setattr, self._site, "is_away", False))
+            case _:
+                super()._perform(step)
+
+    async def _finish_the_tasks(self) -> None:
+        world = self._world
+        for _ in range(ROUNDS_A_TASK * len(world.natures) + 1):
+            await self._come_to_rest()
+            self._guarantees.at_rest()
+            self._merge_checks.at_rest()
+            if world.finished_tasks == len(world.board.tasks):
+                return
+            needy = self._needy()
+            for name in needy:
+                await self._help(name)
+            if not (needy or self._maintainer.merge_all()):
+                raise Violation(Guarantee.PROGRESS, f"nothing can be merged, and nobody is needed: {self._standing()}")
+            self._last_change = None, world.now
+        raise Violation(Guarantee.NO_RERUNS, f"people have helped again and again, in vain: {self._standing()}")
+
+    def _is_at_rest(self) -> bool:
+        world = self._world
+        state = world.board.tasks, dict(world.branches), [each.pull for each in self._site.requests]
+        if state != self._last_change[0] or any(each.is_running for each in world.runs):
+            self._last_change = state, world.now
+        return world.now > self._last_change[1] + QUIET_SECONDS and scheduling.only_a_person_can_help(world.board)
+
+    def result(self, violation: Violation | None, took: float) -> Result:
+        result = super().result(violation, took)
+        told = Counter(result.told) + self._maintainer.counts
+        return msgspec.structs.replace(result, told=dict(sorted(told.items())))

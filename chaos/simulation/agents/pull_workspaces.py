@@ -1,0 +1,141 @@
+"""The part of ``Repository`` that is about pull requests, in memory: unmerged dependencies, and rework."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from chaos.simulation.agents.git import Link, Objects, Refs, Tree, merged_files
+from chaos.simulation.agents.merge_repository import PERSON
+from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
+from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
+from cluster.agents.interfaces import DependenciesUnfit, ForgeHistory, Identity, Refusal, Resumed, Saved, Submission
+from cluster.agents.policy.forge.branch import trailer_in
+from cluster.agents.policy.forge.dependencies import START_TRAILER, Delivered, start_message
+from swoosh.state import TaskRules
+
+
+class FakeForgeRepository(FakeRepository):
+    """A clone in a project that may have a forge. A submission has the commits of people as its second parent."""
+
+    async def open(
+        self,
+        agent: Identity,
+        task: str,
+        number: int,
+        rules: TaskRules,
+        discarded: Sequence[str] = (),
+        history: ForgeHistory | None = None,
+        bases: Sequence[str] = (),
+    ) -> FakeWorkspace:
+        if history is None:
+            return await super().open(agent, task, number, rules, discarded, history, bases)
+        await self._before_opening(task)
+        base = self.clone.keep(with_dependencies(self._objects, self.clone.tip(rules), history.dependencies))
+        files, resumed = earlier_work(self._objects, task, self.clone.branches_of(task), base, history.delivered)
+        for commit in filter(None, (resumed.commit, resumed.pushed) if resumed else ()):
+            self.clone.keep(commit)
+        return FakeWorkspace(self, agent, task, base, files, resumed, number)
+
+    async def gate(
+        self,
+        agent: Identity,
+        task: str,
+        saved: Saved,
+        title: str,
+        rules: TaskRules,
+        pushed: str | None = None,
+        body: str = "",
+    ) -> Submission | Refusal:
+        result = await super().gate(agent, task, saved, title, rules, pushed, body)
+        if pushed is None or isinstance(result, Refusal):
+            return result
+        made, files = self._objects.commits[result.commit], self._objects.files(result.commit)
+        commit = self._objects.commit(files, [*made.parents, pushed], made.author, made.message, dated=True)
+        return replace(result, commit=self.clone.keep(commit))
+
+    async def publish(
+        self,
+        task: str,
+        saved: Saved,
+        submission: Submission | None,
+        *,
+        owner: bool,
+        rework: bool = False,
+        protected: Sequence[str] = (),
+    ) -> str | None:
+        branch = await super().publish(task, saved, submission, owner=owner and not rework)
+        commit, branches = submission.commit if submission else saved.snapshot, self.clone.branches
+        if not (owner and rework) or branches.get(branch or "") != commit:
+            return branch
+        included = self._objects.history(saved.snapshot, commit)
+        for name, tip in self.clone.branches_of(task).items():
+            if name == rework_branch(task) and tip not in included:
+                branches[kept_branch(task, tip)] = tip
+            elif name == branch or (submission and tip in included and name != task_branch(task)):
+                self.clone.keep(branches.pop(name))
+        branches[rework_branch(task)] = commit
+        return rework_branch(task)
+
+
+class Earlier(NamedTuple):
+    """The files with which a workspace begins, and where they come from."""
+
+    files: dict[str, str | Link]
+    resumed: Resumed | None
+
+
+def with_dependencies(objects: Objects, base: str, work: Sequence[Delivered]) -> str:
+    """One commit on top of ``base`` with this work. Raises DependenciesUnfit."""
+    files = objects.files(base)
+    for each in work:
+        before = each.base or objects.base_of(each.head)
+        files, conflicts = merged_files(objects.files(before), files, objects.files(each.head), by_entry=True)
+        if conflicts:
+            raise DependenciesUnfit(f"the unmerged work on {each.task} conflicts in {', '.join(conflicts)}")
+    return base if files == objects.files(base) else objects.commit(files, [base], "swoosh", start_message(work))
+
+
+def has_dependencies(objects: Objects, commit: str) -> bool:
+    """Whether ``with_dependencies`` has made this commit."""
+    return START_TRAILER in objects.commits[commit].message
+
+
+def earlier_work(objects: Objects, task: str, own: Refs, base: str, delivered: str | None) -> Earlier:
+    """The newest work on a task, with what people have pushed to its request. ``own`` are the task's branches."""
+    head = own.get(task_branch(task), delivered)
+    pushed = head if delivered and head and any(_is_peoples(objects, x) for x in _beyond(objects, head, base)) else None
+    first = own.get(rework_branch(task), head) if delivered else head
+    later = [tip for tip in own.values() if first is None or objects.contains(tip, first)]
+    newest = max(later, key=list(objects.commits).index, default=first)
+    if newest is None or objects.contains(base, newest):
+        return Earlier(dict(objects.files(base)), None)
+    files, conflicts = merged_files(_start(objects, task, newest, base), objects.files(base), objects.files(newest))
+    if pushed and delivered and not objects.contains(newest, pushed):
+        shared = objects.merge_bases(pushed, newest)[-1:]
+        since = next((each for each in shared if objects.contains(each, delivered)), delivered)
+        files, more = merged_files(objects.files(since), files, objects.files(pushed))
+        conflicts = tuple(sorted({*conflicts, *more}))
+    others = tuple(name for name, tip in own.items() if tip != head and not objects.contains(newest, tip))
+    return Earlier(files, Resumed(newest, conflicts, others, pushed))
+
+
+def _start(objects: Objects, task: str, work: str, base: str) -> Tree:
+    """The files against which work is a task's own change."""
+    if objects.commits[work].author != PERSON:
+        return objects.files(objects.base_of(work))
+    start = objects.merge_bases(work, base)[-1]
+    for commit in objects.oldest_first(_beyond(objects, work, base)):
+        if not (trailer := trailer_in(objects.commits[commit].message)) or trailer.name.task == task:
+            break
+        start = commit
+    return objects.files(start)
+
+
+def _beyond(objects: Objects, tip: str, base: str) -> set[str]:
+    return objects.history(tip) - objects.history(base)
+
+
+def _is_peoples(objects: Objects, commit: str) -> bool:
+    return objects.commits[commit].author == PERSON and not trailer_in(objects.commits[commit].message)
