@@ -219,7 +219,8 @@ class MergeChecks:
             task = world.board.tasks[name]
             if task.commit not in on_target | world.deleted and not task.taken:  # see HistoryChecks for taken work
                 self._broken(Guarantee.TARGET_KEPT, f"{name} is MERGED, but the target lacks it")
-        if lost := world.foreign - on_target:
+        merges = {each for each in world.foreign if world.rebuilds and objects.commits[each].parents[1:]}
+        if lost := world.foreign - on_target - merges:  # a rebuild keeps what a merge has brought, but not the merge
             self._broken(Guarantee.TARGET_KEPT, f"the target has lost the foreign {self._named(lost)}")
         discarded = {commit for each in world.resets for commit in each.discarded} - self._raced
         if back := objects.history(tip) & discarded:
