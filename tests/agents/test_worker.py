@@ -86,6 +86,13 @@ async def test_an_agent_that_may_not_run_git_can_give_the_subject_that_a_hook_wa
     assert story.atlas.git("show", "-s", "--format=%s", (await story.task("parser")).commit) == "feat: parser"
 
 
+async def test_a_title_that_a_hook_refuses_gets_a_type_without_another_run(story):
+    await story.add("parser")
+    story.atlas.hook("grep -q '^chore: ' $1", "commit-msg")
+    assert await story.run("alice", "echo x > parser.py")
+    assert story.atlas.git("show", "-s", "--format=%s", (await story.task("parser")).commit).startswith("chore: ")
+
+
 async def test_agents_that_a_git_alias_starts_keep_to_their_folder(story, monkeypatch):
     await story.add("parser")
     monkeypatch.setenv("GIT_DIR", str(story.atlas.path / ".git"))

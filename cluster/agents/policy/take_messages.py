@@ -69,16 +69,18 @@ def _subjects(task: str, title: str, submitted: str, conventional: bool) -> list
         title_message(each, task).partition("\n")[0] for each in (title, submitted.partition("\n")[0] or title)
     )
     given = [last, title] if f"Task: {task}" in submitted.splitlines() else [title, last]
-    subjects = [*given, _with_type(title)]
+    subjects = [*given, *conventional_subjects(title)]
     if conventional:
         subjects.sort(key=lambda each: not _CONVENTIONAL.match(each))
     shortened = [textwrap.wrap(each, _SUBJECT_CHARS)[0] for each in subjects]
     return list(dict.fromkeys(map(inert, [*subjects, *shortened])))
 
 
-def _with_type(title: str) -> str:
+def conventional_subjects(title: str) -> list[str]:
+    """A title as Conventional Commits want it: with the type that its first word suggests, and then as a `chore`."""
     if _CONVENTIONAL.match(title):
-        return title
+        return [title]
     first, space, rest = title.rstrip(".").partition(" ")
     kind = next((kind for kind, words in _TYPES.items() if first.lower() in words), "chore")
-    return f"{kind}: {first.lower() if first.istitle() else first}{space}{rest}"
+    text = f"{first.lower() if first.istitle() else first}{space}{rest}"
+    return list(dict.fromkeys([f"{kind}: {rest if kind == 'revert' and rest else text}", f"chore: {text}"]))

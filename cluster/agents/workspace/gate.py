@@ -27,6 +27,7 @@ from cluster.agents.interfaces import Identity, Refusal, RepositoryError, Saved,
 from cluster.agents.policy import submission
 from cluster.agents.policy.forge.text import BREAK, inert
 from cluster.agents.policy.submission import Project
+from cluster.agents.policy.take_messages import conventional_subjects
 from cluster.agents.policy.target import start_branches
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_facts import Commit, Inspector
@@ -112,6 +113,8 @@ class _Gate:
         messages = [submission.title_message(self.title, self.task, body) for body in dict.fromkeys([self.body, ""])]
         if own and submission.is_fit_message(own[-1].message, self.task):
             messages.append(submission.with_trailer(own[-1].message, self.task))
+        typed = conventional_subjects(messages[0].partition("\n")[0])
+        messages += [submission.title_message(each, self.task, self.body) for each in typed if each != self.title]
         if self.rules.delivery:
             messages = list(map(inert, messages))
         if not self.installed.names:
