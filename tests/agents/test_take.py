@@ -6,6 +6,7 @@ import shutil
 import tempfile
 
 import pytest
+from msgspec.structs import replace
 
 from chaos.workload import merges
 from cluster.agents.git.command import GitError
@@ -128,6 +129,19 @@ async def test_a_task_that_builds_on_another_names_it(user, night):
     user.sh("git reset -q --hard")
     await night.is_refused("`swoosh take b a`", "b")
     assert names(await night.take("c")) == ["c"] and user.sh("cat NEWS") == "- c"
+
+
+async def test_reverted_work_is_neither_advised_nor_taken(user, night):
+    def code(first, *more):
+        return {"code": "\n".join([first, *"abcdefgh", *more, ""])}
+
+    work = {"bad": code("bad"), "a": code("bad", "1"), "b": code("bad", "1", "2"), "undo": code("good", "1", "2")}
+    night.tasks = merges.write_merges(user.top, code("good"), work)
+    night.tasks["undo"] = replace(night.tasks["undo"], source="revert:bad:1")
+    user.sh("git reset -q --hard")
+    await night.is_refused("`swoosh take b a`", "b")
+    assert names(await night.take()) == ["a", "b"] and "cancel each other: bad." in night.said[-1]
+    assert user.sh("git diff swoosh/merged") == "" and not names(await night.take())
 
 
 async def test_messages_are_those_that_the_hooks_accept(user, night):

@@ -23,7 +23,8 @@ NAME = ChangeName.of("a", "1" * 40)
     [
         ("a c b", "b", [0, 2], "depends on them: a."),
         ("c b", "b a", [1], "without any change: a."),
-        ("a c undo", "a", [0], "revert work that you take: undo."),
+        ("a c undo", "a", [0], "These reverts are left out: undo."),
+        ("a c b undo", "b", [0, 2, 3], "depends on them: a, undo."),
         ("a c undo", "undo", [0, 2], "depends on them: a."),
         ("a c undo a", "a", [0, 2, 3], "depends on them: undo."),
         ("a? c b", "", [1], "depend on those: b."),

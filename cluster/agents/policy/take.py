@@ -36,6 +36,9 @@ def choose(offers: Sequence[Offer], tasks: Mapping[str, BoardTask], named: Seque
             raise ValueError(f"there is no task {one_line(name)}; `swoosh take --dry-run` lists what you can take")
         if name not in offered and tasks[name].state != TaskState.MERGED and not tasks[name].goal:
             raise ValueError(f"task {name} is {tasks[name].state}, not merged; see `swoosh task show {name}`")
+    for name in offered:  # reverted work comes without its revert only if it is named
+        if (reverted := reverted_by(tasks[name])) in needs and reverted not in named:
+            needs[reverted].append(name)
     wanted = _reachable(named, needs) if named else set(offered)
     newest = {each.task: position for position, each in enumerate(offers)}
     doubts = {name: doubt for name, at in newest.items() if (doubt := offers[at].doubt) and name in wanted - {*named}}
@@ -49,7 +52,7 @@ def choose(offers: Sequence[Offer], tasks: Mapping[str, BoardTask], named: Seque
     notes = {
         "Already in your branch, or without any change": [n for n in named if n not in offered and not tasks[n].goal],
         "Included, because your choice depends on them": [n for n in chosen if named and n not in named],
-        "Left out, although they revert work that you take": [
+        "Warning: you take work that was reverted since. These reverts are left out": [
             name for name in offered if name not in wanted and reverted_by(tasks[name]) in chosen
         ],
         **{
@@ -59,6 +62,17 @@ def choose(offers: Sequence[Offer], tasks: Mapping[str, BoardTask], named: Seque
         "Left out, because they depend on those": [name for name in offered if name in blocked and name not in doubts],
     }
     return Choice(positions, [f"{text}: {listed(names)}." for text, names in notes.items() if names])
+
+
+def reverted_pairs(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> list[tuple[int, int]]:
+    """Among the merges of these tasks, the positions of each one that is reverted, and of its revert."""
+    latest, pairs = dict[str | None, int](), []
+    for position, name in enumerate(names):
+        if (reverted := reverted_by(tasks[name])) in latest:
+            pairs.append((latest.pop(reverted), position))
+        else:
+            latest[name] = position
+    return pairs
 
 
 def _needs(offers: Sequence[Offer], tasks: Mapping[str, BoardTask]) -> dict[str, list[str]]:

@@ -11,21 +11,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise
-from typing import NamedTuple
 
 import msgspec
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.git.change_id import fingerprints
 from cluster.agents.git.command import Git
-from cluster.agents.git.merge import Changelogs
 from cluster.agents.git.user_commits import SigningFailed, UserCommits
 from cluster.agents.merging.checks import check
-from cluster.agents.merging.interfaces import Conflict, Merged
+from cluster.agents.merging.interfaces import Merged
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.merging.trial_merges import TrialMerges
 from cluster.agents.merging.untaken import Untaken, untaken_work
 from cluster.agents.names import hold
+from cluster.agents.policy.following.texts import REBUILD
 from cluster.agents.policy.following.work import Doubt
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.take import Offer, choose, has_passed
@@ -41,6 +40,7 @@ from cluster.agents.receipts.text import command_line
 from cluster.agents.receipts.verify import verify
 from cluster.agents.receipts.writing import without_secrets
 from cluster.agents.taking.destination import Destination, restore_checkout
+from cluster.agents.taking.series import Applied, Misfit, Series
 from cluster.agents.workspace.factory import Workspaces
 from cluster.agents.workspace.gate_hooks import HookRefused
 from cluster.agents.workspace.message_hooks import accepted_messages
@@ -91,13 +91,6 @@ class Taken(msgspec.Struct, frozen=True):
     check: CheckState = CheckState.NOT_NEEDED
     signed: bool = False
     undo: str | None = None
-
-
-class _Applied(NamedTuple):
-    """A task's change on top of those before it."""
-
-    work: Untaken
-    result: Merged
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,28 +153,24 @@ class Taker:
         taken = [TakenTask(*row, commit) for row, commit in zip(rows, commits, strict=True)]
         return Taken(to.branch, to.start, taken, state, user.signs, to.undo_command)
 
-    async def _apply(self, to: Destination) -> list[_Applied]:
+    async def _apply(self, to: Destination) -> list[Applied]:
         """Apply the chosen changes in the order of their merges, on no branch."""
         untaken = await untaken_work(to.home, self.board, self.queue, to.start)
         choice = choose(list(map(self._offer, untaken)), self.board.tasks, self.request.tasks)
         for note in choice.notes:
             self.say(note)
-        last, applied = Merged(to.start, await self._git("rev-parse", f"{to.start}^{{tree}}")), []
+        start = Merged(to.start, await self._git("rev-parse", f"{to.start}^{{tree}}"))
         async with TrialMerges(self.workspaces) as merges:
-            for count, position in enumerate(choice.positions):
-                work, skips_some = untaken[position], count < position
-                how = Changelogs.APPLY_OR_CREATE if skips_some else Changelogs.APPLY  # one may have begun the changelog
-                result = await merges.apply(
-                    last.commit, work.before, work.after, self.board.rules, how, runs_tools=True
-                )
-                if isinstance(result, Conflict):
-                    skipped = [untaken[each] for each in sorted({*range(position)} - {*choice.positions})]
-                    raise ValueError(await self._explain(result, work, skipped, to))
-                if result.tree == last.tree:
-                    self.say(f"Task {work.task} gets no commit, because it would change nothing.")
-                else:
-                    applied.append(_Applied(work, last := result))
-        return applied
+            series = Series(merges, self._git, untaken, start, self.board)
+            result = await series.apply(choice.positions)
+            if isinstance(result, Misfit):
+                raise ValueError(self._explain(result, await series.needed_for(result, choice.positions), to))
+            result, cancelled = await series.without_reverted(result)
+        if cancelled:
+            self.say(f"Left out, because these tasks and their reverts cancel each other: {listed(cancelled)}.")
+        for name in result.empty:
+            self.say(f"Task {name} gets no commit, because it would change nothing.")
+        return result.applied
 
     def _offer(self, work: Untaken) -> Offer:
         """A conflict is no reason to leave work out unasked. Applying it says which files are concerned."""
@@ -189,13 +178,8 @@ class Taker:
             return Offer(work.task)
         return Offer(work.task, work.doubt.reason)
 
-    async def _explain(self, conflict: Conflict, work: Untaken, skipped: Sequence[Untaken], to: Destination) -> str:
-        files, earlier = named_files(conflict.files), []
-        for each in skipped:
-            if {*conflict.files} & {
-                *await self._git.entries("diff-tree", "-r", "-z", "--name-only", each.before, each.after)
-            }:
-                earlier.append(each.task)
+    def _explain(self, misfit: Misfit, earlier: Sequence[str], to: Destination) -> str:
+        work, files = misfit.work, named_files(misfit.files)
         if earlier:
             words = [*self.request.tasks, *earlier] if self.request.tasks else ["--again"]
             command = shlex.join(["swoosh", "take", *words, *(["--branch", to.branch] if to.is_new else [])])
@@ -203,10 +187,11 @@ class Taker:
         return (
             f"task {work.task} conflicts with your branch in {files}. Take other tasks by naming them, or resolve the "
             f"conflict yourself with `git {f'pull {to.home.remote}' if to.home.remote else 'merge'} "
-            f"{self.board.rules.target or TARGET}`"
+            f"{self.board.rules.target or TARGET}`. If you have already taken and edited this work: "
+            f"`{REBUILD} --taken {work.task}`"
         )
 
-    async def _messages(self, to: Destination, applied: Sequence[_Applied], user: UserCommits) -> list[str]:
+    async def _messages(self, to: Destination, applied: Sequence[Applied], user: UserCommits) -> list[str]:
         repository = GitMergeRepository(to.home, self.workspaces.clock)
         recent = await repository.history(to.start, most=SUBJECTS_READ)
         conventional = are_conventional([each.subject for each in recent if len(each.parents) <= 1])
@@ -246,7 +231,7 @@ class Taker:
             cause = "need a task that you have not chosen" if self.request.tasks else "not fit your latest commits"
             raise ValueError(f"{result.text}\nThe work may {cause}. To take it anyway, add --no-check")
 
-    async def _store_receipts(self, applied: Sequence[_Applied], commits: Sequence[str], state: CheckState) -> None:
+    async def _store_receipts(self, applied: Sequence[Applied], commits: Sequence[str], state: CheckState) -> None:
         """Sign the id that each change has on the user's branch. ``commits`` begins with the one before the first."""
         passed = None
         if state in (CheckState.PASSED, CheckState.PASSED_IN_QUEUE):
@@ -262,7 +247,7 @@ class Taker:
             await ReceiptStore(self.workspaces.home.git_folder).add(receipts)
 
 
-async def _commit(user: UserCommits, start: str, applied: Sequence[_Applied], messages: Sequence[str]) -> list[str]:
+async def _commit(user: UserCommits, start: str, applied: Sequence[Applied], messages: Sequence[str]) -> list[str]:
     commits = [start]
     try:
         for each, message in zip(applied, messages, strict=True):
