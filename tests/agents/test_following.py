@@ -91,6 +91,7 @@ async def test_a_file_that_was_left_out_of_a_squash_is_asked_about(story):
     story.atlas.commit({"wanted": "1"})
     await story.merge()
     assert "one (your branch has only a part of this work)" in (await story.needs())["work_in_doubt"]
+    assert "bring back" not in (await story.needs())["work_in_doubt"]
 
 
 def numbered(**edits):
@@ -168,6 +169,7 @@ async def test_taken_work_that_vanishes_is_a_need_with_a_command_for_each_answer
     story.atlas.git("reset", "--quiet", "--hard", story.base)
     await story.merge()
     assert f"`swoosh target rebuild --{choice}`" in (await story.needs())["work_in_doubt"]
+    assert "would bring back what you have removed" in (await story.needs())["work_in_doubt"]
     with pytest.raises(ValueError, match="until you decide about one"):
         await story.answer(None)
     await story.answer(choice)

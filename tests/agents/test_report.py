@@ -1,5 +1,6 @@
 """The report says what was merged, what needs the user, and which commands help."""
 
+import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
@@ -201,6 +202,14 @@ LEFT_OUT = MergeQueue(warnings=(MergeWarning("commits", "they fail the check"),)
 def test_after_the_end_a_mergers_warning_says_when_it_is_checked_again():
     assert "until the next `swoosh up`" in "".join(report_lines(report(state=RunState.STOPPED, queue=LEFT_OUT)))
     assert "until the next `swoosh up`" not in "".join(report_lines(report(queue=LEFT_OUT)))
+
+
+def test_a_target_that_may_have_removed_history_is_not_offered_for_merging():
+    def advises_merge(code):
+        found = report(queue=MergeQueue(warnings=(MergeWarning(code, "why"),)))
+        return "git merge it" in "".join(report_lines(msgspec.structs.replace(found, take_over="git merge it")))
+
+    assert [advises_merge(code) for code in ("commits", "base_rewritten", "work_in_doubt")] == [True, False, False]
 
 
 def test_the_list_of_tasks_ends_with_the_same_needs():

@@ -150,7 +150,7 @@ class Follower:
                 self._warn(target, None)
                 return Progress.NOTHING
             case decision.Ask(work):
-                raise _CannotFollow(texts.in_doubt(target, work))
+                raise _CannotFollow(texts.in_doubt(target, work, is_outdated=comparison.is_outdated))
             case decision.AwaitRequest():
                 raise _CannotFollow(texts.awaits_request(target))
             case _:
@@ -176,7 +176,8 @@ class Follower:
     async def _replay(self, snapshot: Snapshot, target: Target, work: Sequence[Work]) -> Replay:
         replay = await self._comparer(snapshot, target).replay(work)
         if replay.conflicts:
-            raise _CannotFollow(texts.in_doubt(target, replay.conflicts))
+            is_outdated = (await self._compare(snapshot, target)).is_outdated
+            raise _CannotFollow(texts.in_doubt(target, replay.conflicts, is_outdated=is_outdated))
         return replay
 
     async def _has_passed(self, snapshot: Snapshot, target: Target, merged: Merged) -> bool:

@@ -10,7 +10,7 @@ from itertools import pairwise
 import msgspec
 
 from cluster.agents.policy.goals import planned_goals
-from cluster.agents.policy.merge_problems import EVENTS
+from cluster.agents.policy.merge_problems import EVENTS, Problem
 from cluster.agents.policy.notices import Notice, NoticeKind
 from cluster.agents.policy.permissions import denial_warnings
 from cluster.agents.policy.queue_status import counted
@@ -367,10 +367,14 @@ def _figures(report: Report) -> Iterator[str]:
         yield f"Today:     {report.today}"
     if result.tasks:
         yield f"Read it:   {REVIEW_COMMAND}"
+    is_unsafe = any(each.kind in (Problem.BASE_REWRITTEN, Problem.WORK_IN_DOUBT) for each in report.needs_you)
     if result.tasks and result.command not in (None, report.take_over):
-        yield f"Take it:   {result.command}   (one commit for each task; or merge it, as below)"
+        or_merge = "" if is_unsafe else "; or merge it, as below"
+        yield f"Take it:   {result.command}   (one commit for each task{or_merge})"
     if report.commits == 0 or (not result.tasks and result.size and not result.size.files):
         yield "Take over: nothing waits"
+    elif is_unsafe:
+        yield 'Take over: do not merge yet, since that could bring back what you have removed; see "Needs you"'
     elif report.take_over:
         waiting = "1 commit waits" if report.commits == 1 else f"{report.commits} commits wait"
         yield f"Take over: {report.take_over}   ({waiting})"

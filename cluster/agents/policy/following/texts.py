@@ -30,11 +30,13 @@ def names_of(work: Sequence[Work]) -> str:
     return listed(list(dict.fromkeys(map(name_of, work))), _NAMED)
 
 
-def in_doubt(target: Target, work: Sequence[Work]) -> MergeWarning:
-    """The question about work that has a doubt."""
+def in_doubt(target: Target, work: Sequence[Work], *, is_outdated: bool = False) -> MergeWarning:
+    """The question about work that has a doubt. A target that ``is_outdated`` has what the user has removed."""
     groups = {doubt: [each for each in work if each.doubt is doubt] for doubt in Doubt}
     reasons = "; ".join(f"{names_of(group)} ({doubt.reason})" for doubt, group in groups.items() if group)
     text = f"{target.branch} does not follow {target.rules.base} until you decide about {reasons}"
+    if is_outdated:
+        text += f". Until then, merging {target.branch} would bring back what you have removed"
     can_keep = any(group and doubt.can_be_kept for doubt, group in groups.items())
     choices = [each for each in RebuildChoice if can_keep or each is not RebuildChoice.KEEP]
     advice = ". ".join(f"{_ANSWERS[each]}: `{REBUILD} --{each}`" for each in choices)
