@@ -2167,6 +2167,7 @@ components:
         index: {type: integer}
         cluster_id: {type: string}
         insecure: {type: boolean}
+        removed: {type: boolean, description: "Whether this node has left the cluster in a change of members"}
         member_change: {$ref: "#/components/schemas/MemberChange"}
         term: {type: integer}
         elections:
@@ -2731,6 +2732,7 @@ components:
           required: [first_index, last_index]
           properties: {first_index: {type: integer}, last_index: {type: integer}}
           additionalProperties: false
+        removed: {type: boolean, description: "Whether this node has left the cluster in a change of members"}
         member_change: {$ref: "#/components/schemas/MemberChange"}
         installs:
           type: object

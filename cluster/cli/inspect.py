@@ -96,13 +96,20 @@ class Survey:
     """The reports of the endpoints that answered, and the errors of the others.
 
     ``members`` is what a node that answered knows of every member, from `GET /members`; only ``swoosh status`` asks.
-    ``refusal`` is why a node did not tell it.
+    ``refusal`` is why no node told it. ``removed`` are former members that have answered; their reports do not count.
     """
 
     reports: dict[str, Report]
     silent: dict[str, str]
     members: dict[str, Report] = field(default_factory=dict)
     refusal: str = ""
+    removed: tuple[str, ...] = ()
+
+    def without_removed(self) -> Survey:
+        """The same without the reports of former members, which no longer hear of the cluster."""
+        removed = tuple(sorted(node for node, report in self.reports.items() if report.get("removed")))
+        reports = {node: report for node, report in self.reports.items() if node not in removed}
+        return replace(self, reports=reports, removed=removed)
 
     @property
     def verdict(self) -> Verdict:
@@ -137,12 +144,24 @@ class Survey:
         return max(heard, default=0)
 
     def warnings(self) -> Iterator[str]:
-        """Settings that differ, and where anybody can read what seems to need a token. Both may be intended, so the
-        verdict ignores them."""
+        """Changes of members, settings that differ, and where anybody can read what seems to need a token. All may be
+        intended, so the verdict ignores them."""
+        yield from self.changes_of_members()
         yield from self.differences()
         for readers, warning in _OPEN_READS:
             if nodes := sorted(node for node, report in self.reports.items() if report.get("readers") == readers):
                 yield f"Reads are open on {', '.join(nodes)}: {warning}"
+
+    def changes_of_members(self) -> Iterator[str]:
+        """A change that is in progress, and former members that are still among the endpoints."""
+        if change := next(filter(None, (report.get("member_change") for report in self.reports.values())), None):
+            waiting = "".join(f"; {node} {reason}" for node, reason in change["waiting_for"].items())
+            yield (
+                f"The members are changing to {', '.join(change['members'])}{waiting}. "
+                "If `swoosh member change` was interrupted, run it again."
+            )
+        for node in self.removed:
+            yield f"{node} was removed from the cluster. Take it out of --endpoint or SWOOSH_ENDPOINTS."
 
     def differences(self) -> Iterator[str]:
         """Each setting that must be equal on all nodes and is not, as the node sees it that differs from most."""
@@ -226,16 +245,16 @@ def _stopped(connection: Connection) -> Survey | None:
 
 async def survey_cluster(connection: Connection, project: str = DEFAULT_PROJECT) -> Survey:
     """The ``survey`` of a command's cluster."""
-    return _stopped(connection) or await survey(connection.endpoints, connection.timeout, project)
+    return _stopped(connection) or (await survey(connection.endpoints, connection.timeout, project)).without_removed()
 
 
 async def known_members(
     endpoints: Sequence[str], timeout: float, token: str | None = None
 ) -> tuple[dict[str, Report], str]:
-    """What the nodes know of every member, and why a node refused to tell."""
+    """What the nodes know of every member, or why they refused to tell."""
     answers = await asyncio.gather(*(_ask(endpoint, timeout, "/members", token) for endpoint in endpoints))
-    told = [answer for answer in answers if isinstance(answer, dict)]
-    refusal = next((str(answer) for answer in answers if isinstance(answer, Rejected)), "")
+    told = [answer for answer in answers if isinstance(answer, dict) and not answer.get("removed")]
+    refusal = "" if told else next((str(answer) for answer in answers if isinstance(answer, Rejected)), "")
     return combined({answer["node"]: {row["id"]: row for row in answer["members"]} for answer in told}), refusal
 
 
@@ -284,7 +303,7 @@ def status(connection: Connection, watch: bool) -> None:
             survey(connection.endpoints, patience),
             known_members(connection.endpoints, patience, connection.token),
         )
-        return replace(found, members=members, refusal=refusal)
+        return replace(found.without_removed(), members=members, refusal=refusal)
 
     async def show() -> Verdict:
         clock = SystemClock()
@@ -344,8 +363,11 @@ def health(connection: Connection, project: str) -> None:
         click.echo(found.verdict.name.lower())
     for endpoint, reason in found.silent.items():
         say(f"{endpoint} is silent: {reason}")
-    for difference in found.differences():
-        say(difference)
+    for node, report in sorted(found.reports.items()):
+        if report.get("reason"):
+            say(f"{node}: {report['reason']}")
+    for remark in (*found.changes_of_members(), *found.differences()):
+        say(remark)
     if found.verdict:
         raise click.exceptions.Exit(int(found.verdict))
     if project != CLUSTER and all(report["state_hash"] is None for report in found.reports.values()):

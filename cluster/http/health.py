@@ -74,6 +74,7 @@ async def get_health(request: web.Request) -> web.Response:
             },
             "log": {"first_index": raft.first_index, "last_index": raft.last_index},
             "member_change": node.member_change.document(),
+            "removed": node.greetings.is_removed,
             "installs": installs_of(node),
             "lastSnapshotHLC": None if snapshot is None else snapshot.last_applied_hlc,
             "walLag": raft.commit_index - raft.applied_index,

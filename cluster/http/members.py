@@ -130,6 +130,8 @@ class MemberReports:
         logged: dict[str, str] = {}
         while True:
             await self._node.clock.sleep(LOG_SECONDS)
+            if self._node.greetings.is_removed:  # the members answer it no more
+                continue
             if not all(peer.reachable for peer in self._node.raft.peers()):
                 await self.reports()
             elif logged:
@@ -217,6 +219,7 @@ async def document(app: web.Application) -> dict[str, Any]:
         "traffic": {"at": node.clock.monotonic(), **asdict(app[METRICS].traffic)},
         **node.checkpoints.document(),
         "member_change": node.member_change.document(),
+        "removed": node.greetings.is_removed,
         "members": rows(node, reports, member_reports.faults),
     }
 

@@ -43,7 +43,7 @@ class FileWatch:
         """Why the changed files cannot be loaded; None once they are corrected or restored."""
         if not self._reason:
             return None
-        return f"its {self._what} is not taken, but the next start will use it: {self._reason}"
+        return f"its {self._what} is not taken, and must be corrected before the next start: {self._reason}"
 
     async def run(self) -> None:
         """Poll the files until cancelled."""

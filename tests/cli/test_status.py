@@ -40,3 +40,22 @@ def test_a_cut_between_two_members_shows_although_others_reach_both() -> None:
     }
     assert combined({"n2": found["n2"]})["n3"]["trouble"] == "does not answer"
     assert combined({}) == {}
+
+
+async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() -> None:
+    member, removed = Desk(), Desk()
+    removed.greetings.is_removed, removed.raft.down = True, {"n2", "n3"}
+    async with listening(member) as first, listening(removed) as second:
+        alone = await typed("status", "--endpoint", second)
+        members, _ = await known_members([second], 5.0)
+        kept = (await survey([first], 5.0)).without_removed()
+    assert "n1 was removed from the cluster" in alone.stderr and "n2" not in alone.stdout
+    assert (members, list(kept.reports), kept.removed) == ({}, ["n1"], ())
+
+
+async def test_a_change_of_members_in_progress_is_shown() -> None:
+    desk = Desk()
+    desk.member_change.document = lambda: {"members": ["n1", "n2", "n4"], "waiting_for": {"n4": "cannot be reached"}}
+    async with listening(desk) as endpoint:
+        shown = await typed("status", "--endpoint", endpoint)
+    assert "The members are changing to n1, n2, n4; n4 cannot be reached." in shown.stderr

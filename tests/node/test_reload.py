@@ -40,7 +40,7 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
     (home / "swoosh.toml").write_text(text + '\n[policy]\nfile = "../policies/ours"\n')
     watch.look()
     assert taken == [], "the file that it names is missing"
-    assert re.search("the next start will use it: .*policies/ours: No such file", watch.trouble or "")
+    assert re.search("corrected before the next start: .*policies/ours: No such file", watch.trouble or "")
     (tmp_path / "c" / "policies").mkdir()
     (tmp_path / "c" / "policies" / "ours").write_text(POLICY)
     watch.look()
