@@ -3,6 +3,7 @@
 import asyncio
 import os
 import shutil
+import signal
 import sys
 import tempfile
 from pathlib import Path
@@ -42,13 +43,13 @@ class User:
         variables |= {"HOME": str(self.home), "PATH": self.path, "RUSTUP_HOME": str(_RUST[1])}
         words = (*self._as_nobody(), "sh", "-ec", script)
         process = await asyncio.create_subprocess_exec(
-            *words, cwd=self.top, env=variables, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT
+            *words, cwd=self.top, env=variables, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT, process_group=0
         )
         try:
             output = (await process.communicate())[0].decode()
         finally:
             if process.returncode is None:
-                process.kill()
+                os.killpg(process.pid, signal.SIGKILL)
         assert process.returncode == 0, output
         return output
 
