@@ -2,16 +2,21 @@
 
 Real `swoosh agent` processes take tasks from a real node, with and without the sandbox. The three measurements take
 turns, so that a busy machine slows them alike. A repository that is named is cloned, and only read.
+
+A second part compares a prepared workspace of an npm project with one in which `npm ci` runs, from a full cache.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 import random
+import shutil
 import statistics
+import subprocess
 import time
 from collections.abc import AsyncIterator
-from contextlib import ExitStack
+from contextlib import ExitStack, asynccontextmanager
 from pathlib import Path
 
 import msgspec
@@ -19,6 +24,7 @@ import msgspec
 from chaos.live.tools import git
 from cluster.agents.home import home_of
 from cluster.agents.interfaces import SandboxMode
+from cluster.agents.policy.ecosystems.javascript import NPM
 from cluster.chaos.programs import SWOOSH, Program, Trouble, free_port
 from cluster.chaos.result import Ending
 from swoosh.client import Board, Event
@@ -27,7 +33,19 @@ from swoosh.hlc import HLC
 FOLDERS, FILES_IN_EACH = 200, 25
 RATIO_MAX = 1.5
 MODES = (SandboxMode.OFF, SandboxMode.PROTECT)
+PREPARED_RATIO_MAX = 1 / 3
+PACKAGES = {"express": "4.21.2", "jest": "29.7.0"}
 _WORKTREE = "git worktree add"
+
+
+class Prepared(msgspec.Struct, frozen=True):
+    """Medians for an npm project, in the sandbox. ``ratio`` compares the two times of each round."""
+
+    packages: int
+    files: int
+    seconds_with_npm_ci: float
+    seconds_prepared: float
+    ratio: float
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -37,6 +55,8 @@ class Result(msgspec.Struct, frozen=True):
     rounds: int
     seconds: dict[str, float]
     ratios: dict[str, float]
+    npm: Prepared | None
+    """None if npm is not installed."""
     ending: Ending
 
 
@@ -57,18 +77,53 @@ async def conduct(repository: Path | None, rounds: int, directory: Path) -> Resu
         mode.value: round(statistics.median(a / b for a, b in zip(took[mode], took[_WORKTREE], strict=True)), 2)
         for mode in MODES
     }
+    npm = await measure_prepared(directory / "npm" / "repository", rounds) if shutil.which("npm") else None
+    holds = max(ratios.values()) <= RATIO_MAX and (npm is None or npm.ratio <= PREPARED_RATIO_MAX)
     return Result(
         files=git(top, "ls-files", "-z").count(b"\0"),
         rounds=rounds,
         seconds={str(name): round(statistics.median(each), 3) for name, each in took.items()},
         ratios=ratios,
-        ending=Ending.HELD if max(ratios.values()) <= RATIO_MAX else Ending.VIOLATED,
+        npm=npm,
+        ending=Ending.HELD if holds else Ending.VIOLATED,
     )
 
 
 async def _measure(top: Path, rounds: int) -> dict[str, list[float]]:
     """The seconds of each round, by what was measured."""
     took: dict[str, list[float]] = {name: [] for name in (_WORKTREE, *MODES)}
+    async with _board(top) as board:
+        for number in range(rounds):
+            took[_WORKTREE].append(_worktree_seconds(top))
+            for mode in MODES:
+                await board.add([{"id": f"{mode}-{number}", "title": "Start"}])
+                took[mode].append(await _agent_seconds(top, mode, board.client.watch(board.project)))
+    return took
+
+
+async def measure_prepared(top: Path, rounds: int) -> Prepared:
+    """Measure on a new npm project. A first round, which downloads the packages, does not count."""
+    assert NPM.setup is not None
+    packages = _generate_npm_project(top)
+    took: dict[str, list[float]] = {"npm ci": [], NPM.setup.command: []}
+    async with _board(top) as board:
+        for number in range(1 + rounds):
+            for kind, setup in enumerate(took):
+                await board.change_rules(setup=setup)
+                await board.add([{"id": f"task-{kind}-{number}", "title": "Start"}])
+                took[setup].append(await _agent_seconds(top, SandboxMode.PROTECT, board.client.watch(board.project)))
+    plain, prepared = (each[1:] for each in took.values())
+    return Prepared(
+        packages,
+        files=sum(each.is_file() for each in top.parent.glob("*/swoosh/*/_prepared/*/files/**/*")),
+        seconds_with_npm_ci=round(statistics.median(plain), 3),
+        seconds_prepared=round(statistics.median(prepared), 3),
+        ratio=round(statistics.median(a / b for a, b in zip(prepared, plain, strict=True)), 2),
+    )
+
+
+@asynccontextmanager
+async def _board(top: Path) -> AsyncIterator[Board]:
     with ExitStack() as running:
         up = _start(top, "up", "--port", free_port())
         running.callback(up.stop)
@@ -76,13 +131,7 @@ async def _measure(top: Path, rounds: int) -> dict[str, list[float]]:
         home = await home_of(top)
         member = home.membership()
         async with member.client(home.key()) as client:
-            board = Board(client, member.project)
-            for number in range(rounds):
-                took[_WORKTREE].append(_worktree_seconds(top))
-                for mode in MODES:
-                    await board.add([{"id": f"{mode}-{number}", "title": "Start"}])
-                    took[mode].append(await _agent_seconds(top, mode, client.watch(member.project)))
-    return took
+            yield Board(client, member.project)
 
 
 def _worktree_seconds(top: Path) -> float:
@@ -123,6 +172,22 @@ def _generate(top: Path) -> None:
         file = top / f"part-{number % 20}" / f"folder-{number % FOLDERS}" / f"file-{number}.txt"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("\n".join(chance.choices(words, k=chance.randrange(20, 1_800))))
+    _commit_all(top)
+
+
+def _generate_npm_project(top: Path) -> int:
+    """Returns how many packages it needs."""
+    top.mkdir(parents=True)
+    (top / "package.json").write_text(json.dumps({"name": "bench", "dependencies": PACKAGES}))
+    (top / ".gitignore").write_text("node_modules\n")
+    words = ("npm", "install", "--package-lock-only", "--no-audit")
+    if (ended := subprocess.run(words, cwd=top, capture_output=True, text=True, check=False)).returncode:
+        raise Trouble(f"npm could not make a lock file:\n{ended.stderr[-2000:]}")
+    _commit_all(top)
+    return len(json.loads((top / "package-lock.json").read_text())["packages"]) - 1
+
+
+def _commit_all(top: Path) -> None:
     git(top, "init", "--quiet", "--initial-branch=main")
     git(top, "add", "--all")
     author = ("-c", "user.name=bench", "-c", "user.email=bench@example.org", "-c", "commit.gpgsign=false")
