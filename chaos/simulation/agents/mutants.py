@@ -370,7 +370,7 @@ MUTANTS = {
         Guarantee.FAIR_TRIES,
         ("blame-the-neighbour", 5665, "bisection ends one step early", _blame_the_neighbour),
         ("blame-after-one-failure", 373, "a task that has failed is not checked again", _blame_after_one_failure),
-        ("blame-without-a-passing-parent", 100, "the target is not checked alone", _blame_without_a_passing_parent),
+        ("blame-without-a-passing-parent", 193, "the target is not checked alone", _blame_without_a_passing_parent),
         ("name-the-latest-task", 8458, "a task is said to fail with whatever was merged last", _name_the_latest_task),
         ("repeat-beside-others", 83, "a worker's failed check is not repeated alone", _repeat_beside_others),
         ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
