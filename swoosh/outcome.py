@@ -147,7 +147,9 @@ ADVICE: dict[Code, Advice] = {
     ),
     Code.NO_LEADER: Advice(True, "Wait for as long as Retry-After says, then try again: a leader is being elected."),
     Code.NO_QUORUM: Advice(True, "Try again once most nodes can reach each other."),
-    Code.COLD: Advice(True, "Wait for as long as Retry-After says, then try again: this node is still catching up."),
+    Code.COLD: Advice(
+        True, "Ask another node, or try again after Retry-After: this one is catching up, or is no member."
+    ),
     Code.OVERLOADED: Advice(True, "Wait for as long as Retry-After says, then send fewer requests at a time."),
     Code.CLOCK: Advice(True, "Set the clocks of the nodes right. If they are, an admin runs `swoosh clock accept`."),
     Code.HALTED: Advice(True, "Call an operator: the nodes computed different states, and no majority agrees."),

@@ -38,6 +38,7 @@ from cluster.cli.shared import (
 from cluster.config import Address, Misconfigured, format_address
 from cluster.network.ports import is_taken
 from cluster.runtime.clock import SystemClock
+from cluster.security.key_tokens import token_for
 from cluster.security.secret_files import SecretError
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
 from swoosh.limits import CLUSTER_SIZES
@@ -96,7 +97,9 @@ def change(
             urls = [*files.urls.values(), *files.made_urls(wanted)]
             endpoints = tuple(dict.fromkeys([*(connection.endpoints if is_given("endpoints") else ()), *urls]))
             admin = key if key and is_given("key") else _admin_key(directory)
-            connection, guide = replace(connection, endpoints=endpoints, own_nodes=None), Guide(files, wanted, wait)
+            token = connection.token or token_for(admin, files.cluster_id)
+            connection = replace(connection, endpoints=endpoints, token=token, own_nodes=None)
+            guide = Guide(files, wanted, wait)
             before = connection.ask(guide.first_look)
             added = [files.url_of(http) for http in wanted.values() if http]
             connection = replace(connection, endpoints=tuple(dict.fromkeys([*endpoints, *added])))

@@ -59,3 +59,11 @@ async def test_a_change_of_members_in_progress_is_shown() -> None:
     async with listening(desk) as endpoint:
         shown = await typed("status", "--endpoint", endpoint)
     assert "The members are changing to n1, n2, n4; n4 cannot be reached." in shown.stderr
+
+
+async def test_a_read_goes_on_to_a_member_after_a_removed_node() -> None:
+    member, removed = Desk(), Desk(caught_up=False)
+    member.begins("atlas")
+    async with listening(removed) as first, listening(member) as second:
+        shown = await typed("state", "--project", "atlas", "--endpoint", first, "--endpoint", second)
+    assert shown.exit_code == 0, shown.stderr
