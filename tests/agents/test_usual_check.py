@@ -6,6 +6,7 @@ import pytest
 
 from cluster.agents.policy.ecosystems.detection import is_read, usual_checks
 from cluster.agents.policy.ecosystems.model import ProjectFiles
+from cluster.agents.policy.ecosystems.python import POETRY
 from cluster.agents.policy.ecosystems.setups import known_setup
 
 JEST = json.dumps({"scripts": {"test": "jest"}, "devDependencies": {"jest": "30"}})
@@ -131,3 +132,15 @@ def test_a_setup_of_the_user_or_of_an_earlier_version_is_not_taken_for_a_known_o
 )
 def test_nothing_is_made_up(files):
     assert found_in(files) is None
+
+
+@pytest.mark.parametrize(
+    ("line", "is_copied"),
+    [
+        ('include = [{ path = "tests", format = "sdist" }]', False),
+        ('core = { path = "libs/core", develop = true }', False),
+        ('core = { path = "libs/core" }', True),
+    ],
+)
+def test_only_a_copied_local_package_makes_the_setup_depend_on_all_files(line, is_copied):
+    assert POETRY.setup.builds(ProjectFiles(["pyproject.toml"], {"pyproject.toml": line})) == is_copied

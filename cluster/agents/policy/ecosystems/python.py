@@ -18,7 +18,7 @@ _PYTEST_SECTIONS = {_PYPROJECT: "[tool.pytest", "setup.cfg": "[tool:pytest]", "t
 _BUILD_STEPS = re.compile(
     r"ext[-_]modules|cmdclass|cffi_modules|maturin|setuptools[-_]rust|scikit[-_]build|mesonpy|force-include"
     r"|hatch\.build\.[\w.]*hooks\.(?!vcs)|tool\.poetry\.build|^build *= *\"[^\"]*\.py\"|backend-path"
-    r"|\{(?![^}]*\b(?:editable|develop) *= *true)[^}]*\bpath *=|@ *file:",
+    r"|= *\{(?![^}]*\b(?:editable|develop) *= *true)[^}]*\bpath *=|@ *file:",
     re.MULTILINE,
 )
 _LOCAL_PACKAGE = re.compile(r"^(?:\.|file:)|@ *file:", re.MULTILINE)
