@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import importlib
 import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence, Sized
 from contextlib import closing, contextmanager, suppress
@@ -38,7 +39,7 @@ from swoosh import text as text_file
 from swoosh.client import Client, ClientError, Invalid, Key, Outcome, Policy, Refused, Rejected, Unavailable, Unknown
 from swoosh.client.answers import State
 from swoosh.client.client import base_url
-from swoosh.client.local_reads import LocalReads
+from swoosh.client.local_reads import LocalReads, is_local
 from swoosh.errors import Corrupt, Malformed
 from swoosh.outcome import Code
 from swoosh.proposal import DEFAULT_PROJECT
@@ -89,6 +90,8 @@ class Connection:
 
     def client(self, key: Key | None = None, *, attempt: float = 5.0, may_start: bool = False) -> Client:
         """A client for these endpoints. The caller must close it. ``attempt``: how long it waits for one node."""
+        if key is not None or not all(map(is_local, self.endpoints)):
+            importlib.import_module("aiohttp")  # on a busy machine, loading it in the first request uses up the timeout
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
         if self.own_nodes is None:
             return Client(self.endpoints, key=key, policy=policy, transport=LocalReads(bearer=self.token))

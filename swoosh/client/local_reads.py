@@ -17,6 +17,12 @@ _REDIRECTS = range(300, 400)
 _UNREADABLE = (http.client.HTTPException, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError)
 
 
+def is_local(url: str) -> bool:
+    """Whether a read at this address can do without aiohttp."""
+    place = urlsplit(url)
+    return place.scheme == "http" and place.hostname in _LOOPBACK and "@" not in place.netloc
+
+
 class LocalReads(HttpTransport):
     """Sends a plain GET to a loopback address by itself, on a connection of its own. All else goes the usual way."""
 
@@ -28,9 +34,8 @@ class LocalReads(HttpTransport):
         fields = {"Host": place.netloc, "Connection": "close", "Accept": "*/*", **token, **headers}
         target = f"{place.path or '/'}?{place.query}".removesuffix("?")
         lines = [f"GET {target} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items()), "", ""]
-        is_local = place.scheme == "http" and place.hostname in _LOOPBACK and "@" not in place.netloc
         is_plain = " " not in url and all(line.isascii() and line.isprintable() for line in lines)
-        if method == "GET" and is_local and is_plain:
+        if method == "GET" and is_local(url) and is_plain:
             reply = await _exchange(url, "\r\n".join(lines).encode(), timeout)
             if reply.status not in _REDIRECTS:
                 return reply

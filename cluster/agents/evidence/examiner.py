@@ -60,11 +60,15 @@ class Examiner:
         except (RepositoryError, OSError):
             return ()
 
+    def runs_the_check(self, work: Work) -> bool:
+        """Whether ``examine`` does, which may take minutes."""
+        return self._mode is not EvidenceMode.OFF and bool(work.rules.check) and work.commit != work.base
+
     async def examine(self, work: Work) -> Results | Failed:
         """Run the check, the acceptance command, and the check on combinations of old and new files."""
         results = dict[RunKind, RunResult]()
         base = own = NOT_RUN
-        if self._mode is not EvidenceMode.OFF and work.rules.check and work.commit != work.base:
+        if self.runs_the_check(work):
             base, own = results[RunKind.BASE], results[RunKind.SUBMISSION] = await self._check(work)
             if own.failed and base.passed:
                 return _failed("the work fails the check, which passes without it", own)

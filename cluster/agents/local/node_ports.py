@@ -35,7 +35,7 @@ def choose_base_port(home: Home, wanted: int | None, nodes: int, server: Server,
         if not used and (wanted or ({*ports}.isdisjoint(avoid) and reserve(home, base_port))):
             return base_port
     why = f"another program uses port {used[0]}" if used else "other repositories have all usual ports"
-    raise OSError(f"{why}; choose another one with --port")
+    raise OSError(f"{why}; choose another one with --port. Each node also needs the port that is 100 higher")
 
 
 def taken(ports: Sequence[int]) -> list[int]:

@@ -225,6 +225,8 @@ class Worker(Agent):
         if may_resolve and await examiner.conflicts(attempt.work(saved, inspected)):
             return await self._move_to_target(attempt, saved)
         self.show(Activity.WORKING, attempt.name, "tests its work")
+        if examiner.runs_the_check(attempt.work(saved, inspected)):
+            self.say(f"tests its work on {attempt.name}")
         testing = attempt.test(examiner, saved, inspected)
         tested = await supervise(self.pool.clock, testing, partial(self._check_claim, attempt))
         if isinstance(tested, Failed):
