@@ -26,7 +26,7 @@ def at(call, action, when=lambda: True):
     return interfere
 
 
-@pytest.mark.parametrize(("has_token", "call"), [(False, "commit"), (True, "tips")], ids=["merge", "delivery"])
+@pytest.mark.parametrize(("has_token", "call"), [(False, "commit"), (True, "write")], ids=["merge", "delivery"])
 def test_work_is_checked_again_if_the_check_changes_just_before_it_leaves(has_token, call):
     async def run(team):
         await team.begin("parser")

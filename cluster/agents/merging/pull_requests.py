@@ -273,6 +273,8 @@ class Deliveries:
         )
         evidence = await self._messages.evidence(landing, check, job.target, trial.start.commit)
         written = await self._writer.write(job.snapshot, job.target, trial, evidence)
+        if await self._still_due(job) is None:  # hooks and signing may have taken minutes
+            return Progress.CHANGED
         if pull and dependencies and not (pull.is_draft or recorded_dependencies(task)):
             await self._forge.set_draft(pull.number, is_draft=True)  # before it gets their commits
         try:
