@@ -95,7 +95,8 @@ def test_nobody_in_the_chain_signs_more_than_their_steps(team):
 
     assert may_sign("letter", CLUSTER) == {"INVITATION_ACCEPTED"}
     assert may_sign("grace", CLUSTER) == may_sign("box", CLUSTER) == {"AGENT_REGISTERED"}
-    assert not may_sign("letter", "default") | may_sign("box", "default") | may_sign("claude-1", CLUSTER)
+    assert may_sign("box", "default") == {"TASK_PUSHED", "TASK_PUSH_FAILED"}, "it pushes its agents' work"
+    assert not may_sign("letter", "default") | may_sign("claude-1", CLUSTER)
     assert not may_sign("grace", "other") | may_sign("claude-1", "other")
     assert team.invites("third", signer="grace", name="eve").failing_guard == "authorised"
 
