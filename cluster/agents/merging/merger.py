@@ -89,6 +89,7 @@ _OF_OTHER_ROLE = {
         Problem.PULL_REQUEST_ERROR,
         *blockers.CODES,
         Problem.NOT_REBUILT,
+        Problem.REBUILD_REFUSED,
         Problem.DEPENDENCY_UNMERGED,
     ),
     _Role.DELIVERS: (*NOT_FOLLOWED, Problem.BASE_MISSING),

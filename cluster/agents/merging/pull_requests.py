@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 
 from cluster.agents.forges.interface import Forbidden, Forge, ForgeUnusable, NotFound
 from cluster.agents.git.branches import kept_branch, rework_branch, task_branch
-from cluster.agents.git.remote import ContentRefused
+from cluster.agents.git.remote import AccessRefused, ContentRefused
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.interfaces import MergeRepository
@@ -37,7 +37,7 @@ from cluster.agents.policy.forge.delivery import DependencyConflict, Failure, Ob
 from cluster.agents.policy.forge.dependencies import recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
-from cluster.agents.policy.merge_problems import Problem, submission_error
+from cluster.agents.policy.merge_problems import Problem, push_refused, submission_error
 from cluster.agents.policy.target import Target
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Check, Dependency, MergeWarning, PullContent, PullState
@@ -46,7 +46,7 @@ RETRY_SECONDS = 55.0
 """How soon a delivery that has failed is tried again. A merger's next look at the remote is after that."""
 GIVE_WAY_SECONDS = 15
 """For how long a delivery is left to the machine whose check of it has passed first."""
-_OF_REBUILDS = (Problem.NOT_REBUILT, Problem.DEPENDENCY_UNMERGED)
+_OF_REBUILDS = (Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,6 +282,9 @@ class Deliveries:
                 return Progress.CHANGED
         except ContentRefused as refusal:
             return await self._give_up(job, Failure(refusal.reason))
+        except AccessRefused as refusal:
+            why = push_refused(name, task_branch(name), refusal.reason, is_rebuild=task.is_delivered)
+            return self._postpone(job, _Postponed(why, job.inputs, until=self._clock.monotonic() + RETRY_SECONDS))
         part = description.part(
             name, task, evidence, {each.task: job.snapshot.board.tasks[each.task] for each in dependencies}
         )

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 
 from cluster.agents.policy.notices import GRACE_MS, Heading, Notice
-from cluster.agents.policy.text import named_files
+from cluster.agents.policy.text import named_files, one_line
 from swoosh.state import MergeWarning
 
 
@@ -63,6 +63,8 @@ class Problem(StrEnum):
     """The token may not read all rules of the base branch."""
     NOT_REBUILT = "not_rebuilt"
     """A pull request is outdated, and an error keeps it from being rebuilt."""
+    REBUILD_REFUSED = "rebuild_refused"
+    """A pull request is outdated, and the remote refuses the account or the branch, as by a ban on force pushes."""
     DEPENDENCY_UNMERGED = "dependency_unmerged"
     """Work does not fit, and the cause is another task that is not merged yet."""
     CHANGE_MISSING = "change_missing"
@@ -84,9 +86,12 @@ HEADINGS: dict[str, Heading] = {
     Problem.PULL_REQUEST_BLOCKED: Heading("Pull request", "More pull requests are blocked", "merge"),
     Problem.BASE_CHECK_FAILS: Heading("Forge", "A check fails on the base branch", "merge"),
     Problem.NOT_REBUILT: Heading("Forge", "A pull request is not rebuilt", after_ms=GRACE_MS),
+    Problem.REBUILD_REFUSED: Heading("Push waits", "A pull request is not rebuilt", "lock"),
     Problem.PULL_REQUEST_ERROR: Heading("Forge", "A pull request is not followed", after_ms=GRACE_MS),
 }
 """The warnings that are needs until a merger clears them. The report lists all others as warnings."""
+INSTEAD_OF_MERGE = frozenset({Problem.REBUILD_REFUSED})
+"""A pull request with one of these needs is not listed among those to review and merge."""
 EVENTS = frozenset(
     {
         Problem.OLD_HISTORY,
@@ -126,3 +131,12 @@ def files_rewritten(paths: Sequence[str]) -> MergeWarning:
 def submission_error(task: str, why: str) -> MergeWarning:
     """The delay of a task whose submission cannot be fetched, merged, checked or delivered."""
     return MergeWarning(Problem.SUBMISSION_ERROR, f"{task} cannot be merged yet: {why}", task=task)
+
+
+def push_refused(task: str, branch: str, words: str, *, is_rebuild: bool) -> MergeWarning:
+    """The remote refuses the account or the ``branch`` of a task's pull request, in these ``words``."""
+    advice = f"Correct the token, or let the rule allow force pushes to {branch}. SWOOSH tries again each minute."
+    if not is_rebuild:  # a delay is one line
+        return submission_error(task, f"the remote refuses the push. {advice} The remote says: {one_line(words)}")
+    text = f"the pull request of {task} is outdated, because the remote refuses the push"
+    return MergeWarning(Problem.REBUILD_REFUSED, text, advice, words, task)

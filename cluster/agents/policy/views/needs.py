@@ -415,13 +415,14 @@ def _accepted(source: Source) -> Iterator[Need]:
     tasks, delivered, queued = source.board.tasks, [], []
     delayed: dict[str, tuple[str, list[str]]] = {}
     told = {UNPUSHED, *(each.kind for each in source.all_notices if each.kind in NOTICE_HEADINGS)}
+    not_to_merge = {each.task for each in source.all_notices if each.kind in merge_problems.INSTEAD_OF_MERGE}
     if source.snapshot.queue.target_failure:
         told.add(merge_problems.Problem.TARGET_BROKEN)
     for name in sorted(source.board.in_state(TaskState.ACCEPTED), key=lambda name: tasks[name].since_ms):
         match status_of(name, source.board):
             case Queued():
                 queued.append(name)
-            case Delivered():
+            case Delivered() if name not in not_to_merge:
                 delivered.append(name)
             case Delayed(reason, code) if (code or merge_problems.Problem.TARGET_BROKEN) not in told:
                 delayed.setdefault(code or reason, (reason, []))[1].append(name)

@@ -1,0 +1,81 @@
+"""What "Needs you" says of pull requests that cannot simply be merged, on virtual time."""
+
+from chaos.simulation.agents.merge_repository import FakeMergeRepository
+from cluster.agents.git.remote import AccessRefused, ContentRefused
+from cluster.agents.policy.report import RunRecord, report_lines, report_of
+from swoosh.state import Delivery
+from tests.helpers.merging import sure
+from tests.helpers.virtual_team import on_virtual_time
+
+PROTECTED = "branch is protected from force push"
+
+
+def report(team):
+    tasks, now_ms = team.world.regions.tasks, team.clock.wall_us() // 1000
+    record = RunRecord(project="atlas", as_of_ms=now_ms, rules=tasks.rules, tasks=tasks.entries, queue=team.queue)
+    return report_of(record, now_ms=now_ms, cluster_answers=True, commits=0, take_over=None, log="log")
+
+
+def needs(team, name):
+    return [each for each in report(team).needs_you if each.subject == name]
+
+
+async def stack(team):
+    """The requests of `parser`, and of `docs`, which comes after it."""
+    await team.begin("parser", delivery=Delivery("github", stacks=True))
+    sure(await team.operator.add([{"id": "docs", "title": "Write docs", "after": ["parser"]}]))
+    team.helper()
+    return await team.deliver("parser"), await team.deliver("docs")
+
+
+def refusals(monkeypatch):
+    """The error that a push to each branch gets."""
+    errors, move = {}, FakeMergeRepository.move
+
+    async def refusing(self, branch, commit, old):
+        if branch in errors:
+            raise errors[branch]
+        return await move(self, branch, commit, old)
+
+    monkeypatch.setattr(FakeMergeRepository, "move", refusing)
+    return errors
+
+
+def test_a_refused_rebuild_needs_a_person_at_once_and_goes_on_without_an_agent(monkeypatch):
+    async def run(team):
+        parser, docs = await stack(team)
+        errors = refusals(monkeypatch)
+        errors[docs.branch] = AccessRefused(f"git push: remote: {PROTECTED}", PROTECTED)
+        team.squash(parser)
+        await team.until(team.warnings)
+        (need,) = needs(team, "docs")
+        assert (need.kind, need.detail) == ("rebuild_refused", PROTECTED)
+        assert "allow force pushes to swoosh/tasks/docs" in need.why
+        assert "git push" not in "".join(report_lines(report(team)))
+        await team.clock.sleep(200)
+        assert len([each for each in team.taken("MERGE_WARNING_RAISED") if "rebuild_refused" in str(each)]) == 1
+        errors.clear()
+        await team.until(lambda: not (team.warnings() or docs.is_draft))
+        assert (team.task("docs").claims, team.task("docs").failures) == (1, 0)
+
+    on_virtual_time(run)
+
+
+def test_a_new_submission_waits_if_its_branch_is_refused_and_goes_back_if_its_content_is(monkeypatch):
+    async def run(team):
+        await team.begin("parser")
+        team.helper()
+        errors = refusals(monkeypatch)
+        errors["swoosh/tasks/parser"] = AccessRefused(f"git push: remote: {PROTECTED}", PROTECTED)
+        await team.work("parser")
+        await team.until(lambda: team.task("parser").delay)
+        assert team.task("parser").delay.endswith(f"The remote says: {PROTECTED}")
+        assert team.task("parser").failures == 0
+        errors["swoosh/tasks/parser"] = ContentRefused("too large", "too large")
+        await team.until_state("parser", "OPEN")
+        assert (team.task("parser").failures, team.requests("parser")) == (1, [])
+        errors.clear()
+        await team.deliver("parser")
+        assert "too large" in team.prompts[-1]
+
+    on_virtual_time(run)
