@@ -90,6 +90,7 @@ _OF_OTHER_ROLE = {
         *blockers.CODES,
         Problem.NOT_REBUILT,
         Problem.REBUILD_REFUSED,
+        Problem.ALREADY_IN_BASE,
         Problem.DEPENDENCY_UNMERGED,
     ),
     _Role.DELIVERS: (*NOT_FOLLOWED, Problem.BASE_MISSING),

@@ -1,4 +1,4 @@
-"""Finds the open pull requests that conflict with the base branch.
+"""Finds the open pull requests that conflict with the base branch, or whose changes it has already.
 
 A request is merged on trial once, and again only when the base branch has changed one of its files. So a move of that
 branch costs one git process, however many requests are open.
@@ -15,7 +15,7 @@ from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import Snapshot
 from cluster.agents.policy.target import Target
-from swoosh.state import PullState
+from swoosh.state import BoardTask, PullState
 
 
 class PullConflicts:
@@ -26,6 +26,8 @@ class PullConflicts:
         self._tip: str | None = None
         self._fitting: dict[str, tuple[str, frozenset[str]]] = {}
         """For each task whose request merges into that tip: its last pushed commit, and the files that it changes."""
+        self._empty: dict[str, str] = {}
+        """For each task whose open request would change nothing: its last pushed commit."""
 
     async def base_moved(self, target: Target) -> None:
         """Forget the results that may not hold for this commit of the base branch."""
@@ -45,15 +47,29 @@ class PullConflicts:
         assert record, "the task is delivered"
         if name in self._fitting and self._fitting[name][0] == record.pushed:
             return False
+        self._empty.pop(name, None)
         merged = await self._merge(snapshot, target, name, record.pushed)
-        if isinstance(merged, Conflict):  # it may have been merged since, or people may have solved the conflict
+        files = await self._files(target, merged)
+        if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
             head = await self._head(record.number, target)
             merged = await self._merge(snapshot, target, name, head) if head else None
+            files = await self._files(target, merged)
         if isinstance(merged, Conflict):
             return True
-        files = await self._repository.changed_files(target.tip, merged.commit) if merged else ()
-        self._fitting[name] = record.pushed, frozenset(files)
+        if merged and not files:
+            self._empty[name] = record.pushed
+        self._fitting[name] = record.pushed, files
         return False
+
+    def is_empty(self, name: str, task: BoardTask) -> bool:
+        """Whether ``has_conflict`` has last found that the base branch has all changes of the task's open request."""
+        return bool(task.is_delivered and task.pull_request and self._empty.get(name) == task.pull_request.pushed)
+
+    async def _files(self, target: Target, merged: Merged | Conflict | None) -> frozenset[str]:
+        """The files that a merge changes, if it has succeeded."""
+        if not isinstance(merged, Merged):
+            return frozenset()
+        return frozenset(await self._repository.changed_files(target.tip, merged.commit))
 
     async def _merge(self, snapshot: Snapshot, target: Target, name: str, commit: str) -> Merged | Conflict | None:
         """The merge as a forge would make it, for which entries of changelogs conflict. None without the commit."""

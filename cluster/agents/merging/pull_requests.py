@@ -37,7 +37,7 @@ from cluster.agents.policy.forge.delivery import DependencyConflict, Failure, Ob
 from cluster.agents.policy.forge.dependencies import recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
-from cluster.agents.policy.merge_problems import Problem, push_refused, submission_error
+from cluster.agents.policy.merge_problems import Problem, already_in_base, push_refused, submission_error
 from cluster.agents.policy.target import Target
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Check, Dependency, MergeWarning, PullContent, PullState
@@ -46,7 +46,7 @@ RETRY_SECONDS = 55.0
 """How soon a delivery that has failed is tried again. A merger's next look at the remote is after that."""
 GIVE_WAY_SECONDS = 15
 """For how long a delivery is left to the machine whose check of it has passed first."""
-_OF_REBUILDS = (Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED)
+_OF_OPEN_REQUESTS = (Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED, Problem.ALREADY_IN_BASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,8 +126,12 @@ class Deliveries:
             self._notes.delay(why, quietly=True)
             return Progress.BLOCKED
         present = {each.why.key for name, each in self._postponed.items() if waiting[name].is_delivered}
+        for name, task in waiting.items():
+            if task.pull_request and self._conflicts.is_empty(name, task):
+                self._notes.warnings.warn(found := already_in_base(name, target.branch, task.pull_request.url))
+                present.add(found.key)
         for warning in snapshot.queue.warnings or ():
-            if warning.code in _OF_REBUILDS and warning.key not in present:
+            if warning.code in _OF_OPEN_REQUESTS and warning.key not in present:
                 self._notes.warnings.clear(Problem(warning.code), warning.task)
         return Progress.NOTHING
 
