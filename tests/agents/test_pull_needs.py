@@ -104,3 +104,16 @@ async def test_that_is_not_said_of_a_merged_request_or_of_one_to_which_people_ha
     team.squash(parser)
     await team.clock.sleep(200)
     assert "already_in_base" not in str(team.taken("MERGE_WARNING_RAISED"))
+
+
+@story
+async def test_a_draft_says_what_it_waits_for(team):
+    parser, docs = await stack(team)
+    first, url = (team.task(name).pull_request.url for name in ("parser", "docs"))
+    assert [each.why for each in needs(team, "parser")] == [f"waits to be merged at {first}"]
+    assert [each.why for each in needs(team, "docs")] == [f"is a draft at {url}, and waits for the merge of parser"]
+    team.forge.close("grace", parser.number)
+    await team.until(lambda: f"{first} was closed without a merge" in docs.text)
+    assert needs(team, "docs")[0].why == f"is a draft at {url}, and waits for parser (closed, not merged)"
+    sure(await team.operator.drop("parser", "Not wanted"))
+    await team.until(lambda: needs(team, "docs")[0].why == f"waits to be merged at {url}")

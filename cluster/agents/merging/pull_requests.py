@@ -356,7 +356,8 @@ class Deliveries:
         if task.delay:
             await self._log.delayed(name, task, None)
         if await self._pulls.delivered(name, pull.number, pull.url, record) and pull.state == PullState.OPEN:
-            what = "is rebuilt" if task.is_delivered else "waits to be merged"
+            waits = "is a draft" if record.content and record.content.dependencies else "waits to be merged"
+            what = "is rebuilt" if task.is_delivered else waits
             self._notes.news(f"{name} {what} at {pull.url}")
         return Progress.CHANGED
 

@@ -174,6 +174,12 @@ def why_not_merged(status: TaskStatus) -> str | None:
     match status:
         case Delayed(reason):
             return short_line(reason)
+        case Delivered(url, closed=closed) if closed:
+            return f"is a draft at {one_line(url)}, and waits for {listed(closed, _TASKS_NAMED)} (closed, not merged)"
+        case Delivered(url, after=after) if after:
+            return f"is a draft at {one_line(url)}, and waits for the merge of {listed(after, _TASKS_NAMED)}"
+        case Delivered(url, is_draft=True):
+            return f"is a draft at {one_line(url)}, and waits to be rebuilt"
         case Delivered(url):
             return f"waits to be merged at {one_line(url)}"
         case Checking(check) if check.purpose == CheckPurpose.BATCH:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from cluster.agents.policy import scheduling
+from cluster.agents.policy.forge.dependencies import has_closed_request, recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.unpushed import UNPUSHED, waiting_text
@@ -161,9 +162,16 @@ class Delayed(Struct, frozen=True):
 
 
 class Delivered(Struct, frozen=True):
-    """Its pull request waits for people at the forge."""
+    """Its pull request waits for people at the forge.
+
+    A draft has the work of other tasks, and waits for those in ``after``, or else for its rebuild. ``closed`` are
+    those among them whose requests were closed.
+    """
 
     url: str
+    is_draft: bool = False
+    after: tuple[str, ...] = ()
+    closed: tuple[str, ...] = ()
 
 
 class Planned(Struct, frozen=True):
@@ -210,7 +218,7 @@ def status_of(
         case TaskState.DONE:
             return _submitted(task, board.rules)
         case TaskState.ACCEPTED:
-            return _accepted(name, task, running)
+            return _accepted(name, board, running)
         case TaskState.MERGED:
             return Merged(task.merged, check_status(task), is_reverted(name, board.tasks), is_altered(task))
         case _:
@@ -284,12 +292,17 @@ def _submitted(task: BoardTask, rules: TaskRules) -> PlanProposed | InReview:
     return InReview(task.holds or (), undecided, spent, needs_person, waiting_text(task), task.is_withheld)
 
 
-def _accepted(name: str, task: BoardTask, running: RunningCheck | None) -> Accepted:
+def _accepted(name: str, board: Seen, running: RunningCheck | None) -> Accepted:
     """A delay goes before a check: a merger clears it before it checks, so the check's merger must have ended since."""
+    task = board.tasks[name]
     if task.goal and task.goal.added:
         return Planned(task.goal.added)
     if task.pull_request and task.is_delivered:
-        return Delivered(task.pull_request.url)
+        if not recorded_dependencies(task):
+            return Delivered(task.pull_request.url)
+        after = tuple(each.task for each in unmerged_dependencies(name, board.tasks))
+        closed = tuple(each for each in after if has_closed_request(board.tasks[each]))
+        return Delivered(task.pull_request.url, is_draft=True, after=after, closed=closed)
     if unpushed := waiting_text(task):
         return Delayed(unpushed, UNPUSHED)
     if task.delay:

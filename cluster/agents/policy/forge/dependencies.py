@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from cluster.agents.policy.target import Commit
 from cluster.agents.policy.text import listed
-from swoosh.state import BoardTask, Dependency, TaskState
+from swoosh.state import BoardTask, Dependency, PullState, TaskState
 
 START_TRAILER = "Swoosh-Dependencies"
 _START = re.compile(rf"^{START_TRAILER}: ", re.MULTILINE)
@@ -58,6 +58,11 @@ def _before(name: str, tasks: Mapping[str, BoardTask], counts: Callable[[BoardTa
 def recorded_dependencies(task: BoardTask) -> tuple[Dependency, ...]:
     """Those with which the task's pull request was last built."""
     return task.pull_request.content.dependencies if task.pull_request and task.pull_request.content else ()
+
+
+def has_closed_request(task: BoardTask) -> bool:
+    """Whether the task's latest pull request was closed without a merge."""
+    return bool(task.pull_request and task.pull_request.state == PullState.CLOSED)
 
 
 def delivered_work(name: str, task: BoardTask) -> Delivered:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from cluster.agents.policy import findings
 from cluster.agents.policy.approvals import reviews_of
+from cluster.agents.policy.forge.dependencies import has_closed_request
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
 from cluster.agents.policy.result import reasons_to_read
 from cluster.agents.policy.task_status import (
@@ -144,15 +145,17 @@ def _dependencies(tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     if not tasks:
         return
     yield _DEPENDENCIES
-    lines = []
-    for name, task in tasks.items():
-        record = task.open_pull_request
-        where = (
-            f"{inert_markdown(record.url)}, included here as a commit" if record else "no open request, left out here"
-        )
-        lines.append(f"- `{name}`: {where}")
-    yield "\n".join(lines)
+    yield "\n".join(f"- `{name}`: {_dependency(task)}" for name, task in tasks.items())
     yield "This request is a draft until then. SWOOSH rebuilds it whenever one of them is merged, changed or closed."
+
+
+def _dependency(task: BoardTask) -> str:
+    if record := task.open_pull_request:
+        return f"{inert_markdown(record.url)}, included here as a commit"
+    if task.pull_request and has_closed_request(task):
+        url = inert_markdown(task.pull_request.url)
+        return f"{url} was closed without a merge, and is left out here. Reopen it, or retry or drop that task."
+    return "no open request, left out here"
 
 
 def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]:

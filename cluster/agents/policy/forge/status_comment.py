@@ -147,6 +147,8 @@ def _headline(task: BoardTask, found: TaskStatus) -> str:
             return "this waits for an answer"
         case InReview() | PlanProposed():
             return f"{agent} has done this, and the work is in review"
+        case Delivered(is_draft=True):
+            return f"the pull request with the work of {agent} is a draft that waits for other tasks"
         case Delivered():
             return f"the pull request with the work of {agent} waits to be merged"
         case Queued() | Checking() | Delayed() | Planned() | Completed():
