@@ -234,5 +234,10 @@ def test_what_a_refusal_means(said, meaning):
     assert failure_in(said) is meaning
 
 
+def test_the_remotes_words_come_without_giteas_empty_errors():
+    said = declined("error: \nremote: error: branch x is protected from force push\nremote: error: ")
+    assert remotes_words(said) == "error: branch x is protected from force push\npre-receive hook declined"
+
+
 def test_the_remotes_words_come_without_gits_and_without_secrets():
     assert remotes_words(declined(f"Found {SECRET}    ")) == "Found [REDACTED]\npre-receive hook declined"

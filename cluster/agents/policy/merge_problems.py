@@ -138,9 +138,9 @@ def submission_error(task: str, why: str) -> MergeWarning:
 
 def push_refused(task: str, branch: str, words: str, *, is_rebuild: bool) -> MergeWarning:
     """The remote refuses the account or the ``branch`` of a task's pull request, in these ``words``."""
+    if not is_rebuild:  # a delay is shown as one short line
+        return submission_error(task, f"correct the token or the rule. The remote says: {one_line(words)}")
     advice = f"Correct the token, or let the rule allow force pushes to {branch}. SWOOSH tries again each minute."
-    if not is_rebuild:  # a delay is one line
-        return submission_error(task, f"the remote refuses the push. {advice} The remote says: {one_line(words)}")
     text = f"the pull request of {task} is outdated, because the remote refuses the push"
     return MergeWarning(Problem.REBUILD_REFUSED, text, advice, words, task)
 

@@ -80,6 +80,7 @@ def remotes_words(said: str) -> str:
     """What the remote has said in git's message, for the board; all of the message if it has said nothing."""
     lines = [one_line(line) for line in clean(said).splitlines()]
     own = [found[1] for line in lines if (found := re.fullmatch(r"(?:git \S+: )?remote: (.*\w.*)", line))]
+    own = [line for line in own if line != "error:"]  # Gitea puts one before and after its message
     own += [found[1] for line in lines if (found := re.search(r"rejected\] .* \((.+)\)$", line))]
     own += [line for line in lines if own and line.startswith("fatal:")]
     return tail("\n".join(dict.fromkeys(own or lines)), 40, 2_000)
