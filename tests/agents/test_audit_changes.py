@@ -87,6 +87,12 @@ async def test_a_rebased_submission_of_several_commits_counts_only_as_a_whole(us
     assert codes(await audited(user, "main..HEAD", "HEAD~", strict=True)) == ["no_receipt"]
 
 
+async def test_a_commit_without_a_receipt_is_listed_under_its_author(user, tasks):
+    user.sh(f"touch mine; {COMMIT} Mine --author 'Grace <grace@example.org>'")
+    committer = user.sh("git log -1 --format=%ce")
+    assert f"Mine  <grace@example.org>, committed by <{committer}>" in shown(await audited(user))
+
+
 async def test_any_other_change_under_a_tasks_name_fails(user, tasks):
     commit_as(user, tasks, EDIT, "one")
     assert (await audited(user, strict=True)).ok

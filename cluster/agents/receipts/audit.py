@@ -93,6 +93,7 @@ class Other(msgspec.Struct, frozen=True):
     subject: str
     names: tuple[str, ...]
     status: Status
+    author: str = ""
 
 
 class Audit(msgspec.Struct, frozen=True):
@@ -236,7 +237,7 @@ def _other(commit: Commit, status: Status) -> Other:
         if key != "Task":
             both = _TWO_NAMES.fullmatch(value[:1_000])
             names += both.groups() if both else [value]
-    return Other(commit.id, origin, commit.committer_email, subject, tuple(names), status)
+    return Other(commit.id, origin, commit.committer_email, subject, tuple(names), status, commit.author_email)
 
 
 def _too_few_approvals(wanted: int, receipts: Mapping[str, Merge]) -> Iterator[Fault]:

@@ -165,7 +165,10 @@ def _others(found: Audit, titles: Mapping[Status, str], most: int) -> Iterator[I
 def _other_lines(title: str, others: Sequence[Other], most: int) -> Iterator[str]:
     yield f"{title}: {len(others)}" + (f", of which the newest {most}" if len(others) > most else "")
     for each in others[-most:]:
-        yield f"  {each.commit[:SHORT]}  {short_line(each.subject, 80)}  <{short_line(each.committer, 40)}>"
+        who = f"<{short_line(each.committer, 40)}>"
+        if each.author not in ("", each.committer):
+            who = f"<{short_line(each.author, 40)}>, committed by {who}"
+        yield f"  {each.commit[:SHORT]}  {short_line(each.subject, 80)}  {who}"
 
 
 def _fault_lines(faults: Sequence[Fault]) -> Iterator[str]:
