@@ -79,6 +79,7 @@ async def test_a_closed_request_waits_until_it_is_reopened(team):
     team.forge.reopen("grace", request.number)
     await team.until_state("parser", "OPEN")
     assert await team.deliver("parser") is request
+    assert "We do not want this" in team.prompts[-1]
 
 
 @story
