@@ -117,3 +117,16 @@ async def test_a_draft_says_what_it_waits_for(team):
     assert needs(team, "docs")[0].why == f"is a draft at {url}, and waits for parser (closed, not merged)"
     sure(await team.operator.drop("parser", "Not wanted"))
     await team.until(lambda: needs(team, "docs")[0].why == f"waits to be merged at {url}")
+
+
+@story
+async def test_the_report_shows_work_that_people_have_altered(team):
+    await team.begin("parser", "lexer")
+    team.helper()
+    parser, lexer = await team.deliver("parser"), await team.deliver("lexer")
+    team.push(parser.branch, {"more": "by Grace\n"})
+    team.squash(parser)
+    team.squash(lexer)
+    await team.until(lambda: len(report(team).merged) == 2)
+    altered = [line for line in report_lines(report(team)) if "altered" in line]
+    assert altered == ["  parser: Write parser (altered at the forge)"]
