@@ -74,7 +74,8 @@ def test_every_state_has_a_way_to_the_next_window(seed: int, seats: int, source:
             leads_on(at)
 
 
-@pytest.mark.system
+@pytest.mark.extended
+@pytest.mark.timeout(600)
 def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     """Every transition is accepted from every phase it lists, on some walk. A new transition changes all walks, so
     this takes as many as it needs."""
