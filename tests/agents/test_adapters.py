@@ -253,6 +253,7 @@ def test_no_value_in_an_event_is_fatal(name):
                 (run.error or "").encode()
 
 
+@pytest.mark.extended
 @given(st.text())
 def test_no_line_is_fatal(line):
     for name in NAMES:

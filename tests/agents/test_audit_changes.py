@@ -17,6 +17,8 @@ from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.text import audit_lines
 from tests.helpers.workspaces import COMMIT, user
 
+pytestmark = pytest.mark.system
+
 __all__ = ["user"]
 
 LINES = "".join(f"{each}\n" for each in range(1, 41))

@@ -15,6 +15,8 @@ from swoosh.state import TaskRules
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
 
+pytestmark = pytest.mark.system
+
 ON = EvidenceMode.ON
 NO_BUG = "! grep -rh bug --include=*.py ."
 

@@ -20,6 +20,8 @@ from cluster.agents.interfaces import RepositoryError
 from swoosh.state import Attempt, BoardTask, LineComment, PastVerdict, TaskRules
 from tests.helpers.gits import Repository
 
+pytestmark = pytest.mark.system
+
 RULES = TaskRules(base="main", target="swoosh/merged")
 BRANCH = "swoosh/tasks/parser"
 TEXT = "".join(f"line {number}\n" for number in range(1, 31))

@@ -14,6 +14,8 @@ from swoosh.state import TaskRules
 from tests.helpers.rewriting import Rewriting
 from tests.helpers.worker_world import Killed
 
+pytestmark = pytest.mark.system
+
 extended = pytest.mark.extended
 
 

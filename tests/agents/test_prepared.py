@@ -22,6 +22,8 @@ from swoosh.state import TaskRules
 from tests.helpers.scripted_claude import script
 from tests.helpers.workspaces import COMMIT, RULES, inside, user
 
+pytestmark = pytest.mark.system
+
 __all__ = ["user"]
 
 SETUP = "uv sync --compile-bytecode --no-progress"
@@ -77,7 +79,6 @@ async def test_workspaces_that_start_together_run_the_setup_once(user):
     assert runs(user) == 1
 
 
-@pytest.mark.system
 async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
     monkeypatch.setattr(prepared, "RESULTS_MAX", 2)
     for change, count in [
@@ -104,7 +105,6 @@ async def test_the_setup_runs_again_only_for_other_inputs(user, monkeypatch):
         (SETUP, r"printf '\0%s' $PWD >.venv/library.so"),
     ],
 )
-@pytest.mark.system
 async def test_what_may_depend_on_anything_runs_each_time(user, setup, trouble):
     (user.home_folder / "trouble").write_text(trouble)
     for task in ("parser", "lexer"):
@@ -132,7 +132,6 @@ async def test_a_killed_setup_runs_again_without_what_it_has_left(user):
     ("trouble", "advice"),
     [("sleep 60", "may wait for"), ("kill -9 $$", "lack of memory"), ("echo dns error; exit 2", "check the network")],
 )
-@pytest.mark.system
 async def test_a_setup_that_is_interrupted_is_no_failure_of_the_check(user, monkeypatch, trouble, advice):
     if "sleep" in trouble:
         monkeypatch.setattr("cluster.agents.workspace.workspace.SETUP_SECONDS", 0.1)
@@ -161,7 +160,6 @@ async def test_the_lock_file_and_the_packages_follow_the_manifest(user):
     assert user.sh(f"git show {saved.tree}:uv.lock") == 'dependencies = ["pad"]'
 
 
-@pytest.mark.system
 async def test_a_lock_file_that_the_setup_has_updated_for_resumed_work_is_submitted(user):
     await user.attempt(ADD.format("pad"), setup=SETUP)
     workspace = await user.open(setup=SETUP)
@@ -192,7 +190,6 @@ def test_poetry_installs_into_the_workspace_whatever_the_user_has_set(tmp_path):
     assert variables == {"POETRY_VIRTUALENVS_IN_PROJECT": "true", "PATH": f"{tmp_path}/.venv/bin:/bin"}
 
 
-@pytest.mark.system
 async def test_the_sandbox_is_not_started_with_programs_of_the_workspace(user):
     workspace = await user.open(SandboxMode.PROTECT, setup=SETUP)
     for name in ("env", "bwrap"):

@@ -19,6 +19,8 @@ from tests.helpers.merging import sure
 from tests.helpers.needs import needs
 from tests.helpers.worker_world import PROJECT
 
+pytestmark = pytest.mark.system
+
 __all__ = ["team"]
 BRANCH = "swoosh/tasks/parser"
 
@@ -42,7 +44,6 @@ async def test_rework_reaches_the_request_only_once_it_is_accepted(team):
     assert team.forge.tip("swoosh/kept/parser/rework") is None
 
 
-@pytest.mark.system
 async def test_the_next_attempt_has_the_commits_of_people_and_its_own_rework(team):
     request = await team.deliver({"parser": LINES})
     await team.send_back(request)
@@ -72,7 +73,6 @@ async def test_the_next_attempt_has_the_commits_of_people_and_its_own_rework(tea
     assert ((await team.task()).state, bool((await team.task()).pull_request.altered)) == ("MERGED", False)
 
 
-@pytest.mark.system
 async def test_where_people_and_the_agent_have_changed_the_same_line_the_conflict_is_marked(team):
     await team.send_back(await team.deliver({"parser": "first\n"}))
     attempt = await team.attempt()
@@ -101,7 +101,6 @@ async def test_a_later_task_begins_on_the_squashed_merge_and_without_unpushed_co
     assert "which is not pushed" in refusal.reasons[0]
 
 
-@pytest.mark.system
 async def test_work_from_before_the_rule_is_redone_without_what_the_base_lacks(team):
     sure(await team.board("op").set_delivery(None))
     sure(await team.board("op").add([{"id": "early", "title": "Early"}]))
@@ -124,7 +123,6 @@ async def test_work_from_before_the_rule_is_redone_without_what_the_base_lacks(t
     assert ((await team.task("early")).state, team.forge.tip(TARGET)) == ("OPEN", team.forge.tip("main"))
 
 
-@pytest.mark.system
 async def test_a_merged_task_is_taken_back_by_a_request_and_not_by_a_reset(team):
     team.forge.merge("grace", (await team.deliver({"parser": "text\n"})).number, "squash")
     await team.help()
@@ -144,7 +142,6 @@ async def test_a_merged_task_is_taken_back_by_a_request_and_not_by_a_reset(team)
     assert "parser" in team.files("main")
 
 
-@pytest.mark.system
 async def test_entries_of_a_changelog_conflict_at_a_forge_and_are_combined_without_an_agent(team):
     team.push("main", {"CHANGELOG.md": "# Changes\n"})
     await team.deliver({"CHANGELOG.md": "# Changes\n- A parser\n"})
@@ -156,7 +153,6 @@ async def test_entries_of_a_changelog_conflict_at_a_forge_and_are_combined_witho
     assert team.log(f"main..{BRANCH}", "%an: %s") == ["Pat: Write the parser", "Ada: a story"]
 
 
-@pytest.mark.system
 async def test_work_that_fails_the_check_gets_no_request(team):
     await team.rules("sh ./check", target=TARGET)
     await team.work("bad", {"check": "echo broken; exit 1"})

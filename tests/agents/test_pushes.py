@@ -23,6 +23,8 @@ from tests.helpers.scripted_claude import script
 from tests.helpers.scripts import Story
 from tests.test_tidy import ROOT
 
+pytestmark = pytest.mark.system
+
 SECRET = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
 LEAK = f"echo {SECRET} > conf.py"
 WORKFLOW = ".github/workflows/ci.yml"

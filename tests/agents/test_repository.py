@@ -9,6 +9,8 @@ from cluster.agents import names
 from cluster.agents.interfaces import RemoteAway, RepositoryError, SetupFailed, Submission
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, inside, user
 
+pytestmark = pytest.mark.system
+
 __all__ = ["user"]
 OWN = "swoosh/tasks/parser"
 

@@ -5,6 +5,8 @@ import pytest
 from cluster.agents.interfaces import Refusal
 from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
 
+pytestmark = pytest.mark.system
+
 __all__ = ["user"]
 
 

@@ -9,6 +9,8 @@ from cluster.agents.workspace.saving import DAMAGED, DELETED
 from tests.helpers.full_disk import full_disk
 from tests.helpers.workspaces import COMMIT, inside, user
 
+pytestmark = pytest.mark.system
+
 __all__ = ["user"]
 
 

@@ -33,6 +33,8 @@ from swoosh.state import Budget, TaskRules, Usage
 from tests.helpers.gits import Repository
 from tests.helpers.worker_world import PROJECT, World, sdk
 
+pytestmark = pytest.mark.system
+
 
 class Team:
     """Agents in one repository and project."""

@@ -18,6 +18,8 @@ from swoosh.state import BoardTask, PlanOrigin, TaskRules
 from tests.helpers.gits import Repository
 from tests.helpers.scripted_claude import script
 
+pytestmark = pytest.mark.system
+
 START = Start(Rights.COLLEAGUE, BoardOptions(), merges=True, tries_rules=True, finds_check=True)
 RULES = TaskRules("main", "swoosh/merged")
 

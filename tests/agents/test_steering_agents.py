@@ -18,6 +18,8 @@ from tests.helpers import worker_world
 from tests.helpers.merging import sure
 from tests.helpers.scripts import Story, until
 
+pytestmark = pytest.mark.system
+
 PERMISSION = AgentRequest(1, "permission", "Run it?", "make ACME", (Choice("yes", "Yes", True), Choice("no", "No")))
 
 

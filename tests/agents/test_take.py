@@ -17,6 +17,8 @@ from swoosh.state import TaskRules
 from tests.agents.test_audit_changes import audited
 from tests.helpers.workspaces import COMMIT, user
 
+pytestmark = pytest.mark.system
+
 __all__ = ["user"]
 
 

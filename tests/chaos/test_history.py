@@ -161,6 +161,7 @@ def test_records_before_the_base_are_counted_and_old_reads_are_found(chain: byte
     assert kinds(judged([*honest(chain), late], cut)) == {Kind.STALE_READ}
 
 
+@pytest.mark.extended
 def test_a_kept_run_is_judged_by_its_files_alone(chain: bytes, tmp_path: Path) -> None:
     journal, nodes = Journal(tmp_path / HISTORY), ["node-1", "node-2"]
     for event in honest(chain):
@@ -407,6 +408,7 @@ def test_a_fork_is_found_and_its_shorter_branch_counts_as_lost(chain: bytes) -> 
 # --- against an exhaustive search -------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 def test_the_check_agrees_with_an_exhaustive_search(chain: bytes) -> None:
     """Attempts of three keys, some twice, some in doubt, and reads, at random times, of random states."""
     found = records(chain)[:3]

@@ -68,6 +68,7 @@ def patched(folder: Path, nodes: dict[str, Any], name: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", VERSIONS)
 def test_kubernetes_would_accept_every_object(folder: Path, objects: Objects, version: str) -> None:
     nodes = objects["StatefulSet", "swoosh"]

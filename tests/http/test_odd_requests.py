@@ -113,6 +113,7 @@ async def test_any_body(ask: Caller) -> None:
     )
 
 
+@pytest.mark.extended
 async def test_any_address(ask: Caller) -> None:
     asked = [path.replace("{}", odd, 1).replace("{}", "a") for path in routes("GET") if "{}" in path for odd in ODD]
     for path, names in parameters._parameters().items():

@@ -90,6 +90,7 @@ def test_every_log_is_cut_after_a_snapshot_and_keeps_entries_for_slower_peers() 
             assert len(list(host.kv.iterate(Family.LOG))) == len(host.journal)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("steps", range(1, 25, 3))
 def test_a_kill_during_a_cut_does_not_damage_the_log(steps: int) -> None:
     """The node is killed at any write or send while snapshots are made and the log is cut."""

@@ -74,6 +74,7 @@ def test_the_same_proposal_through_every_node_at_once_is_one_record(group: Group
     group.converge()
 
 
+@pytest.mark.extended
 def test_a_flood_through_a_follower_leaves_room_for_others(group: Group, leader: NodeHost, follower: NodeHost) -> None:
     """Waiting is counted in entries of the log, so it is the same on every machine."""
     group.latency = (0.001, 0.001)

@@ -91,6 +91,7 @@ def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
     assert not missed, f"the chart lists what cannot happen, or the walks are too tame: {sorted(missed)}"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("wrong", "right"),
     [

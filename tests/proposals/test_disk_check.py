@@ -71,6 +71,7 @@ def test_a_leader_with_a_stalled_disk_answers_local_reads_and_refuses_proposals(
     assert old.stopped is not None and old.stopped.code is ExitCode.DISK
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("slow", [1, 3])
 def test_a_leader_with_slow_syncs_hands_over_but_not_again_and_again(group: Group, leader: NodeHost, slow: int) -> None:
     """Each sync ends before the others would elect another leader."""

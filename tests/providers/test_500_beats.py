@@ -103,6 +103,7 @@ def test_time_gated_transitions_happen_only_in_their_windows(concert: Concert) -
         assert kept.accepted[window_class] >= 30 and concert.closed[window_class] >= 30, (kept, concert.closed)
 
 
+@pytest.mark.extended
 def test_bad_delivery_of_beats_does_not_fill_the_log(concert: Concert) -> None:
     counts, facts = sum((provider.counts for provider in concert.band.providers), Counter[str]()), concert.band.facts
     assert min(counts[what] for what in ("late", "repeated", "backward", "missing")) > 0, counts

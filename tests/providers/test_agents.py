@@ -527,6 +527,7 @@ async def test_the_end_of_a_term_cancels_open_requests(street: Street) -> None:
 # --- presence of agents -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_an_agent_that_answers_stays_registered(street: Street) -> None:
     street.register("ada", status="idle")
     async with street.running():

@@ -190,6 +190,7 @@ def test_the_old_format_is_recognised() -> None:
         assert not isinstance(refused.value, Legacy)
 
 
+@pytest.mark.extended
 @given(st.binary(max_size=200) | st.recursive(st.none() | st.floats() | st.text(), st.lists).map(repr).map(str.encode))
 def test_any_other_input_is_malformed(data: bytes) -> None:
     with pytest.raises(Malformed):

@@ -317,6 +317,7 @@ async def test_health_is_checked_only_for_projects_with_assets(house: House) -> 
     assert [fact.subject for fact in house.facts if fact.kind == "health"] == ["atlas"]
 
 
+@pytest.mark.extended
 async def test_health_facts_are_renewed(house: House) -> None:
     house.standing("atlas")
     await house.run(2 * FACT_LIFE_MS / 1000)

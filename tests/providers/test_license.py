@@ -39,6 +39,7 @@ def shop(tmp_path: Path) -> Shop:
     return Shop(tmp_path / "license.json")
 
 
+@pytest.mark.extended
 async def test_a_file_becomes_a_fact_and_stays_fresh(shop: Shop) -> None:
     shop.write()
     await shop.run(LIFE_MS / 1000 * 2)

@@ -96,6 +96,7 @@ def test_the_worst_pattern_on_the_worst_text_takes_a_limited_time(unit: str) -> 
     assert time.process_time() - begun < 20.0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("prefix", sorted({probe.prefix for _, probe in BUILT_IN.probes}))
 def test_no_built_in_pattern_takes_long_on_its_own_beginning_repeated(prefix: str) -> None:
     scanner = Scanner(BUILT_IN)

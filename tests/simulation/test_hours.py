@@ -13,11 +13,13 @@ from cluster.raft.driver import Raft
 HOURS = 0.02
 
 
+@pytest.mark.extended
 def test_nodes_hold_no_more_as_time_passes(capsys: pytest.CaptureFixture[str]) -> None:
     assert hours.conduct(HOURS) is Ending.HELD
     assert capsys.readouterr().out.count(" KiB\n") == hours.LOOKS
 
 
+@pytest.mark.extended
 def test_a_node_that_keeps_something_of_each_message_is_named(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
