@@ -428,7 +428,7 @@ def test_polls_are_quick_after_news_and_slow_at_rest(followed):
 # --- cost and trouble -------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.system
+@pytest.mark.extended
 @both_forges
 def test_two_hundred_issues_at_rest_cost_few_requests(site):
     for _ in range(200):

@@ -49,7 +49,7 @@ def chain_of(host: NodeHost, project: str) -> dict[str, int]:
     return {records[0].state_pre_hash: 0, **{record.state_post_hash: record.seq for record in records}}
 
 
-@pytest.mark.system
+@pytest.mark.extended
 def test_a_starting_node_answers_correctly_or_says_that_it_is_cold() -> None:
     """The node is polled during start, replay and catching up. Each 200 must show a state of the chain, never an older
     one than before."""

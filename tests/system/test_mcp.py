@@ -142,6 +142,7 @@ async def listening(atlas: Atlas) -> AsyncIterator[tuple[str, asyncio.subprocess
     await process.wait()
 
 
+@pytest.mark.extended
 async def test_over_http_each_address_is_an_agent_that_survives_the_server(atlas: Atlas) -> None:
     await atlas.add("printer")
     async with listening(atlas) as (address, process):

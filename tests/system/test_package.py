@@ -145,6 +145,7 @@ print(files('swoosh').joinpath('statechart.yaml').read_text())
     assert released and run(installed / "python", "-c", script, cwd=tmp_path) == f"{released}\n[]\n{chart}\n"
 
 
+@pytest.mark.extended
 def test_the_dockerfile_copies_everything_its_command_needs(tmp_path: Path) -> None:
     """Runs the build stage without a container: copies the files of its COPY lines, and runs the install command."""
     recipe = (ROOT / "deploy" / "container" / "Containerfile").read_text()

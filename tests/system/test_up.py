@@ -60,6 +60,7 @@ def rules(top: Path) -> dict[str, object]:
     return json.loads(swoosh("tasks", "-o", "json", cwd=top).stdout)["rules"]
 
 
+@pytest.mark.extended
 def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callable[..., Program]) -> None:
     def remote(*words: str) -> None:
         subprocess.run(["git", "remote", *words], cwd=top, check=True)

@@ -101,6 +101,7 @@ def test_one_command_leads_to_merged_work(user):
     assert again.returncode == 0 and "Check:" not in again.stderr and "after `make test`" in again.stderr
 
 
+@pytest.mark.extended
 def test_a_night_in_the_background_ends_with_a_report_whose_commands_work(user):
     asks = 'if test "$SWOOSH_TASK_ID" = docs; then echo "QUESTION: In which [red]language?"; else %s; fi'
     scripted_claude.install(user.bin, work=asks % WORK)
