@@ -109,6 +109,7 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     shutil.rmtree(home / "source")
     assert shutil.which("swoosh") == str(home / ".local" / "bin" / "swoosh")
     repository = Repository(home / "your-repository")
+    (home / ".gitconfig").write_text("[user]\nname = Ada\nemail = ada@example.org\n")
     before = repository.commit({"Makefile": f"check:\n\t@ls > {home}/checked\n"})
     assert re.search(r"^claude +ok ", output(terminal("cd ~/your-repository; swoosh doctor")), re.MULTILINE)
 
