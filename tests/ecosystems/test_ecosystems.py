@@ -22,7 +22,8 @@ CASES = [
     for name in PROJECTS
     for mode in ("protect", "strict")
 ]
-NOT_BY_TOOLS = {"atlas", "bin", ".claude", ".gitconfig", ".config", ".cache", "swoosh-workspaces"}
+NOT_BY_TOOLS = {"atlas", "bin", ".claude", ".gitconfig", ".config", ".cache", "swoosh-workspaces", ".rustup"}
+"""What may be in the home folder. pip asks rustc for its version, at which rustup makes its folder."""
 
 
 @asynccontextmanager

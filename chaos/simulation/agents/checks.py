@@ -132,7 +132,7 @@ class AgentChecks:
         may_end |= {record.signer for record in records if record.transition_name in _FROM_THE_FORGE}
         if not claim.is_lost and may_end.isdisjoint(record.signer for record in records):
             self._broken(Guarantee.ONE_OWNER, f"somebody else has ended the claim of {claim.agent} on {name} early")
-        if attempt.outcome == AttemptOutcome.SUBMITTED and not new.goal:
+        if attempt.outcome == AttemptOutcome.SUBMITTED and not new.goal and new.commit:  # none if nothing had to change
             if (author := self._world.objects.commits[new.commit].author) != claim.agent:
                 self._broken(Guarantee.ONE_OWNER, f"{author} has submitted {name}, which {claim.agent} has claimed")
             self._on_submission(name, new)
