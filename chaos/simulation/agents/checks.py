@@ -209,6 +209,8 @@ class AgentChecks:
                 self._broken(Guarantee.USERS_THINGS, f"merging {name} would put conflict markers into {path}")
 
     def _new_lines(self, commit: str) -> list[str]:
+        if not commit:  # nothing had to change
+            return []
         objects = self._world.objects
         old = objects.files(objects.base_of(commit))
         return [line for path, content in objects.files(commit).items() for line in added_lines(old.get(path), content)]

@@ -123,7 +123,7 @@ class MergeChecks:
         world = self._world
         for name, new in world.board.tasks.items():
             old = before.tasks.get(name, new)
-            if new.state == old.state or new.goal:
+            if new.state == old.state or new.goal or (new.is_finished and not new.commit):
                 continue
             if new.state == TaskState.ACCEPTED:
                 world.submissions[new.commit] = name
