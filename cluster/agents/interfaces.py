@@ -24,7 +24,7 @@ from typing import Protocol
 from cluster.agents.policy.evidence.conclusions import Evidence
 from cluster.agents.policy.evidence.diff import Combination
 from cluster.agents.policy.evidence.results import RunResult
-from cluster.agents.policy.forge.dependencies import Delivered
+from cluster.agents.policy.pull_dependencies import Delivered
 from cluster.agents.policy.pushes import ALL_PATHS, Scan
 from cluster.agents.policy.runs import Run
 from cluster.agents.policy.submission import FileChange

@@ -15,7 +15,7 @@ from cluster.agents.policy.forge.delivery import (
     Signing,
     SigningSettings,
 )
-from cluster.agents.policy.forge.dependencies import unmerged_dependencies
+from cluster.agents.policy.pull_dependencies import unmerged_dependencies
 from cluster.agents.policy.trailers import ChangeName
 from swoosh import limits
 from swoosh.client.task_index import Group, IndexedTasks, index_of

@@ -19,10 +19,10 @@ from cluster.agents.merging.warnings import Warnings
 from cluster.agents.policy.forge import delivery
 from cluster.agents.policy.forge.branch import trailer_in
 from cluster.agents.policy.forge.delivery import Arrival, Remainder
-from cluster.agents.policy.forge.dependencies import delivered_work
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
 from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.pull_dependencies import delivered_work
 from cluster.agents.policy.target import Change, Target
 from cluster.agents.policy.trailers import ChangeName
 from swoosh.state import BoardTask, MergeWarning, PullContent, PullState

@@ -8,7 +8,7 @@ from cluster.agents.merging.log import ConflictReport, Snapshot
 from cluster.agents.merging.pull_trials import delivered_change
 from cluster.agents.merging.reasons import file_conflict
 from cluster.agents.policy.forge.delivery import OwnConflict, PeoplesWork
-from cluster.agents.policy.forge.dependencies import included_work, is_start, unmerged_dependencies
+from cluster.agents.policy.pull_dependencies import included_work, is_start, unmerged_dependencies
 from cluster.agents.policy.target import Target, began_on
 from cluster.agents.policy.text import SHORT, named_files
 from swoosh.state import BoardTask, ConflictCause, ConflictSource

@@ -34,10 +34,10 @@ from cluster.agents.merging.target import Progress
 from cluster.agents.policy.forge import delivery, description
 from cluster.agents.policy.forge.comments import marked, marker_of
 from cluster.agents.policy.forge.delivery import DependencyConflict, Failure, Obstacle
-from cluster.agents.policy.forge.dependencies import recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
 from cluster.agents.policy.merge_problems import Problem, already_in_base, push_refused, submission_error
+from cluster.agents.policy.pull_dependencies import recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.target import Target
 from cluster.runtime.clock import Clock
 from swoosh.state import BoardTask, Check, Dependency, MergeWarning, PullContent, PullState

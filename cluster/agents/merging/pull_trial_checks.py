@@ -10,8 +10,8 @@ from cluster.agents.merging.recorded_checks import RecordedChecks
 from cluster.agents.merging.target import Progress
 from cluster.agents.policy import queue
 from cluster.agents.policy.forge.delivery import Failure
-from cluster.agents.policy.forge.dependencies import TASKS_NAMED
 from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.pull_dependencies import TASKS_NAMED
 from cluster.agents.policy.text import listed
 from cluster.runtime.clock import Clock
 from swoosh.state import Check, CheckOutcome, CheckPurpose, MergeWarning

@@ -14,7 +14,7 @@ from cluster.agents.merging.log import Snapshot
 from cluster.agents.policy.forge import delivery
 from cluster.agents.policy.forge.branch import Branch, BranchCommit, Kind, trailer_in
 from cluster.agents.policy.forge.delivery import DependencyConflict, Failure, Obstacle, OwnConflict, PeoplesWork, Plan
-from cluster.agents.policy.forge.dependencies import Delivered, delivered_work, included_work, is_start
+from cluster.agents.policy.pull_dependencies import Delivered, delivered_work, included_work, is_start
 from cluster.agents.policy.target import Change, Commit, Committer, Target
 from swoosh.state import Dependency
 

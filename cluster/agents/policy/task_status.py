@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from cluster.agents.policy import scheduling
-from cluster.agents.policy.forge.dependencies import has_closed_request, recorded_dependencies, unmerged_dependencies
+from cluster.agents.policy.pull_dependencies import has_closed_request, recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.revert import is_reverted
 from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.unpushed import UNPUSHED, waiting_text

@@ -41,8 +41,8 @@ from cluster.agents.policy.evidence import conclusions
 from cluster.agents.policy.evidence.diff import Diff
 from cluster.agents.policy.evidence.sources import ignored_earlier, still_missing
 from cluster.agents.policy.findings import sentence
-from cluster.agents.policy.forge.dependencies import TASKS_NAMED, Delivered, included_work, unmerged_dependencies
 from cluster.agents.policy.permissions import how_to_allow, is_untrusted
+from cluster.agents.policy.pull_dependencies import TASKS_NAMED, Delivered, included_work, unmerged_dependencies
 from cluster.agents.policy.refusals import is_chart_too_old, why_not
 from cluster.agents.policy.submission import notes
 from cluster.agents.policy.text import SHORT, head, listed, one_line

@@ -15,8 +15,8 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from cluster.agents.policy.forge.branch import Branch, BranchCommit, Kind
-from cluster.agents.policy.forge.dependencies import TASKS_NAMED, recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.forge.items import Pull
+from cluster.agents.policy.pull_dependencies import TASKS_NAMED, recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.text import listed, named_files, short_line
 from cluster.agents.policy.trailers import ChangeName
 from swoosh.state import BoardTask, Dependency

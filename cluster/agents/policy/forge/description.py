@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from cluster.agents.policy import findings
 from cluster.agents.policy.approvals import reviews_of
-from cluster.agents.policy.forge.dependencies import has_closed_request
 from cluster.agents.policy.forge.text import block_quote, code_block, inert, inert_markdown
+from cluster.agents.policy.pull_dependencies import has_closed_request
 from cluster.agents.policy.result import reasons_to_read
 from cluster.agents.policy.task_status import (
     Asked,

@@ -18,10 +18,10 @@ from typing import Any
 import msgspec
 
 from cluster.agents.policy import merge_problems, notices, status
-from cluster.agents.policy.forge.dependencies import recorded_dependencies
 from cluster.agents.policy.goals import plan_command, planned_goals
 from cluster.agents.policy.notices import GRACE_MS
 from cluster.agents.policy.outages import lasting_outage
+from cluster.agents.policy.pull_dependencies import recorded_dependencies
 from cluster.agents.policy.queue_status import counted
 from cluster.agents.policy.routing import start_command
 from cluster.agents.policy.target import TARGET
