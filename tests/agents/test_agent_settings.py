@@ -1,5 +1,7 @@
 """An agent's workspace has the user's settings for coding agents, and they never become part of its work."""
 
+import pytest
+
 from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
 
 __all__ = ["user"]
@@ -17,6 +19,7 @@ async def test_local_settings_and_instructions_reach_agents_but_no_check_and_no_
     inside(await (await user.workspaces()).open_clean("check", "main", RULES), "fails ls .claude")
 
 
+@pytest.mark.extended
 async def test_an_agent_may_change_the_settings_but_the_next_one_gets_the_users(user):
     user.sh(
         f"mkdir .claude; echo committed > .claude/settings.json; {COMMIT} Settings; echo mine > .claude/settings.json"

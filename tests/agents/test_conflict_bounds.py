@@ -33,6 +33,7 @@ def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_
     on_virtual_time(run, chart=chart)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("chart", [5, None])
 def test_honest_conflicts_are_free_up_to_a_bound_that_twenty_agents_do_not_reach(chart):
     async def run(team):

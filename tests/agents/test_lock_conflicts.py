@@ -62,6 +62,7 @@ def locked(user, merged):
     return [each["name"] + each["version"] for each in packages[1:]]
 
 
+@pytest.mark.extended
 async def test_the_tool_resolves_merges_and_picks_and_keeps_pinned_versions(user):
     ours, theirs = adding(user, "ours", "one"), adding(user, "theirs", "two")
     publish(user, "old", 2)

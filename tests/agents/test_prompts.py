@@ -214,6 +214,7 @@ def test_workers_and_reviewers_get_the_answers_for_the_project_once():
         assert (told.count("> TOML"), told.count("> MIT")) == (1, 1)
 
 
+@pytest.mark.extended
 def test_the_text_of_others_has_a_limit():
     long = "a\n" * 2_000
     done = {f"t{number}": merged(long) for number in range(100)}

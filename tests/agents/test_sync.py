@@ -318,6 +318,7 @@ def happen(desk, what, name, other):
         desk.story.tries("op", "TASK_RETURNED" if what == "release" else "TASK_DROPPED", name, reason="by hand")
 
 
+@pytest.mark.extended
 @settings(max_examples=max(40, settings().max_examples // 3))
 @given(st.lists(st.tuples(plans(), st.none() | st.integers(0, 2), EVENTS), min_size=2, max_size=5))
 def test_any_edits_and_interruptions_converge_and_lose_no_work(empty, rounds):

@@ -48,6 +48,7 @@ async def test_it_has_the_users_settings_and_refs(user):
     assert inside(await user.open(), asked) == user.sh(asked)
 
 
+@pytest.mark.extended
 async def test_the_users_settings_do_no_harm(user):
     await user.attempt("echo mine > parser.py")
     settings = (

@@ -57,6 +57,7 @@ def test_later_starts_use_the_files_of_the_first_one(place: Place) -> None:
     assert "made now" in first.notices[-1] and "as it was made" in again.notices[-1]
 
 
+@pytest.mark.extended
 def test_three_nodes_can_take_over_from_a_single_one(place: Place, tmp_path: Path) -> None:
     single = place.start()
     command = ["init", str(tmp_path / "three"), "--nodes", "3", "--from-store", str(single.data_dir)]

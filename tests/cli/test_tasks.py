@@ -164,6 +164,7 @@ async def test_a_program_with_a_key_of_its_own_judges_from_anywhere(operator, in
     assert (done.exit_code, state_of(operator, "parser")) == (0, "ACCEPTED"), done.output
 
 
+@pytest.mark.extended
 def test_listing_tasks_loads_neither_a_node_nor_the_runner():
     program = "import sys, cluster.cli.tasks; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()

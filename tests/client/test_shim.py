@@ -92,6 +92,7 @@ def shim(clock: LeapClock | None = None, *, budget: float = 8.0, endpoints: tupl
     return Shim(endpoints, policy=Policy(budget=budget), clock=clock or LeapClock(), entropy=SeededEntropy(7))
 
 
+@pytest.mark.extended
 @settings(max_examples=300, deadline=None)
 @given(
     st.lists(STEPS, max_size=8),

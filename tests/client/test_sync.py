@@ -102,6 +102,7 @@ print(len(set(waiting.get("/connections"))))
 """
 
 
+@pytest.mark.extended
 def test_a_client_answers_on_both_sides_of_a_fork(url: str) -> None:
     """Prefork servers make their clients first. The connections stay the parent's: answers would get mixed up."""
     command = [sys.executable, "-W", "ignore", "-c", FORKED, url]

@@ -116,6 +116,7 @@ def test_the_hash_depends_on_the_content_and_not_on_the_layout() -> None:
     assert load_chart(TEXT.replace('version: "', 'version: "1')).hash != chart.hash
 
 
+@pytest.mark.extended
 def test_words_that_decide_nothing_make_no_new_chart() -> None:
     document = deepcopy(BROKEN)
     transition(document, "CONTROL_PAUSED")["why"] = "Said in other words."

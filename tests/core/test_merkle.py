@@ -60,6 +60,7 @@ def is_odd(value: int) -> bool:
     return value % 2 == 1
 
 
+@pytest.mark.extended
 @given(CONTENTS, EDITS)
 def test_count_and_where_follow_the_edits(contents: dict[str, int], edits: Edits) -> None:
     older = MerkleMap(contents | {f"even-{number}": 0 for number in range(LEAF_MAX)})

@@ -68,6 +68,7 @@ def looked_at(regions: ProjectRegions, transition: str, inputs: dict[str, Any]) 
     return getattr(regions, region), ""
 
 
+@pytest.mark.extended
 @given(st.data())
 def test_a_decision_never_rests_on_a_state_of_its_part_that_the_caller_has_not_seen(data: st.DataObject) -> None:
     solo = working().fork()

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from cluster.http.health import gauges
@@ -79,6 +80,7 @@ def providers(host: NodeHost, rules: OutboundRules, store: Store) -> Iterator[Pr
     yield from Bubble(url="http://sink.test/records").providers(node)
 
 
+@pytest.mark.extended
 def test_neglect_alarms(tmp_path: Path) -> None:
     """Three days without a backup, with a dead sink, another policy on one node, and a nearly full disk."""
     with Group(1, providers=providers) as group:
@@ -110,6 +112,7 @@ def append(leader: NodeHost, entries: int) -> None:
     leader.raft.kick()
 
 
+@pytest.mark.extended
 def test_nodes_that_differ_lag_and_wait_for_their_disks_alarm(tmp_path: Path) -> None:
     with Group(2, pace=Pace(checkpoint_entries=5)) as group:
         leader = group.leading()

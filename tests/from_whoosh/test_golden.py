@@ -33,6 +33,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.extended
 @settings(max_examples=50)
 @given(JSON, st.sampled_from([None, 1]))
 def test_nothing_else_is_touched(document: object, indent: int | None) -> None:

@@ -152,6 +152,7 @@ async def as_small_as_a_node_takes(request: web.Request, handler: Any) -> web.St
 NAMES = ("acme/web", "../outside", "Über uns", "Cafe\u0301", "x" * 300)
 
 
+@pytest.mark.extended
 async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, tmp_path: Path) -> None:
     """WHOOSH's ids hold any characters; the cluster's id names the file of a brief, and both ids one project."""
     folder = tmp_path / "briefs"

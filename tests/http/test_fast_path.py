@@ -165,6 +165,7 @@ async def test_an_address_over_its_limit_is_refused_without_reading(
         assert headers["status"] == "HTTP/1.1 429 Too Many Requests"
 
 
+@pytest.mark.extended
 async def test_a_bug_is_answered_as_by_the_application(
     desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -107,6 +107,7 @@ def routes(method: str) -> Iterator[str]:
     return (re.sub(r"\{\w+\}", "{}", path) for path, item in SPEC["paths"].items() if method.lower() in item)
 
 
+@pytest.mark.extended
 async def test_any_body(ask: Caller) -> None:
     assert not await misread(
         ask, [("POST", path.replace("{}", "a"), body, ()) for path in routes("POST") for body in BODIES]

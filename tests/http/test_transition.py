@@ -131,6 +131,7 @@ async def test_a_signed_batch_with_a_duplicate_member_is_refused(
     assert desk.machine.project("apollo") is None
 
 
+@pytest.mark.extended
 async def test_a_batch_of_the_maximum_size_is_accepted(desk: Desk, ask: Caller) -> None:
     reply = await ask.post("/transitions", [desk.created(f"p{n}") for n in range(limits.ENTRY_PROPOSALS_MAX)])
     assert {each["status"] for each in reply.body["outcomes"]} == {200}

@@ -221,6 +221,7 @@ async def test_a_stream_ends_if_its_reader_falls_behind(desk: Desk) -> None:
     assert watcher.over
 
 
+@pytest.mark.extended
 async def test_a_stream_ends_if_its_reader_does_not_read(serve: Serve) -> None:
     desk = Desk(clock=ManualClock())
     ask = await serve(desk)

@@ -102,6 +102,7 @@ SOURCES = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("source", "nodes"), [("backup", 3), ("snapshot", 1), ("store", 5)])
 def test_every_node_begins_with_the_whole_state(left: Path, tmp_path: Path, source: str, nodes: int) -> None:
     (option, name, index), told, before = SOURCES[source], history(), content(left)
@@ -142,6 +143,7 @@ def _is_whole(home: Path, upto: int) -> None:
         assert record["evidence"] == [f"{told.cluster_id}@{upto}", told.hashes[upto - 1]]
 
 
+@pytest.mark.extended
 def test_the_first_snapshot_is_a_base_for_the_next_and_for_another_restore(left: Path, tmp_path: Path) -> None:
     assert init(tmp_path / "a", "--from-store", left).exit_code == 0
     home, index = tmp_path / "a" / "node-1", LAST + LEFT_OUT
@@ -161,6 +163,7 @@ def test_the_survivor_says_how_much_is_certain(left: Path, tmp_path: Path) -> No
     assert "what the other nodes stored after it is missing" in done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("source", ["backup", "store"])
 def test_a_restored_cluster_shows_what_was_before(left: Path, tmp_path: Path, source: str) -> None:
     option, name, last = SOURCES[source]

@@ -108,6 +108,7 @@ def test_a_kill_during_a_cut_does_not_damage_the_log(steps: int) -> None:
         back(group, victim)
 
 
+@pytest.mark.extended
 def test_stamps_keep_increasing_after_all_stamped_entries_were_cut() -> None:
     with cutting(4) as group:
         write(group, 20)
@@ -167,6 +168,7 @@ def test_the_leader_keeps_leading_while_its_only_live_peer_installs() -> None:
         back(group, follower)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("steps", range(1, 12, 2))
 def test_a_start_after_a_crash_at_any_write_of_an_install_repairs_it(
     steps: int, monkeypatch: pytest.MonkeyPatch
@@ -190,6 +192,7 @@ def test_a_start_after_a_crash_at_any_write_of_an_install_repairs_it(
         back(group, follower)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("victim", ["donor", "leader"])
 def test_an_install_goes_on_although_another_node_dies(victim: str) -> None:
     with cutting(15, bytes_per_second=20_000) as group:
@@ -205,6 +208,7 @@ def test_an_install_goes_on_although_another_node_dies(victim: str) -> None:
         back(group, follower, 120.0)
 
 
+@pytest.mark.extended
 def test_an_interrupted_transfer_resumes_when_the_link_returns() -> None:
     with cutting(16, bytes_per_second=10_000) as group:
         follower = left_behind(group)
@@ -252,6 +256,7 @@ class Recovering(NodeProcess):
         await installer.recover(self.host.journal.first_index)
 
 
+@pytest.mark.extended
 def test_a_node_with_a_wrong_state_gets_a_new_one_and_keeps_its_log_and_vote(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

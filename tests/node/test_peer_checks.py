@@ -76,6 +76,7 @@ def test_the_successor_is_one_that_all_reach(ways):
         assert group.leading() is good
 
 
+@pytest.mark.extended
 def test_if_nobody_is_reachable_the_leader_stays_and_only_it_is_ready(ways):
     with Group(3) as group:
         leader = group.leading()

@@ -90,6 +90,7 @@ def test_an_admin_ends_the_wait_for_clocks_that_were_set_right() -> None:
         assert last - first > 7 * HOUR_US
 
 
+@pytest.mark.extended
 def test_an_admin_lets_a_log_that_is_ahead_go_on() -> None:
     """The log's time goes on at half speed, never back, and meets real time. A node that restarts takes part."""
     with Group(4, wall_offsets_us=(AHEAD_US,) * 3) as group:

@@ -545,6 +545,7 @@ async def test_an_agent_that_answers_stays_registered(street: Street) -> None:
     assert held is not None and held.body["status"] == "idle"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("way", [is_broken, is_gone])
 async def test_an_agent_that_does_not_answer_is_asked_again_and_then_expires(street: Street, way: Behaviour) -> None:
     street.register("ada")
@@ -561,6 +562,7 @@ async def test_an_agent_that_does_not_answer_is_asked_again_and_then_expires(str
         assert street.looks() == looks
 
 
+@pytest.mark.extended
 async def test_one_missing_answer_does_no_harm(street: Street) -> None:
     street.register("ada")
     street.doors["ada"] = is_gone

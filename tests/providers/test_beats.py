@@ -71,6 +71,7 @@ def frames(draw: st.DrawFn) -> dict[str, Any]:
     return frame
 
 
+@pytest.mark.extended
 @given(frames())
 def test_a_valid_frame_becomes_a_fact_of_integers(frame: dict[str, Any]) -> None:
     found = decode(frame)

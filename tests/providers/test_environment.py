@@ -275,6 +275,7 @@ async def test_a_problem_ends_when_another_caller_answers_the_step(house: House)
 # --- capacity and health ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_capacity_is_reported_regularly_and_after_a_change(house: House) -> None:
     house.allocated()
     await house.run(2 * FACT_LIFE_MS / 1000)
@@ -357,6 +358,7 @@ async def test_changing_details_do_not_cause_an_entry_at_every_check(house: Hous
     assert len(house.said("health")) == 1
 
 
+@pytest.mark.extended
 async def test_without_an_answer_no_health_is_reported(house: House) -> None:
     """If a probe does not answer, nothing is reported, and the last fact expires."""
     house.standing("atlas")

@@ -283,6 +283,7 @@ async def test_an_answer_that_could_not_be_stored_is_requested_again(office: Off
 # --- a no -------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("status", ["denied", "suspended"])
 async def test_a_denial_applies_at_once_and_a_new_license_ends_it(office: Office, status: str) -> None:
     await office.run(5)

@@ -338,6 +338,7 @@ def test_a_node_restored_to_an_earlier_state_stops_and_stays_down(nodes: int) ->
         assert not group.lost() and not group.divergences
 
 
+@pytest.mark.extended
 def test_a_node_that_lost_only_its_last_batch_stops(group: Cluster, leader: OurHost) -> None:
     """Whatever it writes before it meets a peer, such as at each start, must not look like the lost batch."""
     victim = group.others(leader)[0]

@@ -63,6 +63,7 @@ def leaders_messages(draw: st.DrawFn) -> list[dict[str, Any]]:
     return [message for message in messages if all(entry[2] <= message["term"] for entry in message["entries"])]
 
 
+@pytest.mark.extended
 @settings(max_examples=150, deadline=None)
 @given(messages=leaders_messages())
 def test_a_follower_keeps_exactly_the_textbooks_log(messages: list[dict[str, Any]]) -> None:

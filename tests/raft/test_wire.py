@@ -158,6 +158,7 @@ def passes_or_is_refused(judge: Any, subject: Any) -> None:
     assert wire.check(message) is message
 
 
+@pytest.mark.extended
 @given(values)
 def test_check_refuses_any_value_or_returns_a_message(value: object) -> None:
     passes_or_is_refused(wire.check, value)

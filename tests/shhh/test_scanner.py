@@ -193,6 +193,7 @@ def documents(draw: st.DrawFn) -> tuple[Any, str]:
     return planted(draw, secret), secret
 
 
+@pytest.mark.extended
 @given(documents())
 def test_every_inserted_secret_is_found_and_removed(planting: tuple[Any, str]) -> None:
     document, secret = planting

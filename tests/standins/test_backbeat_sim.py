@@ -48,6 +48,7 @@ def test_time_has_no_gaps_and_the_tempo_moves_by_a_tenth_at_most(score: Score) -
         assert then.beat - now.beat == (then.phase == "plan") or then.beat == 0
 
 
+@pytest.mark.extended
 @given(SCORES)
 def test_messages_fit_the_schema_and_the_played_beats(score: Score) -> None:
     music = played(score)

@@ -241,6 +241,7 @@ def test_a_checkpoint_without_new_entries_is_dropped(home: Home) -> None:
     kv.close()
 
 
+@pytest.mark.extended
 async def test_a_separate_process_checks_the_hash_of_the_received_state(home: Home) -> None:
     offer = home.offer()
     target = home.donor / "snapshots" / str(AT)

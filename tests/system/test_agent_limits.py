@@ -45,6 +45,7 @@ def test_twenty_agents_that_grow_to_150_megabytes_stay_under_800(user):
     assert 200e6 < peak < 800e6
 
 
+@pytest.mark.extended
 def test_a_run_ends_at_its_budget_and_says_how_to_go_on(user):
     user.atlas.commit({"PLAN.md": plan(3)})
     done = user.types(*user.up, *UNATTENDED, "--count", "2", "--memory", "1MB", "--run-budget", "0.40usd")

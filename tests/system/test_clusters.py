@@ -41,6 +41,7 @@ async def test_each_project_is_in_the_cluster_that_the_map_names(found: Found, s
         assert named & {"apollo", "second-apollo"} == {own}
 
 
+@pytest.mark.extended
 @needs("haproxy")
 @pytest.mark.parametrize("more_lines", [0, 500], ids=["short map", "map too long for the header"])
 async def test_a_project_is_created_in_one_cluster_only(found, start, tmp_path, monkeypatch, more_lines):

@@ -23,6 +23,7 @@ def run(*command, cwd=PACKAGE, **variables):
     return done.stdout
 
 
+@pytest.mark.extended
 def test_it_passes_gofmt_and_go_vet():
     assert run("gofmt", "-d", ".") == ""
     run("go", "vet", "-tags=cluster", ".")

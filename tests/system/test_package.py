@@ -99,6 +99,7 @@ def test_the_long_description_has_no_link_into_the_repository(built: Path) -> No
 # --- what is installed ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", ["kaching", "backbeat", "agent"])
 def test_a_simulator_starts_under_both_names(installed: Path, tmp_path: Path, name: str) -> None:
     _, _, options = run(installed / "swoosh", "simulate", name, "--help", cwd=tmp_path).partition("Options:")

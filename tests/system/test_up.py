@@ -214,6 +214,7 @@ def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     assert done.returncode == 1 and "cannot store --setup, --protect or --cache: this cluster" in done.stderr
 
 
+@pytest.mark.extended
 def test_a_repository_keeps_its_tasks_when_it_is_moved(top: Path, up: Callable[..., Program]) -> None:
     assert up("--tasks", "PLAN.md", "--port", free_port()).interrupt() == 0
     moved = top.rename(top.parent / "moved")
@@ -279,6 +280,7 @@ def test_agents_on_several_machines_share_a_board(
     again.until_said("atlas is ready")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("prepare", "words", "sentence"),
     [

@@ -128,6 +128,7 @@ def test_a_night_in_the_background_ends_with_a_report_whose_commands_work(user):
     assert "was killed, or the machine went down" in user.types("report").stdout
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, how):
     scripted_claude.install(user.bin, work=f"echo half > half.txt; touch {tmp_path}/begun; sleep 600")

@@ -86,6 +86,7 @@ def made(path: Path, *, form: str = "sha1") -> Repository:
     return repository
 
 
+@pytest.mark.extended
 async def test_the_hash_does_not_depend_on_git(tmp_path: Path) -> None:
     """Other object format, other history, other attributes: the same files are the same content."""
     one, other = made(tmp_path / "one"), made(tmp_path / "other", form="sha256")
@@ -108,6 +109,7 @@ async def test_the_script_of_the_reference_page_finds_the_hash_of_a_checkout(tmp
 # --- what is kept -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_every_version_stays_readable(tmp_path: Path) -> None:
     repository, corpus = made(tmp_path / "one"), Corpus(tmp_path / "corpus")
     first = await ingested(repository, corpus)
@@ -121,6 +123,7 @@ async def test_every_version_stays_readable(tmp_path: Path) -> None:
     assert len({corpus.find(first, name) for name in names}) == 1, "macOS may write the second form"
 
 
+@pytest.mark.extended
 async def test_an_index_always_has_the_same_bytes(tmp_path: Path) -> None:
     repository = made(tmp_path / "one")
     indexes = []
@@ -131,6 +134,7 @@ async def test_an_index_always_has_the_same_bytes(tmp_path: Path) -> None:
     assert b'"path":"src/\xc3\xbcber.txt"' in indexes[0]
 
 
+@pytest.mark.extended
 async def test_damaged_content_counts_as_missing_until_it_is_stored_again(tmp_path: Path) -> None:
     repository, corpus = made(tmp_path / "one"), Corpus(tmp_path / "corpus")
     found = await ingested(repository, corpus)

@@ -84,6 +84,7 @@ async def test_the_proposed_source_names_the_commit(desk: Desk) -> None:
     assert desk.corpus.has_index(desk.region.content_hash)
 
 
+@pytest.mark.extended
 async def test_lost_content_is_fetched_again_by_its_hash(desk: Desk) -> None:
     """Also on a machine that never had it."""
     await desk.ingest()
@@ -94,6 +95,7 @@ async def test_lost_content_is_fetched_again_by_its_hash(desk: Desk) -> None:
     assert len(desk.names()) == 4
 
 
+@pytest.mark.extended
 async def test_content_lost_during_a_build_is_fetched_again(desk: Desk) -> None:
     worker = desk.worker()
     for phase in ("FETCH", "VALIDATE", "INDEX", "READY"):
@@ -129,6 +131,7 @@ async def test_a_missing_commit_fails_with_the_error_of_git(desk: Desk) -> None:
     assert desk.names() == ["SOURCES_RESOLVED", "FAILED"]
 
 
+@pytest.mark.extended
 async def test_a_restarted_worker_tries_again(desk: Desk) -> None:
     good = desk.upstream.git("rev-parse", "HEAD")
     desk.upstream.point(desk.upstream.tree())
@@ -153,6 +156,7 @@ async def test_a_follower_waits_for_a_commit_that_cannot_be_fetched_now(tmp_path
     assert desk.region.phase == "FETCH" and "the repository: git fetch" in desk.world.said[-1]
 
 
+@pytest.mark.extended
 async def test_a_follower_gives_up_a_missing_commit(desk: Desk) -> None:
     gone = Source(desk.url, "0" * 39 + "1")
     desk.world.solo.propose("INGESTION_SOURCES_RESOLVED", {"sources": [str(gone)]}, signer="ivy")
@@ -167,6 +171,7 @@ async def test_an_ingestion_by_another_worker_is_left_alone(desk: Desk, source: 
         await desk.ingest()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("names_repository", [True, False])
 async def test_the_repository_of_an_issue_is_ingested_once(desk: Desk, names_repository: bool) -> None:
     """WHOOSH's callers name an issue, perhaps the repository, and no commit."""
@@ -192,6 +197,7 @@ async def test_a_project_without_a_repository_needs_one_as_an_argument(desk: Des
         await desk.ingest()
 
 
+@pytest.mark.extended
 async def test_a_second_run_says_what_it_leaves_as_it_is(desk: Desk) -> None:
     await desk.ingest()
     pinned = f"{desk.region.content_hash} is version 1"
@@ -206,6 +212,7 @@ async def test_a_second_run_says_what_it_leaves_as_it_is(desk: Desk) -> None:
 # --- following --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_a_follower_builds_the_next_version_while_the_pinned_one_stays(desk: Desk) -> None:
     await desk.ingest()
     first = desk.region.content_hash
@@ -217,6 +224,7 @@ async def test_a_follower_builds_the_next_version_while_the_pinned_one_stays(des
     assert "waiting for main to move on" in desk.world.said[-1]
 
 
+@pytest.mark.extended
 async def test_a_follower_keeps_the_pinned_version_if_the_new_commit_is_unusable(desk: Desk) -> None:
     await desk.ingest()
     first = desk.region.content_hash
@@ -263,6 +271,7 @@ async def test_followers_of_two_refs_come_to_rest(desk: Desk) -> None:
     assert versions[-1] == versions[1] <= 4
 
 
+@pytest.mark.extended
 async def test_a_follower_without_a_version_waits_for_another_commit(desk: Desk) -> None:
     desk.upstream.point(desk.upstream.tree())
     assert await desk.ingest(follow=True) is None
@@ -270,6 +279,7 @@ async def test_a_follower_without_a_version_waits_for_another_commit(desk: Desk)
     assert "to move on from" in desk.world.said[-1]
 
 
+@pytest.mark.extended
 async def test_nothing_is_indexed_under_a_running_plan(desk: Desk) -> None:
     await desk.ingest()
     while desk.world.regions.execution.phase != "WORK":
@@ -283,6 +293,7 @@ async def test_nothing_is_indexed_under_a_running_plan(desk: Desk) -> None:
 # --- policy -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 async def test_quarantined_content_is_rejected_with_rule_and_line_and_not_quoted(desk: Desk) -> None:
     token = "sk-" + "proj-" + "a1B2" * 10
     await desk.ingest()
@@ -313,6 +324,7 @@ async def test_a_follower_waits_if_the_project_is_quarantined_while_it_fetches(d
     assert desk.world.said[-1].startswith("waiting for a policy signer")
 
 
+@pytest.mark.extended
 async def test_content_that_a_policy_signer_released_is_indexed(desk: Desk) -> None:
     """The next version has the same key at another place; one with another key is rejected."""
     key = "sk-" + "proj-" + "a1B2" * 10

@@ -136,6 +136,7 @@ async def test_a_pack_larger_than_the_bound_is_cut_off(repository: Repository, t
         await read(repository, tmp_path, Bounds(total_bytes=100_000))
 
 
+@pytest.mark.extended
 async def test_a_tree_that_expands_without_end_is_refused(repository: Repository, tmp_path: Path) -> None:
     """Ten levels of ten names for one tree: a few hundred bytes that stand for ten thousand million files."""
     held = repository.tree(("100644", b"f", repository.blob(b"boom")))
