@@ -18,6 +18,7 @@
 #   window   its time class, which adds the guard window_open
 #   aliases  other names by which callers may propose it
 #   creates  true for the one transition that is allowed for a project which does not exist yet
+#   erases   true for the one transition whose effect may replace every region, with its phase
 #   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
@@ -41,6 +42,7 @@ tree:
       Recovery: {region: recovery}
   TASKS: {region: tasks}
   POLICY: {region: policy}
+  RETENTION: {region: retention}
   TERMINATED: {final: true}
 
 # Checked in this order, before phases and guards. A gate is closed while any listed region is in a listed phase.
@@ -85,6 +87,7 @@ project:
     pause: {initial: RUNNING, phases: [RUNNING, PAUSED]}
     recovery: {initial: STEADY, phases: [STEADY, RECOVERY]}
     policy: {initial: CLEAR, phases: [CLEAR, QUARANTINED]}
+    retention: {initial: OPEN, phases: [OPEN, ERASED], final: [ERASED]}
 
   transitions:
     PROJECT_CREATED:
@@ -1133,6 +1136,40 @@ project:
       aliases: [CONFIRMED_BLOCK]
       why: A person with the role `policy` confirms the violation, which ends the project for good.
 
+    RETENTION_SET:
+      region: retention
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      guards: [period_sound]
+      inputs: ProjectPeriod
+      unseen: true
+      logged: [period_ms, archive, follow_cluster]
+      effect: set_retention
+      why: An admin says for how long this project's records, idempotency keys and finished tasks stay on the nodes.
+    RECORDS_REMOVED:
+      region: retention
+      from: [OPEN]
+      to: OPEN
+      by: [node]
+      guards: [records_expired]
+      inputs: LastRemoved
+      unseen: true
+      logged: [seq, record_hash, archived]
+      effect: remove_records
+      why: The oldest records leave the nodes, with their idempotency keys. Checks of the chain now start with the hashes that this step names.
+    PROJECT_ERASED:
+      region: retention
+      erases: true
+      from: [OPEN, ERASED]
+      to: ERASED
+      by: [admin]
+      guards: [project_closed]
+      inputs: Nothing
+      unseen: true
+      effect: erase_project
+      why: An admin erases a closed project's state and all its earlier records. Its id stays reserved. Each node then deletes its older copies.
+
 # Commands: proposals on the reserved project @cluster, under the same rules.
 cluster:
   regions:
@@ -1223,6 +1260,17 @@ cluster:
       inputs: SettingValue
       effect: set_setting
       why: An admin changes a setting of the whole cluster. All nodes apply it at the same log entry.
+    CLUSTER_RETENTION_SET:
+      region: settings
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      guards: [period_sound]
+      inputs: Period
+      unseen: true
+      logged: [period_ms, archive]
+      effect: set_cluster_retention
+      why: An admin sets the retention period of all projects that have none of their own. The records of the cluster itself always stay.
     MEMBER_REJOINED:
       region: members
       from: [OPEN]

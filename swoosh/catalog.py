@@ -19,7 +19,7 @@ from swoosh.errors import ChartError
 from swoosh.facts import FactBoard, Known
 from swoosh.outcome import GuardOutcome
 from swoosh.settings import lookup
-from swoosh.state import REGIONS, ClusterRegions, Identity, ProjectRegions
+from swoosh.state import REGIONS, ClusterRegions, Identity, Project, ProjectRegions, absent
 
 if TYPE_CHECKING:
     from swoosh.chart import Chart, Transition
@@ -56,6 +56,7 @@ class Context(NamedTuple):
     ``inputs`` is the Struct the chart names for the transition, already converted. ``log_index`` is the log index at
     which the proposal is judged. ``stamp_us`` is the leader's time stamp on the entry, the only time that guards may
     use. ``voters`` are the principals whose vote signatures were verified before the proposal entered the log.
+    ``before`` is the project with the ends of its chains.
     """
 
     project: str
@@ -74,6 +75,7 @@ class Context(NamedTuple):
     voters: tuple[str, ...]
     trusting: bool
     chart_version: int = 1
+    before: Project = absent("")
 
     @property
     def now_ms(self) -> int:

@@ -28,7 +28,7 @@ from swoosh.settings import WINDOW_CLASSES
 _TOP = {"machine", "version", "tree", "gates", "project", "cluster"}
 _TRANSITION = {
     "region", "creates", "from", "to", "also", "asks", "guards", "inputs", "entry", "unseen", "effect", "by", "window",
-    "logged", "aliases", "why",
+    "logged", "aliases", "erases", "why",
 }  # fmt: skip
 _DEFAULT_SIGNERS = ("proposer", "operator")
 _PARTS_SINCE = 3
@@ -64,7 +64,8 @@ class Transition(NamedTuple):
     ``entry`` is the region's collection and the input that names what the transition concerns there; without it, that
     is the region. ``unseen``: a caller need not have seen it. ``gates`` are those that may hold it, ``judged_by`` all
     guards in the order they are judged: authorisation, the window, then the chart's own. ``logged`` names the inputs
-    that its WAL record shows; ``LIST.MEMBER`` stands for that member of each item of a list.
+    that its WAL record shows; ``LIST.MEMBER`` stands for that member of each item of a list. One that ``erases`` may
+    replace every region.
     """
 
     name: str
@@ -87,6 +88,7 @@ class Transition(NamedTuple):
     gates: tuple[Gate, ...]
     judged_by: tuple[str, ...]
     logged: tuple[str, ...] = ()
+    erases: bool = False
 
 
 class RegionShape(NamedTuple):
@@ -326,6 +328,7 @@ def _transition(name: str, body: Mapping[str, Any], gates: tuple[Gate, ...]) -> 
         gates=tuple(gate for gate in gates if body["region"] in gate.blocks and name not in gate.exempt),
         judged_by=("authorised", *(("window_open",) if window else ()), *guards),
         logged=tuple(body.get("logged", ())),
+        erases=body.get("erases", False),
     )
 
 

@@ -3,8 +3,8 @@
 Each project has a ledger with one entry per ``idem_key``. Two proposals with the same key are the same operation if
 their *intent* is equal: the canonical transition, the inputs' hash and the principal. Head, HLC, window and signature
 are not part of it, because a caller must renew those when it tries again, and may not know that its first attempt was
-applied. The ledger stores only accepted transitions. They count until a project's pruning horizon passes them; the
-horizon is state of ``@cluster``, so all replicas decide alike.
+applied. The ledger stores only accepted transitions. They count until a project's pruning horizon passes them, or
+their record is removed (retention.py). Both follow from the state, so all replicas decide alike.
 """
 
 from __future__ import annotations

@@ -40,13 +40,13 @@ _BOUNDS = {
 
 
 def check_frame(transition: Transition, changed: Mapping[str, Any]) -> None:
-    """Check that an effect changes only its own region and those the chart lists under ``also``.
+    """Check that an effect changes only its own region and those the chart lists under ``also``, unless it erases.
 
     Raises:
         InvariantBroken: naming the regions outside the frame.
     """
     outside = set(changed) - {transition.region, *transition.also}
-    if outside:
+    if outside and not transition.erases:
         raise InvariantBroken(f"{transition.name}: effect {transition.effect} changed {sorted(outside)}")
 
 

@@ -82,6 +82,12 @@ LOCATIONS_MAX = 200  # merges that one step says something about
 SUBMISSIONS_KEPT = 64
 HISTORY_KEPT = 64
 
+# Retention.
+RETENTION_MS_MIN = 1_000  # the shortest period, with the override
+RETENTION_MS_USUAL_MIN = 24 * 3600 * 1000  # the shortest period without the override
+RETENTION_MS_MAX = 36_600 * 24 * 3600 * 1000  # a hundred years
+REMOVED_RECORDS_MAX = 256  # records that one step removes
+
 # Identities, facts and other data that all projects share.
 IDENTITY_ROLES_MAX = 32
 IDENTITY_PROJECTS_MAX = 256

@@ -18,13 +18,13 @@ from __future__ import annotations
 from bisect import insort
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain
+from itertools import chain, starmap
 from typing import NamedTuple, Protocol
 
 import msgspec
 
 import swoosh.regions  # noqa: F401  (registers every guard, effect and input the chart names)
-from swoosh import diff, facts, limits, proposal, state, submission
+from swoosh import diff, facts, limits, proposal, retention, state, submission
 from swoosh import entry as log_entry
 from swoosh.catalog import Registry, bind
 from swoosh.chart import Chart
@@ -39,6 +39,7 @@ from swoosh.outcome import Accepted, Code, FactAccepted, ItemOutcome, Refused
 from swoosh.principal import normalise
 from swoosh.proposal import CLUSTER, PREVIOUS, Normal
 from swoosh.reducer import Place, Step, reduce
+from swoosh.retention import Removal
 from swoosh.state import Project, Row
 from swoosh.submission import SubmissionRecord
 from swoosh.wal import WalRecord
@@ -84,7 +85,8 @@ class Applied(NamedTuple):
 
     ``outcomes`` has one per proposal and fact, in order, with batches flattened. ``submissions`` are paired with the
     sequence numbers of their records. ``forgotten`` are facts that were removed from the board before ``facts`` were
-    added. ``notes`` are passed on unchanged.
+    added. ``notes`` are passed on unchanged. ``removals`` name the records to delete, with their keys. They may
+    include records of this entry.
     """
 
     position: Position
@@ -97,6 +99,7 @@ class Applied(NamedTuple):
     facts: tuple[Known, ...] = ()
     forgotten: tuple[Known, ...] = ()
     notes: tuple[Note, ...] = ()
+    removals: tuple[Removal, ...] = ()
 
 
 class Layer:
@@ -172,11 +175,9 @@ class Layer:
 
     def applied(self, position: Position, outcomes: Iterable[ItemOutcome]) -> Applied:
         """The changes of this layer, as rows and records."""
-        rows = [
-            row
-            for project_id, after in self.projects.items()
-            for row in state.rows_changed(self._below.project(project_id), after)
-        ]
+        changes = [(self._below.project(project_id), after) for project_id, after in self.projects.items()]
+        rows = [row for before, after in changes for row in state.rows_changed(before, after)]
+        board = self._registry.facts
         return Applied(
             position=position,
             outcomes=tuple(outcomes),
@@ -185,9 +186,10 @@ class Layer:
             records=tuple((step.record, step.record_bytes) for step in self.steps),
             decisions=tuple((step.decision, step.decision_bytes) for step in self.steps),
             submissions=tuple(_submissions(self.steps)),
-            facts=tuple(self.known),
+            facts=tuple(fact for fact in self.known if board.get(fact.kind, fact.subject)),
             forgotten=tuple(self.forgotten),
             notes=tuple(self.notes),
+            removals=tuple(filter(None, starmap(retention.removal_between, changes))),
         )
 
     def _judge_chained(self, place: Place, proposals: tuple[ProposalItem, ...]) -> Iterator[ItemOutcome]:
@@ -236,6 +238,15 @@ class Layer:
         self.steps.append(step)
         if step.project.id == CLUSTER:
             self._registry = self._registry._replace(cluster=state.as_cluster(step.project.regions))
+        elif retention.erasure_of(step.project.regions):
+            self._forget_facts_about(step.project.id)
+
+    def _forget_facts_about(self, project_id: str) -> None:
+        """Only the subject of a health fact is a project."""
+        board = self._registry.facts
+        if known := board.get("health", project_id):
+            self.forgotten.append(known)
+            self._registry = self._registry._replace(facts=board.without([known]))
 
     def _judge_fact(self, place: Place, item: FactItem) -> FactAccepted | Refused:
         try:
@@ -496,7 +507,7 @@ class Machine:
 
 
 class MemorySource:
-    """A store in memory: a Source that keeps every Applied it receives.
+    """A store in memory: a Source that keeps every Applied it receives, also the records that are removed.
 
     Tests, and programs that embed the reducer, can run a Machine with it.
     """
@@ -516,7 +527,7 @@ class MemorySource:
         self._put(applied.rows)
         self._ledger.update({(pid, key): entry for pid, key, entry in applied.ledger})
         for known in applied.forgotten:
-            del self._facts[f"{known.kind}/{known.subject}"]
+            self._facts.pop(f"{known.kind}/{known.subject}", None)
         self._facts.update({f"{fact.kind}/{fact.subject}": fact for fact in applied.facts})
         for record, data in applied.records:
             self.records.setdefault(record.project, []).append(data)

@@ -113,6 +113,7 @@ def _context(chart: Chart, project: Project, registry: Registry, transition: Tra
         stamp_us=now_us,
         voters=(),
         trusting=False,
+        before=project,
     )
 
 

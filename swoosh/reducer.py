@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol
 
 import msgspec
 
-from swoosh import decision, idempotency, invariants, limits, parts, state, wal
+from swoosh import decision, idempotency, invariants, limits, parts, retention, state, wal
 from swoosh.catalog import CHOICES, EFFECTS, INPUTS, Context, Registry, judge
 from swoosh.chart import Chart, Transition
 from swoosh.decision import DecisionRecord
@@ -22,7 +22,7 @@ from swoosh.idempotency import LedgerEntry
 from swoosh.outcome import HOLDS, Accepted, Code, GuardOutcome, Refused
 from swoosh.parts import WHOLE, Part
 from swoosh.proposal import CLUSTER, Normal
-from swoosh.state import SERVED, HlcLast, Project, Regions
+from swoosh.state import SERVED, HlcLast, Project, Regions, RemovedRecords
 from swoosh.wal import WalRecord
 
 
@@ -80,7 +80,7 @@ def reduce(
 
     # 1. A used key: return the recorded outcome for the same operation, refuse another one.
     remembered = view.ledger(proposal.project, proposal.idem_key)
-    if remembered is not None and remembered.index >= view.registry.cluster.ledgers.horizons.get(proposal.project, 0):
+    if remembered is not None and _still_counts(remembered, project, view.registry):
         return _recall(remembered, proposal, transition, project, refuse)
 
     # 2. Refuse unknown names, and inputs that do not fit the transition.
@@ -93,7 +93,11 @@ def reduce(
     except msgspec.ValidationError as error:
         return refuse(Code.INPUTS_INVALID, f"the inputs do not fit {transition.name}: {error}")
 
-    # 3. Refuse a proposal that was decided neither on HEAD nor on the present state of the part that it concerns.
+    # 3. Refuse a proposal that is so old that its key may be forgotten, and one that was decided neither on HEAD nor on
+    # the present state of the part that it concerns.
+    removed = retention.removed_of(project.regions)
+    if removed and proposal.hlc <= HLC.parse(removed.hlc):
+        return refuse(Code.HLC_REGRESSION, _too_old(proposal, removed))
     part = _seen(chart, transition, proposal, project)
     if part is None:
         return _stale(chart, transition, proposal, project, refuse)
@@ -132,6 +136,7 @@ def reduce(
         stamp_us=place.stamp_us,
         voters=voters,
         trusting=trusting,
+        before=project,
     )
     outcomes = tuple(judge(name, context) for name in transition.judged_by)
     failing = next((outcome for outcome in outcomes if not outcome.ok), None)
@@ -181,6 +186,20 @@ def _unknown(chart: Chart, proposal: Normal) -> str:
     if proposal.project == CLUSTER and chart.project.resolve(name):
         return f"{name} belongs to a project, not to {CLUSTER}"
     return f"there is no transition {name!r}"
+
+
+def _still_counts(entry: LedgerEntry, project: Project, registry: Registry) -> bool:
+    """Whether a key is remembered. The state alone decides that, however late a store deletes the key's row."""
+    removed = retention.removed_of(project.regions)
+    is_pruned = entry.index < registry.cluster.ledgers.horizons.get(project.id, 0)
+    return not is_pruned and not (removed and entry.seq <= removed.seq)
+
+
+def _too_old(proposal: Normal, removed: RemovedRecords) -> str:
+    return (
+        f"the HLC {proposal.hlc} is not later than {removed.hlc}, up to which the project's records and keys are "
+        "removed, so this request may have been applied before; if you sign it again, it is a new request"
+    )
 
 
 def _recall(

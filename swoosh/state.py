@@ -1284,6 +1284,45 @@ class Policy(Region, frozen=True):
     allowed: tuple[PolicyFinding, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
+class RetentionPolicy(Item, frozen=True):
+    """For how long records, idempotency keys and finished tasks stay on the nodes; a period of 0 is for ever. With
+    ``archive``, nothing leaves before it is in the archive."""
+
+    period_ms: int = 0
+    archive: bool = False
+
+
+class RemovedRecords(Item, frozen=True):
+    """The records of a project up to number ``seq`` are removed. The hashes are the ends of its chains after that
+    record, so checks start with them. No removed record is later than ``index``, ``stamp_ms`` and ``hlc``."""
+
+    seq: int
+    index: int
+    stamp_ms: int
+    hlc: str = field(name="HLC")
+    record_hash: str
+    decision: str
+    state_hash: str
+    ledger_digest: str
+
+
+class Erasure(Item, frozen=True):
+    """The principal ``by`` has erased the project, at this time and log index."""
+
+    by: str
+    at_ms: int
+    index: int
+
+
+class Retention(Region, frozen=True):
+    """What has left the nodes. Without a ``policy`` of its own, a project has that of the cluster."""
+
+    phase: str = "OPEN"
+    policy: RetentionPolicy | msgspec.UnsetType = msgspec.UNSET
+    removed: RemovedRecords | msgspec.UnsetType = msgspec.UNSET
+    erasure: Erasure | msgspec.UnsetType = msgspec.UNSET
+
+
 class HlcLast(Item, frozen=True):
     """The HLC, signer and key of the last applied proposal, which later ones must follow."""
 
@@ -1307,11 +1346,12 @@ class ProjectRegions(msgspec.Struct, frozen=True, rename="pascal"):
     recovery: Recovery = Recovery()
     policy: Policy = Policy()
     tasks: Tasks = Tasks()
+    retention: Retention = Retention()
     epoch: dict[str, int] = {}
     hlc_last: HlcLast = field(default=HlcLast(), name="HLCLast")
 
 
-ADDED_REGIONS = ("tasks",)
+ADDED_REGIONS = ("tasks", "retention")
 """Regions that came after the first release. Until a project first uses one, it is in no hash, row or answer, so older
 states keep theirs."""
 
@@ -1359,10 +1399,11 @@ class Flags(Region, frozen=True):
 
 
 class Settings(Region, frozen=True):
-    """The settings that differ from their defaults."""
+    """The settings that differ from their defaults, and the ``retention`` of projects that have none of their own."""
 
     phase: str = "OPEN"
     values: dict[str, Any] = {}
+    retention: RetentionPolicy | msgspec.UnsetType = msgspec.UNSET
 
 
 class ClusterMember(Item, frozen=True):

@@ -12,10 +12,12 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.integrity.stored import Finding, Subject, short
+from cluster.storage.oldest_records import StoredStep
 from cluster.storage.store import Store
 from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
 from swoosh.errors import UNREADABLE, Corrupt, Malformed
-from swoosh.state import GENESIS_HASH
+from swoosh.idempotency import LedgerEntry
+from swoosh.state import GENESIS_HASH, RemovedRecords
 from swoosh.wal import WalRecord
 
 
@@ -48,9 +50,14 @@ class Links(NamedTuple):
     decision: str
     ledger: str
 
+    @classmethod
+    def after(cls, removed: RemovedRecords) -> Links:
+        """The ends of the chains after the last removed record."""
+        return cls(removed.seq, removed.record_hash, removed.state_hash, removed.decision, removed.ledger_digest)
+
 
 def verify_chains(found: Subject) -> Iterator[Finding]:
-    """Follow the records of every project from the first to its head."""
+    """Follow the records of every project from the oldest to its head."""
     begun = origins(found)
     for project_id, _ in found.store.projects():
         try:
@@ -61,15 +68,23 @@ def verify_chains(found: Subject) -> Iterator[Finding]:
 
 
 def chain(store: Store, project_id: str, begun: Mapping[str, str | None]) -> Iterator[None]:
-    """Follow the records of a project, with a ``yield`` after each. Entries applied meanwhile do not matter.
+    """Follow the records of a project, with a ``yield`` after each. Entries applied meanwhile do not matter. Where
+    records are removed, it goes on with the hashes that the state has of the last one.
 
     Raises:
         Corrupt: a record, or what belongs to it, does not continue the chains, or they do not lead to the head.
     """
     links = Links(0, "", begun.get(project_id, GENESIS_HASH), "", "")
-    while (data := store.record(project_id, links.seq + 1)) is not None:
+    while True:
+        data = store.record(project_id, links.seq + 1)
+        if data is None:
+            removed = store.removed(project_id)
+            if removed is None or removed.seq <= links.seq:
+                break
+            links = Links.after(removed)
+            continue
         try:
-            links = _follow(store, project_id, links, data)
+            links = _follow_stored(store, project_id, links, data)
         except Corrupt as error:
             raise Corrupt(f"{project_id} after seq {links.seq}: {error}") from None
         yield
@@ -79,7 +94,7 @@ def chain(store: Store, project_id: str, begun: Mapping[str, str | None]) -> Ite
     reached = Links(head.seq, head.wal_head, head.state_hash, head.dr_head, head.ledger_digest)
     for name, claimed, found in zip(Links._fields, reached, links, strict=True):
         if found is not None:
-            _demand(f"{project_id}, head row, {name}", claimed, found)
+            demand_equal(f"{project_id}, head row, {name}", claimed, found)
 
 
 def origins(found: Subject) -> dict[str, str | None]:
@@ -97,35 +112,42 @@ def origins(found: Subject) -> dict[str, str | None]:
         return dict.fromkeys((proposal.CLUSTER, proposal.DEFAULT_PROJECT))
 
 
-def _follow(store: Store, project_id: str, links: Links, data: bytes) -> Links:
-    """The ends of the chains after one more record. The record, and everything that belongs to it, must continue them.
+def follow(project_id: str, links: Links, step: StoredStep) -> tuple[Links, WalRecord, LedgerEntry]:
+    """The ends of the chains after one more step, with its record and the entry of its key.
 
     Raises:
-        Corrupt: something does not.
+        Corrupt: the record, or something that belongs to it, does not continue the chains.
     """
-    wal.check_chain([data], prev_record_hash=links.wal, state_pre_hash=links.state)
-    record, record_hash = wal.decode(data), wal.record_hash(data)
-    _demand("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
-    kept = next(store.decisions(project_id, record.seq, 1), None)
-    derived = _derived(record, record_hash, links.decision, kept)
-    _demand("decision record", kept, decision.encode(derived))
-    _demand(f"decision {derived.dr_id}", store.decision(derived.dr_id), kept)
-    submission.check(store.submission(project_id, record.seq), record, derived.dr_id)
+    wal.check_chain([step.record], prev_record_hash=links.wal, state_pre_hash=links.state)
+    record, record_hash = wal.decode(step.record), wal.record_hash(step.record)
+    demand_equal("project and seq", (record.project, record.seq), (project_id, links.seq + 1))
+    derived = _derived(record, record_hash, links.decision, step.decision)
+    demand_equal("decision record", step.decision, decision.encode(derived))
+    submission.check(step.submission, record, derived.dr_id)
     entry = idempotency.entry_of(record, record_hash, derived.dr_id)
+    ledger = idempotency.digest_after(links.ledger, record.idem_key, entry)
+    return Links(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
+
+
+def _follow_stored(store: Store, project_id: str, links: Links, data: bytes) -> Links:
+    """As ``follow``, and the rows that lead to the step must be right too."""
+    seq = links.seq + 1
+    step = StoredStep(data, store.decision_at(project_id, seq) or b"", store.submission(project_id, seq))
+    links, record, entry = follow(project_id, links, step)
+    demand_equal(f"decision {links.decision}", store.decision(links.decision), step.decision)
     stored = store.ledger(project_id, record.idem_key)
     if not _is_used_again(store, record, stored):
-        _demand(f"ledger entry {record.idem_key}", stored, entry)
-    ledger = idempotency.digest_after(links.ledger, record.idem_key, entry)
-    return Links(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger)
+        demand_equal(f"ledger entry {record.idem_key}", stored, entry)
+    return links
 
 
-def _is_used_again(store: Store, record: WalRecord, entry: idempotency.LedgerEntry | None) -> bool:
+def _is_used_again(store: Store, record: WalRecord, entry: LedgerEntry | None) -> bool:
     """Whether the key's entry belongs to a later record, as it may after LEDGER_PRUNED. It is checked with that one."""
     later = store.record(record.project, entry.seq) if entry and entry.seq > record.seq else None
     return later is not None and wal.decode(later).idem_key == record.idem_key
 
 
-def _derived(record: WalRecord, record_hash: str, prev_dr: str, kept: bytes | None) -> decision.DecisionRecord:
+def _derived(record: WalRecord, record_hash: str, prev_dr: str, kept: bytes) -> decision.DecisionRecord:
     """The Decision Record that follows from a WAL record.
 
     The redaction rules may have changed since, so the stored record shows which paths were redacted. The deepest path
@@ -142,6 +164,7 @@ class _Redacted(msgspec.Struct):
     redactions: tuple[str, ...] = ()
 
 
-def _demand(what: str, stored: object, expected: object) -> None:
+def demand_equal(what: str, stored: object, expected: object) -> None:
+    """Raise Corrupt unless the two are equal."""
     if stored != expected:
         raise Corrupt(f"{what}: stored is {short(stored)}, expected {short(expected)}")

@@ -81,6 +81,8 @@ def _first_difference(store: Store, applied: Applied) -> Finding | None:
     for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
         place = f"{record.project} seq {record.seq}, index {record.index}"
         kept = store.record(record.project, record.seq)
+        if kept is None and record.seq < store.first_seq(record.project):
+            continue  # the cluster hash at the end covers it
         if kept != data:
             return Finding("replay", place, f"WAL record: {_differing(kept, data)}")
         kept = store.decision(decided.dr_id)
@@ -89,7 +91,7 @@ def _first_difference(store: Store, applied: Applied) -> Finding | None:
     for seq, submitted in applied.submissions:
         place = f"{submitted.project} seq {seq}"
         kept, data = store.submission(submitted.project, seq), submission.encode(submitted)
-        if kept != data:
+        if kept != data and seq >= store.first_seq(submitted.project):
             return Finding("replay", place, f"submission record: {_differing(kept, data)}")
     return None
 

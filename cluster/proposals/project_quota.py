@@ -1,6 +1,6 @@
 """Limits how many projects one signer may create, so that no signer fills the disks of all nodes.
 
-Projects are never deleted, so the count covers the whole life of the cluster. The leader applies the limit when it
+The count covers the whole life of the cluster, erased projects included. The leader applies the limit when it
 gathers an entry, on committed state plus everything in flight. Replicas that replay an entry only count and never
 refuse. So the limit may differ between nodes or change at any time, and all hashes stay the same.
 
@@ -17,19 +17,11 @@ from collections.abc import Iterable
 
 import msgspec
 
+from cluster.storage.store import FirstRecord
 from swoosh.chart import Chart
 from swoosh.errors import UNREADABLE, Corrupt
 from swoosh.machine import Applied, Layer
 from swoosh.wal import WalRecord
-
-
-class _First(msgspec.Struct):
-    """The fields of a WAL record that tell who created a project."""
-
-    seq: int
-    transition_name: str
-    signer: str
-    on_behalf_of: str = ""
 
 
 class ProjectQuota:
@@ -53,7 +45,7 @@ class ProjectQuota:
         """Count the projects that an entry created."""
         self._held.update(self.of(record for record, _ in applied.records))
 
-    def of(self, records: Iterable[WalRecord | _First]) -> list[str]:
+    def of(self, records: Iterable[WalRecord | FirstRecord]) -> list[str]:
         """The creators among these records, one name for each project created."""
         created = (record for record in records if record.seq == 1 and record.transition_name in self._creating)
         return [record.on_behalf_of or record.signer for record in created]
@@ -72,8 +64,8 @@ class ProjectQuota:
         return None
 
 
-def _decode(data: bytes) -> _First:
+def _decode(data: bytes) -> FirstRecord:
     try:
-        return msgspec.json.decode(data, type=_First)
+        return msgspec.json.decode(data, type=FirstRecord)
     except UNREADABLE as error:
         raise Corrupt(f"WAL record does not decode: {error}") from None

@@ -1,9 +1,9 @@
 """Outboxes: deliver committed records to an outside sink, at least once and in order per project.
 
-There is no queue. Every node keeps all records, numbered per project, so an outbox needs only one number per project:
+There is no queue. Every node keeps the records, numbered per project, so an outbox needs only one number per project:
 the last record that its sink has. The leader delivers the records after that number and notes its progress in the log.
 Every node stores the number beside its state, and snapshots contain it, so the next leader continues from there. A sink
-that is configured later gets everything from the first record on.
+that is configured later gets everything from the oldest record on. Retention waits for the sinks; an erasure does not.
 
 * Records that were delivered but not yet noted may reach a sink twice: at most `UNNOTED_MAX` records and one round. The
   id is the hash of the record, so the sink can recognise them.
@@ -253,11 +253,21 @@ class Outbox:
         for project in self._records.new(applied):
             lag = self._lags.setdefault(project, _Lag(0, applied.position.stamp_us))
             lag.waiting += 1
+        for removal in applied.removals:
+            if removal.upto > max(
+                self._store.delivered(self.name, removal.project), self._unnoted.get(removal.project, 0)
+            ):
+                self._advance(removal.project)  # by an erasure, or by a leader that had no such sink
         if self._leadership is not None and self._pause.until <= self._leadership.clock.monotonic():
             self._bell.ring()
 
     def _after(self, project: str) -> int:
-        return max(self._store.delivered(self.name, project), self._unnoted.get(project, 0))
+        noted = max(self._store.delivered(self.name, project), self._store.first_seq(project) - 1)
+        return max(noted, self._unnoted.get(project, 0))
+
+    def first_waiting(self, project: str) -> int | None:
+        """The sequence number of a project's oldest record that the sink still needs; None if it has them all."""
+        return next((seq for seq, _ in self._records.rows(project, self._after(project), 1)), None)
 
     def _pick(self, now: float) -> list[Outgoing]:
         """The records of the next round: several from each project that is due, but only one from a project that
@@ -299,7 +309,7 @@ class Outbox:
         self._trouble = trouble
 
     def _advance(self, project: str) -> None:
-        """Go on with a project after a record was delivered or passed over."""
+        """Go on with a project after a record was delivered, passed over or erased."""
         lag = self._lags.get(project)
         if lag is None:
             return

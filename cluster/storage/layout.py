@@ -6,6 +6,7 @@
 | META       | `genesis`                                | the genesis document, canonical                              |
 | META       | `checkpoint`                             | the last state a majority agreed on                          |
 | META       | `halt`                                   | since when no majority agrees; gone once one does            |
+| META       | `erased`                                 | the log index of the newest erasure of a project             |
 | META       | `diverged`                               | where this node's state contradicted the majority's          |
 | META       | `raft`                                   | term, vote, incarnation (cluster/raft/journal.py)            |
 | META       | `members`                                | last seen stores (cluster/raft/store_identities.py)          |
@@ -16,6 +17,7 @@
 | PROJECT    | project `NUL` region `NUL` field `NUL` e | the entry named e of a collection                            |
 | LEDGER     | project `NUL` idem_key                   | what an applied key points to                                |
 | WAL        | project `NUL` seq                        | a WAL record                                                 |
+| WAL        | `#` project                              | who signed its first record, once that is removed            |
 | DECISION   | project `NUL` seq                        | the Decision Record derived from it                          |
 | DECISION   | `#` dr_id (32 bytes)                     | the key of that record; no project id begins with `#`        |
 | SUBMISSION | project `NUL` seq                        | the submission record, where the record accepted one         |
@@ -43,13 +45,14 @@ APPLIED = b"applied"
 GENESIS = b"genesis"
 CHECKPOINT = b"checkpoint"
 HALT = b"halt"
+ERASED = b"erased"
 DIVERGED = b"diverged"
 RAFT = b"raft"
 MEMBERS = b"members"
 EPOCH = b"epoch"
 JOURNALED = frozenset((RAFT, MEMBERS, EPOCH))
 """The documents in META that the journal writes, in its own format."""
-SHARED_META = frozenset((APPLIED, GENESIS, CHECKPOINT, HALT))
+SHARED_META = frozenset((APPLIED, GENESIS, CHECKPOINT, HALT, ERASED))
 """The documents in META that are the same on every node at the same entry. The others belong to one node."""
 NODE_LOCAL = (Family.REJECTION, Family.SNAPSHOT)
 """Families that, like LOG, describe one node and are not part of the state."""
@@ -112,6 +115,11 @@ def record_of(key: bytes) -> tuple[str, int]:
     return project.decode(), number_of(seq)
 
 
+def first_signer(project: str) -> bytes:
+    """The key of what stays of a project's first WAL record."""
+    return _BY_ID + project.encode()
+
+
 def decision(dr_id: str) -> bytes:
     """The key under which a Decision Record is found by its id, ``sha256-<64 hex>``."""
     return _BY_ID + bytes.fromhex(dr_id.removeprefix(PREFIX))
@@ -130,3 +138,8 @@ def passed_over(outbox: str, project: str, seq: int) -> bytes:
 def passed_over_by(outbox: str) -> tuple[bytes, bytes]:
     """The range [start, end) of all records that an outbox passed over."""
     return under(_LEFT_OUT + outbox)
+
+
+def all_passed_over() -> tuple[bytes, bytes]:
+    """The range [start, end) of the records that any outbox passed over."""
+    return _LEFT_OUT.encode(), chr(ord(_LEFT_OUT) + 1).encode()

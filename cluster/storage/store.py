@@ -32,7 +32,8 @@ from swoosh.hlc import HLC, ZERO
 from swoosh.idempotency import LedgerEntry
 from swoosh.machine import Applied, HeadSummary, Position
 from swoosh.outcome import Refused
-from swoosh.state import Head, Project, Row
+from swoosh.retention import Removal
+from swoosh.state import Head, Project, RemovedRecords, Retention, Row
 from swoosh.wal import WalRecord
 
 ORIGIN = Position(0, 0, 0)
@@ -71,6 +72,22 @@ class _Noted(msgspec.Struct):
     signer: str
 
 
+class _Keyed(msgspec.Struct):
+    """The fields of a Decision Record that lead to the other rows of its step."""
+
+    dr_id: str
+    idem_key: str
+
+
+class FirstRecord(msgspec.Struct, frozen=True):
+    """The fields of a project's first WAL record that tell who created it. They stay when the record is removed."""
+
+    seq: int
+    transition_name: str
+    signer: str
+    on_behalf_of: str = ""
+
+
 class Store:
     """A ``swoosh.machine.Source`` on a key-value store, and the only writer of its state families.
 
@@ -87,6 +104,8 @@ class Store:
         """The last index at which no majority agreed, if none has agreed since; else None."""
         self.divergence = self._document(layout.DIVERGED, Divergence)
         """Set if this state was found to be wrong. No node may run on it."""
+        self.erased_at = self._document(layout.ERASED, int) or 0
+        """The log index of the newest erasure of a project; 0 before the first."""
         newest = next(kv.iterate(Family.REJECTION, reverse=True), None)
         self._refusals = 0 if newest is None else layout.number_of(newest[0]) + 1
 
@@ -123,8 +142,8 @@ class Store:
         last_hlc = max([self._last_hlc, *(HLC.parse(record.hlc) for record, _ in applied.records)])
         batch = Batch()
         _put_rows(batch, applied.rows)
-        for project_id, idem_key, entry in applied.ledger:
-            _put(batch, Family.LEDGER, layout.named(project_id, idem_key), idempotency.encode(entry))
+        for removal in applied.removals:  # first, because a new record may use a removed key again
+            self._remove(batch, removal, applied)
         _put_records(batch, applied)
         for known in applied.forgotten:
             batch.delete(Family.REGISTRY, layout.named(known.kind, known.subject))
@@ -146,6 +165,40 @@ class Store:
         _put(batch, Family.META, layout.APPLIED, _pack_applied(applied.position, last_hlc))
         self.kv.write(batch, sync=False)
         self._position, self._last_hlc = applied.position, last_hlc
+
+    def _remove(self, batch: Batch, removal: Removal, applied: Applied) -> None:
+        """Delete records and everything that belongs to them."""
+        project = removal.project
+        if not removal.after:
+            new = (data for record, data in applied.records if record.project == project)
+            first = _decoded("first record", self.record(project, 1) or next(new), FirstRecord)
+            _put(batch, Family.WAL, layout.first_signer(project), canonical.encode(first))
+        if removal.is_erasure:
+            self._erase(batch, removal, applied.position.index)
+            return
+        # Row by row: every later read would have to consult each deleted range, and these steps are frequent.
+        start, end = layout.record(project, removal.after + 1), layout.record(project, removal.upto + 1)
+        for key, data in self._rows(Family.DECISION, start, end):
+            decided = _decoded("decision record", data, _Keyed)
+            batch.delete(Family.WAL, key)
+            batch.delete(Family.DECISION, key)
+            batch.delete(Family.DECISION, layout.decision(decided.dr_id))
+            entry = self.ledger(project, decided.idem_key)
+            if entry is not None and entry.seq <= removal.upto:  # else it was used again after LEDGER_PRUNED
+                batch.delete(Family.LEDGER, layout.named(project, decided.idem_key))
+        for key, _ in self._rows(Family.SUBMISSION, start, end):
+            batch.delete(Family.SUBMISSION, key)
+
+    def _erase(self, batch: Batch, removal: Removal, index: int) -> None:
+        """Delete all records of a project, however many they are. The rows that lead from the id of a Decision Record
+        to its number stay: finding them would take too long, and they have no text."""
+        for family in (Family.WAL, Family.DECISION, Family.SUBMISSION, Family.LEDGER):
+            batch.delete_range(family, *layout.under(removal.project))
+        for key, data in self._rows(Family.OUTBOX, *layout.all_passed_over()):
+            if _decoded("record passed over", data, PassedOverItem).project == removal.project:
+                batch.delete(Family.OUTBOX, key)
+        _put(batch, Family.META, layout.ERASED, canonical.encode(index))
+        self.erased_at = index
 
     def _put_delivered(self, batch: Batch, outbox: str, project: str, seq: int) -> None:
         """Record a delivery, but never lower the number: a later leader may not know what an earlier one delivered."""
@@ -209,9 +262,10 @@ class Store:
             yield key.decode(), HeadSummary(head["state_hash"], head["wal_head"], head["ledger_digest"])
 
     def first_records(self) -> Iterator[bytes]:
-        """The first WAL record of every project that has one, in the order of the projects' ids."""
+        """The first WAL record of every project that has one, or else its ``FirstRecord``, in the order of the
+        projects' ids."""
         for key, _ in self.kv.iterate(Family.HEAD):
-            data = self.record(key.decode(), 1)
+            data = self.record(key.decode(), 1) or self._get(Family.WAL, layout.first_signer(key.decode()))
             if data is not None:
                 yield data
 
@@ -280,12 +334,22 @@ class Store:
 
     # --- records ------------------------------------------------------------------------------------------------------
 
+    def removed(self, project_id: str) -> RemovedRecords | None:
+        """Up to where a project's records are removed; None while it has them all. It reads only one row."""
+        found = self._get(*layout.row((project_id, "retention")))
+        return None if found is None else _decoded("retention", found, Retention).removed or None
+
+    def first_seq(self, project_id: str) -> int:
+        """The sequence number of a project's oldest record that is not removed."""
+        removed = self.removed(project_id)
+        return removed.seq + 1 if removed else 1
+
     def record(self, project_id: str, seq: int) -> bytes | None:
         """A project's n-th WAL record, in the bytes that were hashed, or None."""
         return self._get(Family.WAL, layout.record(project_id, seq))
 
     def wal(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
-        """Up to ``limit`` WAL records of a project, starting at a sequence number."""
+        """Up to ``limit`` WAL records of a project, starting at a sequence number, or after the removed ones."""
         return islice(self._records(Family.WAL, project_id, from_seq), limit)
 
     def decision(self, dr_id: str) -> bytes | None:
@@ -293,8 +357,12 @@ class Store:
         place = self._get(Family.DECISION, layout.decision(dr_id))
         return None if place is None else self._get(Family.DECISION, place)
 
+    def decision_at(self, project_id: str, seq: int) -> bytes | None:
+        """The Decision Record that belongs to a project's n-th WAL record, or None."""
+        return self._get(Family.DECISION, layout.record(project_id, seq))
+
     def decisions(self, project_id: str, from_seq: int, limit: int) -> Iterator[bytes]:
-        """Up to ``limit`` Decision Records of a project, starting at a sequence number."""
+        """Up to ``limit`` Decision Records of a project, starting at a sequence number, or after the removed ones."""
         return islice(self._records(Family.DECISION, project_id, from_seq), limit)
 
     def submission(self, project_id: str, seq: int) -> bytes | None:
@@ -346,7 +414,8 @@ class Store:
         return self._get(Family.SNAPSHOT, layout.number(index))
 
     def _records(self, family: Family, project_id: str, from_seq: int) -> Iterator[bytes]:
-        start, end = layout.record(project_id, max(from_seq, 0)), layout.under(project_id)[1]
+        first = max(from_seq, self.first_seq(project_id))  # RocksDB would visit each deleted row before it
+        start, end = layout.record(project_id, first), layout.under(project_id)[1]
         return (data for _, data in self._rows(family, start, end))
 
     def _rows(
@@ -381,14 +450,20 @@ def _put_rows(batch: Batch, rows: Iterable[Row]) -> None:
 
 
 def _put_records(batch: Batch, applied: Applied) -> None:
-    pairs = zip(applied.records, applied.decisions, strict=True)
-    for (record, data), (decided, decided_data) in pairs:
-        place = _place(record)
-        _put(batch, Family.WAL, place, data)
-        _put(batch, Family.DECISION, place, decided_data)
-        _put(batch, Family.DECISION, layout.decision(decided.dr_id), place)
+    """Store the entry's records and keys, except those that it has removed itself."""
+    removed = {removal.project: removal.upto for removal in applied.removals}
+    for project_id, idem_key, entry in applied.ledger:
+        if entry.seq > removed.get(project_id, 0):
+            _put(batch, Family.LEDGER, layout.named(project_id, idem_key), idempotency.encode(entry))
+    for (record, data), (decided, decided_data) in zip(applied.records, applied.decisions, strict=True):
+        if record.seq > removed.get(record.project, 0):
+            place = _place(record)
+            _put(batch, Family.WAL, place, data)
+            _put(batch, Family.DECISION, place, decided_data)
+            _put(batch, Family.DECISION, layout.decision(decided.dr_id), place)
     for seq, submitted in applied.submissions:
-        _put(batch, Family.SUBMISSION, layout.record(submitted.project, seq), submission.encode(submitted))
+        if seq > removed.get(submitted.project, 0):
+            _put(batch, Family.SUBMISSION, layout.record(submitted.project, seq), submission.encode(submitted))
 
 
 def _place(record: WalRecord) -> bytes:

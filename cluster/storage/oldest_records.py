@@ -1,0 +1,53 @@
+"""Reads a project's oldest records, and computes the hashes with which its chains start once they are removed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import msgspec
+
+from cluster.storage.store import Store
+from swoosh import idempotency, submission, wal
+from swoosh.errors import UNREADABLE, Corrupt
+from swoosh.state import RemovedRecords
+
+
+class StoredStep(NamedTuple):
+    """All that a node keeps of one accepted step, in the bytes that were hashed. Few steps have a ``submission``."""
+
+    record: bytes
+    decision: bytes
+    submission: bytes | None
+
+
+class _Decided(msgspec.Struct):
+    dr_id: str
+
+
+def oldest(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
+    """Each step from the oldest on, with what the state must say if it is the last one removed. It ends at the newest,
+    or where the project was erased meanwhile. No cursor stays open between two steps.
+
+    Raises:
+        Corrupt: a record does not continue the chain, or lacks its Decision Record.
+    """
+    last = store.removed(project)
+    seq, previous, ledger = (last.seq, last.record_hash, last.ledger_digest) if last else (0, "", "")
+    while (data := store.record(project, seq := seq + 1)) is not None:
+        record, decided = wal.decode(data), store.decision_at(project, seq)
+        if record.prev_record_hash != previous or decided is None:
+            raise Corrupt(f"{project} seq {seq} does not continue the chain of records")
+        previous, dr_id = wal.record_hash(data), _id_of(decided)
+        ledger = idempotency.digest_after(ledger, record.idem_key, idempotency.entry_of(record, previous, dr_id))
+        submitted = store.submission(project, seq) if record.transition_name == submission.SUBMITTED else None
+        stamp_ms, state_hash = record.timestamp // 1000, record.state_post_hash
+        ends = RemovedRecords(seq, record.index, stamp_ms, record.hlc, previous, dr_id, state_hash, ledger)
+        yield StoredStep(data, decided, submitted), ends
+
+
+def _id_of(decided: bytes) -> str:
+    try:
+        return msgspec.json.decode(decided, type=_Decided).dr_id
+    except UNREADABLE as error:
+        raise Corrupt(f"decision record does not decode: {error}") from None

@@ -1,0 +1,163 @@
+"""Retention and erasure: the steps by which records leave the nodes.
+
+Guards see neither records nor the archive nor the sinks. The leader reads those, and signs what it has found. The
+guards hold it to the policy: a removal is small, old enough, and archived if the policy wants that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from msgspec import UNSET, Meta
+from msgspec.structs import asdict, replace
+
+from swoosh import limits, retention, state
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.errors import Malformed
+from swoosh.hlc import HLC, duration_text, time_text
+from swoosh.inputs import Inputs, Word, check_hashes
+from swoosh.state import Erasure, ProjectRegions, RemovedRecords, Retention, RetentionPolicy
+
+Number = Annotated[int, Meta(ge=1, le=limits.INTEGER_MAX)]
+
+# --- the period -------------------------------------------------------------------------------------------------------
+
+
+@inputs
+class Period(Inputs, frozen=True):
+    """For how long records stay; 0 is for ever. With ``archive``, they leave only after they are archived. A period
+    under a day needs ``allow_short``."""
+
+    period_ms: Annotated[int, Meta(ge=0, le=limits.RETENTION_MS_MAX)] = 0
+    archive: bool = False
+    allow_short: bool = False
+
+
+@inputs
+class ProjectPeriod(Period, frozen=True):
+    """For how long a project's records stay; see ``Period``. With ``follow_cluster``, the cluster's period applies."""
+
+    follow_cluster: bool = False
+
+    def __post_init__(self) -> None:
+        if self.follow_cluster and (self.period_ms or self.archive):
+            raise ValueError("follow_cluster: leave out period_ms and archive, since those of the cluster apply")
+
+
+@guard
+def period_sound(c: Context) -> Verdict:
+    """Reads the inputs; refuses a period under a second, and without ``allow_short`` one under a day."""
+    period = c.inputs.period_ms
+    if not period:
+        return passed("no period is named")
+    if period < limits.RETENTION_MS_MIN:
+        return refused(f"a period of {period} ms is too short; the shortest is {limits.RETENTION_MS_MIN} ms")
+    if period < limits.RETENTION_MS_USUAL_MIN and not c.inputs.allow_short:
+        return refused(
+            f"a period of {duration_text(period)} is under a day, and a request that is retried after the period is "
+            "applied again; name a longer one, or override this with allow_short (--allow-short)"
+        )
+    return passed(f"the period is {period} ms")
+
+
+@effect
+def set_retention(c: Context) -> Mapping[str, Any]:
+    """Record the project's own policy, or drop it."""
+    policy = UNSET if c.inputs.follow_cluster else RetentionPolicy(c.inputs.period_ms, c.inputs.archive)
+    return {"retention": replace(c.regions.retention, policy=policy)}
+
+
+@effect
+def set_cluster_retention(c: Context) -> Mapping[str, Any]:
+    """Record the policy of all projects that have none of their own."""
+    policy = RetentionPolicy(c.inputs.period_ms, c.inputs.archive) if c.inputs.period_ms else UNSET
+    return {"settings": replace(c.registry.cluster.settings, retention=policy)}
+
+
+# --- removing records -------------------------------------------------------------------------------------------------
+
+
+@inputs
+class LastRemoved(Inputs, frozen=True):
+    """The last record to remove, and the ends of the project's chains after it. ``archived`` says that the archive
+    has all records up to it."""
+
+    seq: Number
+    index: Number
+    stamp_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
+    hlc: Word
+    record_hash: str
+    decision: str
+    state_hash: str
+    ledger_digest: str
+    archived: bool = False
+
+    def __post_init__(self) -> None:
+        for name in ("record_hash", "decision", "state_hash", "ledger_digest"):
+            check_hashes(name, getattr(self, name))
+        try:
+            HLC.parse(self.hlc)
+        except Malformed as error:
+            raise ValueError(error.reason) from None
+
+
+@guard
+def records_expired(c: Context) -> Verdict:
+    """Reads the policy in force and the time; refuses records that are too new, already removed, too many for one
+    step, or not archived although the policy wants that."""
+    sent, policy = c.inputs, retention.policy_of(c.registry.cluster, c.regions)
+    first = c.regions.retention.removed.seq + 1 if c.regions.retention.removed else 1
+    last = min(first + limits.REMOVED_RECORDS_MAX - 1, c.before.seq)
+    if not policy.period_ms:
+        return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
+    if not first <= sent.seq <= last or HLC.parse(sent.hlc) > HLC.parse(c.regions.hlc_last.hlc):
+        return refused(f"the step must name one of the records {first} to {last}, with its own HLC")
+    if sent.stamp_ms + policy.period_ms > c.now_ms:
+        return refused(f"record {sent.seq} stays until {time_text(sent.stamp_ms + policy.period_ms)}")
+    if policy.archive and not sent.archived:
+        return refused(f"the records of {c.project} must be archived before they are removed")
+    return passed(f"records {first} to {sent.seq} are older than {policy.period_ms} ms")
+
+
+@effect
+def remove_records(c: Context) -> Mapping[str, Any]:
+    """Record where the chains now start. Each store deletes the records and their keys with this step."""
+    last = {name: value for name, value in asdict(c.inputs).items() if name != "archived"}
+    return {"retention": replace(c.regions.retention, removed=RemovedRecords(**last))}
+
+
+# --- erasing a project ------------------------------------------------------------------------------------------------
+
+
+@guard
+def project_closed(c: Context) -> Verdict:
+    """Reads the lifecycle; refuses a project that has not ended."""
+    if c.regions.lifecycle.phase != "TERMINATED":
+        return refused(
+            f"{c.project} is in use; only a closed project can be erased, so close it first (PROJECT_CLOSED)"
+        )
+    return passed(f"{c.project} is closed")
+
+
+@effect
+def erase_project(c: Context) -> Mapping[str, Any]:
+    """Empty every region, and remove all earlier records. The project keeps its id, and stays closed."""
+    before, blank, held = c.before, ProjectRegions(), c.regions.meta
+    names = [name for name in state.in_use(c.regions) if name not in ("epoch", "hlc_last")]
+    removed = RemovedRecords(
+        seq=before.seq,
+        index=c.log_index,
+        stamp_ms=c.now_ms,
+        hlc=c.regions.hlc_last.hlc,
+        record_hash=before.wal_head,
+        decision=before.dr_head,
+        state_hash=before.state_hash,
+        ledger_digest=before.ledger_digest,
+    )
+    return {
+        **{name: getattr(blank, name) for name in names},
+        "meta": state.Meta(held.phase, held.version, held.schema_hash, held.chart_hash, c.project, held.created_hlc),
+        "lifecycle": state.Lifecycle(phase=c.regions.lifecycle.phase),
+        "retention": Retention(removed=removed, erasure=Erasure(c.principal, c.now_ms, c.log_index)),
+    }

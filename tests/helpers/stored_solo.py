@@ -1,0 +1,58 @@
+"""A `Solo` whose log is also applied to a real store, which deletes what retention removes."""
+
+from itertools import islice
+
+from msgspec.structs import asdict
+
+from chaos.workload.solo import Solo, the_chart
+from cluster.storage.kv import MemoryKeyValue
+from cluster.storage.oldest_records import oldest
+from cluster.storage.store import ORIGIN, Store
+from swoosh import genesis
+from swoosh.machine import Machine
+from swoosh.outcome import Accepted
+
+PERIOD_MS = 1_000
+
+
+class StoredSolo(Solo):
+    """Its own machine reads a source that forgets nothing. Both must judge every entry alike."""
+
+    def __init__(self, kv=None, **options):
+        super().__init__(the_chart(), **options)
+        self.kv = MemoryKeyValue() if kv is None else kv
+        rows, meta = genesis.initial_rows(self.genesis, self.chart), {"genesis": genesis.encode(self.genesis)}
+        self.store = Store.create(self.kv, rows, ORIGIN, meta)
+        self.stored = Machine(self.chart, self.machine.cluster_id, self.store)
+        self.store.commit(self.stored.apply(1, 0, None))
+
+    def feed(self, index, term, data):
+        applied, again = super().feed(index, term, data), self.stored.apply(index, term, data)
+        self.store.commit(again)
+        assert again.outcomes == applied.outcomes
+        assert self.stored.cluster_hash == self.machine.cluster_hash
+        return applied
+
+    def must(self, transition, inputs=None, **how):
+        outcome = self.propose(transition, inputs, **how)
+        assert isinstance(outcome, Accepted), outcome
+        return outcome
+
+    def set_period(self, *, archive=False):
+        self.must("CLUSTER_RETENTION_SET", {"period_ms": PERIOD_MS, "allow_short": True, "archive": archive})
+
+    def removal(self, count):
+        """The inputs of the step that removes the oldest records."""
+        *_, (_, ends) = islice(oldest(self.store, self.project), count)
+        return asdict(ends)
+
+    def remove(self, count):
+        """Let the period pass, and remove the oldest records as a leader would."""
+        self.tick(PERIOD_MS)
+        return self.must("RECORDS_REMOVED", self.removal(count))
+
+    def toggle(self, times):
+        """Add records."""
+        for _ in range(times):
+            is_paused = self.regions().pause.phase == "PAUSED"
+            self.must("CONTROL_RESUMED" if is_paused else "CONTROL_PAUSED", {"reason": "audit"})
