@@ -13,6 +13,7 @@ from ipaddress import ip_network
 from typing import Literal
 
 from cluster.config.values import is_address, is_host_name, is_listen_address
+from cluster.providers.archive import Archive
 from cluster.providers.backbeat import Settings as Backbeat
 from cluster.providers.bubble import Bubble
 from cluster.providers.environment import Hook
@@ -211,6 +212,7 @@ class File(Section, frozen=True, kw_only=True):
     raft: Raft = Raft()
     log: Log = Log()
     history: History = History()
+    archive: Live[Archive] = Archive()
     install: Install = Install()
     disk: Disk = Disk()
     policy: Live[Policy] = Policy()

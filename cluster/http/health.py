@@ -89,6 +89,7 @@ async def get_health(request: web.Request) -> web.Response:
             "breakers": node.outbound_rules.resting(),
             "providers": troubles_of(node) if leads(node) else None,
             "outboxes": outboxes_of(node),
+            "archive": bool(node.config.file.archive.path),
             "cluster_id": node.machine.cluster_id,
             "version": VERSION,
             "chart_hash": node.chart.hash,

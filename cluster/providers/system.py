@@ -17,6 +17,7 @@ from cluster.runtime.exits import Redact
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.section import Section
 from cluster.storage.append_file import FileLines, Lines
+from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.store import Store
 from swoosh.errors import Malformed
 
@@ -57,6 +58,7 @@ class Host(NamedTuple):
     license: Path = Path()
     authorities: str = ""
     lines: Callable[[Path, int], Lines] = FileLines
+    folder: OpenFolder = DiskFolder
 
 
 class System(Section, frozen=True):

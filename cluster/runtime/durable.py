@@ -15,10 +15,11 @@ DRAFT = ".draft"
 
 
 @contextmanager
-def new_file(path: Path) -> Iterator[Path]:
+def new_file(path: Path, *, writer: str = "") -> Iterator[Path]:
     """Give a temporary path to write to, which atomically and durably replaces `path` after the block. After an error
-    it is removed. After a crash the old or the new file is there, never a partial one. Raises OSError."""
-    draft = path.with_name(path.name + DRAFT)
+    it is removed. After a crash the old or the new file is there, never a partial one. If several may write the
+    file at once, each needs a name of its own as ``writer``. Raises OSError."""
+    draft = path.with_name(f"{path.name}{writer and '.'}{writer}{DRAFT}")
     try:
         yield draft
         sync_path(draft, system.sync)
