@@ -50,18 +50,19 @@ gates:
   - name: terminated
     closed_while: {lifecycle: [TERMINATED]}
     blocks: [meta, lifecycle, boot, ingestion, council, environment, execution, tasks, license, pause, recovery, policy]
+    except: [TASKS_REMOVED]
     code: TERMINATED
   - name: quarantined
     closed_while: {policy: [QUARANTINED]}
     blocks: [lifecycle, ingestion, council, environment, execution, tasks]
     except: [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
-             ENVIRONMENT_EFFECT_REVERTED]
+             ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED]
     code: QUARANTINED
   - name: paused
     closed_while: {pause: [PAUSED], license: [EXPIRED]}
     blocks: [lifecycle, ingestion, council, environment, execution, tasks]
     except: [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
-             ENVIRONMENT_EFFECT_REVERTED]
+             ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED]
     code: PAUSED
   - name: recovering
     closed_while: {recovery: [RECOVERY]}
@@ -71,6 +72,7 @@ gates:
   - name: unlicensed
     closed_while: {lifecycle: [BOOT]}
     blocks: [ingestion, council, environment, execution, tasks]
+    except: [TASKS_REMOVED]
     code: NOT_LICENSED
 
 project:
@@ -557,7 +559,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_unbegun]
+      guards: [task_kept, task_unbegun]
       inputs: EditedTask
       entry: entries.task
       unseen: true
@@ -569,7 +571,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [revisions_fit, acceptance_from_operator]
+      guards: [task_kept, revisions_fit, acceptance_from_operator]
       inputs: RevisionsWithCommands
       unseen: true
       logged: [tasks.id]
@@ -658,7 +660,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, node, operator]
-      guards: [task_returnable, attempt_current]
+      guards: [task_kept, task_returnable, attempt_current]
       inputs: AttemptEnd
       entry: entries.task
       unseen: true
@@ -670,7 +672,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [agent, operator]
-      guards: [attempt_past]
+      guards: [task_kept, attempt_past]
       inputs: PastAttempt
       entry: entries.task
       unseen: true
@@ -682,7 +684,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [question_asked]
+      guards: [task_kept, question_asked]
       inputs: TaskAnswer
       entry: entries.task
       unseen: true
@@ -706,7 +708,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [operator]
-      guards: [push_awaited]
+      guards: [task_kept, push_awaited]
       inputs: UnpushedCommit
       entry: entries.task
       unseen: true
@@ -742,7 +744,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_accepted]
+      guards: [task_kept, task_accepted]
       inputs: DelayWithCause
       unseen: true
       logged: [task]
@@ -765,7 +767,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_reopenable]
+      guards: [task_kept, task_reopenable]
       inputs: SetbackWithCause
       entry: entries.task
       unseen: true
@@ -777,7 +779,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_unfinished]
+      guards: [task_kept, task_unfinished]
       inputs: TaskReturn
       entry: entries.task
       unseen: true
@@ -789,7 +791,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [operator]
-      guards: [task_stoppable]
+      guards: [task_kept, task_stoppable]
       inputs: TaskStop
       entry: entries.task
       unseen: true
@@ -801,7 +803,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [task_takes_messages]
+      guards: [task_kept, task_takes_messages]
       inputs: NewMessage
       entry: entries.task
       unseen: true
@@ -911,7 +913,7 @@ project:
       inputs: TargetReset
       unseen: true
       logged: [branch, commit, discarded, tasks, drop]
-      effect: reset_target
+      effect: reset_target_v2
       why: A person moves the target branch back. The merged tasks that it loses are opened again or dropped.
     BASE_FOLLOWED:
       region: tasks
@@ -991,7 +993,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [pull_request_current]
+      guards: [task_kept, pull_request_current]
       inputs: PullRequestWithContent
       entry: entries.task
       unseen: true
@@ -1051,13 +1053,24 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [events_unhandled, steering_possible]
+      guards: [task_kept, events_unhandled, steering_possible]
       inputs: Steering
       entry: entries.task
       unseen: true
       logged: [task, action, by]
       effect: steer_task
       why: A person with rights at the forge answers a question, sends a message, or retries or drops the task.
+    TASKS_REMOVED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [node]
+      guards: [tasks_expired]
+      inputs: OldTasks
+      entry: entries.tasks
+      logged: [tasks, archived]
+      effect: remove_tasks
+      why: Tasks that have been finished for the retention period lose their texts. Their ids, outcomes and commits stay.
 
     EXECUTION_QUORUM_LOST:
       region: recovery

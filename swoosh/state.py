@@ -1000,6 +1000,8 @@ class BoardTask(Item, frozen=True):
     The submission's change is the difference between ``base`` and ``commit``, and ``change`` is its id. If the target
     is rebuilt, ``merged`` becomes the new merge, and ``carried_from`` is the first one. ``taken`` says which commits of
     the user have copies of its merged work. An ``unpushed`` submission has not reached the shared remote.
+
+    A task that was ``removed`` after the retention period is finished, and has only what removed_tasks.py keeps.
     """
 
     title: str
@@ -1064,6 +1066,7 @@ class BoardTask(Item, frozen=True):
     carried_from: str | msgspec.UnsetType = msgspec.UNSET
     taken: tuple[TakenWork, ...] | msgspec.UnsetType = msgspec.UNSET
     unpushed: Unpushed | msgspec.UnsetType = msgspec.UNSET
+    removed: bool | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def first_merge(self) -> str:

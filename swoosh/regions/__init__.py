@@ -31,6 +31,7 @@ from swoosh.regions import (
     retention,
     retries,
     steering,
+    task_removal,
     tasks,
 )
 
@@ -61,5 +62,6 @@ __all__ = [
     "retention",
     "retries",
     "steering",
+    "task_removal",
     "tasks",
 ]

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, Inputs, check_member
-from swoosh.regions import attempts, merges, tasks
+from swoosh.regions import attempts, merges, task_removal, tasks
 from swoosh.state import BoardTask, Following, RebuildAnswer, RebuildChoice, TakenWork
 
 Commits = Annotated[tuple[str, ...], Meta(max_length=limits.TARGET_COMMITS_KEPT)]
@@ -161,7 +161,7 @@ def rebuild_target(c: Context) -> Mapping[str, Any]:
             changed[answer.task] = _answered(c, task, answer)
     moved = replace(queue, branch=sent.branch, commit=sent.commit, foreign=sent.foreign, target_failure="")
     rebuilt = replace(moved, resetting=True, resets=queue.resets + 1, following=following)
-    return merges._changed(c, rebuilt, changed.items())
+    return task_removal.still_removed(c, merges._changed(c, rebuilt, changed.items()))
 
 
 def _answered(c: Context, task: BoardTask, answer: RebuildAnswer) -> BoardTask:

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, effect, inputs
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import check_member
-from swoosh.regions import attempts, tasks
+from swoosh.regions import attempts, task_removal, tasks
 from swoosh.state import AttemptCause, ConflictCause, ConflictSource, Wait, WaitCause
 
 FREE_RETRIES_MAX = 30
@@ -53,7 +53,8 @@ def reopen_task_v3(c: Context) -> Mapping[str, Any]:
     """Open the task again. A conflict costs a try only if the task has had the same one before, and after 30 retries
     that cost none, the task waits for a person. Tasks that fail together name each other. An operator who opens a stuck
     or finished task that has spent its budget gives it a new one."""
-    task, sent, opened = tasks._task(c), c.inputs, with_summary_kept(c, attempts.reopen_task_v2(c))
+    task, sent = tasks._task(c), c.inputs
+    opened = task_removal.still_removed(c, with_summary_kept(c, attempts.reopen_task_v2(c)))
     if not sent.conflict:
         return attempts.amended(c, opened, free_retries=UNSET) if signed_by_operator(c) and not sent.failed else opened
     source = ConflictSource(sent.cause, sent.against) if sent.cause else UNSET

@@ -107,7 +107,7 @@ function showPast({ state: { projection }, steps }) {
 /** The tasks of an earlier state, as many as `GET /tasks` would have given: the oldest, and of finished ones the newest. */
 export function tasksIn({ Tasks, Execution }) {
   const all = Object.entries(Tasks?.Entries ?? Execution.Tasks).map(([id, task]) => ({ id, ...task }));
-  const groups = STATES.map((state) => [state, all.filter((task) => task.State === state)]);
+  const groups = STATES.map((state) => [state, all.filter((task) => task.State === state && !task.Removed)]);
   const age = (task) => (["MERGED", "DROPPED"].includes(task.State) ? -task.SinceMs : task.Number);
   const first = (group) => group.sort((one, other) => age(one) - age(other)).slice(0, EACH_SHOWN);
   const counts = Object.fromEntries(groups.map(([state, group]) => [state, group.length]));

@@ -1,0 +1,123 @@
+"""Finished tasks leave the board after the retention period. Statechart 6 adds these rules.
+
+``swoosh.removed_tasks`` says what stays of one. It is never opened again, since no agent could know what to do. So a
+step about one task either needs an unfinished one, or has the guard ``task_kept``. A step that changes tasks besides
+its own passes its result through ``still_removed``.
+
+This is the same region as tasks.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Annotated, Any
+
+from msgspec import Meta
+from msgspec.structs import replace
+
+from swoosh import limits, retention
+from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.hlc import time_text
+from swoosh.inputs import Inputs, check_distinct
+from swoosh.regions import merges, tasks
+from swoosh.removed_tasks import refusal_text, remains
+from swoosh.state import BoardTask, Tasks
+
+# --- removing tasks ---------------------------------------------------------------------------------------------------
+
+
+@inputs
+class OldTasks(Inputs, frozen=True):
+    """The finished tasks to remove. ``archived`` says that the archive has them as they are now."""
+
+    tasks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.REMOVED_TASKS_MAX)]
+    archived: bool = False
+
+    def __post_init__(self) -> None:
+        tasks.check_ids("tasks", *self.tasks)
+        check_distinct("tasks", self.tasks)
+
+
+def removable(board: Tasks) -> Iterator[tuple[str, BoardTask]]:
+    """The tasks that may leave once their ``since_ms`` is older than the period, without a walk over the others."""
+    answered = _answered(board)
+    return (each for each in board.entries.where(_has_ended) if not _still_needed(*each, board, answered))
+
+
+def _has_ended(task: BoardTask) -> bool:
+    """Whether a task that is not removed is finished. A caller's result without a commit awaits no merge."""
+    return not task.removed and (task.is_finished or (task.is_completed_by_caller and not task.commit))
+
+
+def _answered(board: Tasks) -> set[str]:
+    """The tasks about which a person has decided for the next rebuild of the target."""
+    following = board.queue.following if board.queue else None
+    return {each.task for each in following.answers} if following else set()
+
+
+def _still_needed(name: str, task: BoardTask, board: Tasks, answered: set[str]) -> str | None:
+    """Why a task that has ended must stay whole for now."""
+    if task.open_pull_request:
+        return "its pull request is open"
+    if name in answered:
+        return "the target is to be rebuilt with an answer about it"
+    if task.goal and any(board.entries[each].counts_against_limit for each in task.goal.added):
+        return "it is the goal of unfinished tasks"
+    return None
+
+
+@guard
+def tasks_expired(c: Context) -> Verdict:
+    """Reads the policy in force, the tasks and the time; refuses a task that has not been finished for the whole
+    period or is still needed, and tasks that are not archived although the policy wants that."""
+    board, policy = c.regions.tasks, retention.policy_of(c.registry.cluster, c.regions)
+    if not policy.period_ms:
+        return refused(f"{c.project} keeps everything; an admin can set a period with `swoosh retention`")
+    if policy.archive and not c.inputs.archived:
+        return refused(f"the tasks of {c.project} must be archived before they are removed")
+    answered = _answered(board)
+    for name in c.inputs.tasks:
+        task = board.entries.get(name)
+        if task is None:
+            return tasks._no_task(name)
+        if not _has_ended(task):
+            return refused(f"task {name} is {'already removed' if task.removed else f'{task.state}, and not finished'}")
+        if why := _still_needed(name, task, board, answered):
+            return refused(f"task {name} stays, because {why}")
+        if task.since_ms + policy.period_ms > c.now_ms:
+            return refused(f"task {name} stays until {time_text(task.since_ms + policy.period_ms)}")
+    return passed(f"{len(c.inputs.tasks)} tasks have been finished for {policy.period_ms} ms")
+
+
+@effect
+def remove_tasks(c: Context) -> Mapping[str, Any]:
+    """Keep only the ids, outcomes and commits of the tasks."""
+    return tasks._put(c, ((name, remains(c.regions.tasks.entries[name])) for name in c.inputs.tasks))
+
+
+# --- removed tasks stay removed ---------------------------------------------------------------------------------------
+
+
+@guard
+def task_kept(c: Context) -> Verdict:
+    """Reads the task or tasks that the step names; refuses one that was removed after the retention period."""
+    sent = c.inputs
+    for name in [sent.task] if hasattr(sent, "task") else [each.id for each in sent.tasks]:
+        if (task := c.regions.tasks.entries.get(name)) and task.removed:
+            return refused(refusal_text(name, task))
+    return passed("no removed task is named")
+
+
+def still_removed(c: Context, changed: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The result of an effect, in which removed tasks have gained no text. One that it has opened is dropped."""
+    board = changed["tasks"]
+    touched = (each for each in board.entries.changes_since(c.regions.tasks.entries) if each[1].removed)
+    kept = [(name, remains(task if task.is_finished else replace(task, state="DROPPED"))) for name, task in touched]
+    return {"tasks": replace(board, entries=board.entries.update(kept))}
+
+
+@effect
+def reset_target_v2(c: Context) -> Mapping[str, Any]:
+    """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted.
+    Removed ones are always dropped."""
+    return still_removed(c, merges.reset_target(c))

@@ -1,0 +1,32 @@
+"""Lets the retention period pass, and removes finished tasks as the leader does."""
+
+from swoosh import limits
+from swoosh.outcome import Accepted
+from swoosh.regions.task_removal import removable
+
+PERIOD = {"period_ms": limits.RETENTION_MS_MIN, "allow_short": True}
+
+
+def expire(solo):
+    """Set the shortest period, and let it pass."""
+    assert isinstance(solo.propose("RETENTION_SET", PERIOD), Accepted)
+    solo.tick(PERIOD["period_ms"])
+
+
+def remove_finished(solo):
+    """Returns the ids of the removed tasks, sorted."""
+    expire(solo)
+    names = sorted(name for name, _ in removable(solo.regions().tasks))
+    outcome = solo.propose("TASKS_REMOVED", {"tasks": names})
+    assert isinstance(outcome, Accepted), outcome
+    return names
+
+
+def remove_at_desk(desk, project):
+    """As ``remove_finished``, for a desk. Its clock is ahead by the period afterwards."""
+    desk.does(project, "RETENTION_SET", PERIOD, "admin")
+    wall_us = desk.clock.wall_us
+    desk.clock.wall_us = lambda: wall_us() + PERIOD["period_ms"] * 1000
+    names = sorted(name for name, _ in removable(desk.machine.project(project).regions.tasks))
+    desk.does(project, "TASKS_REMOVED", {"tasks": names}, "node")
+    return names
