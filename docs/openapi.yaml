@@ -1094,6 +1094,7 @@ paths:
                         task: {type: string}
                         plan_hash: {$ref: "#/components/schemas/Hash"}
                       additionalProperties: false
+                  erased: {$ref: "#/components/schemas/WhooshErasure"}
                   state_hash: {$ref: "#/components/schemas/Hash"}
                 additionalProperties: false
 
@@ -1880,6 +1881,13 @@ components:
         default_brief_owner: {type: boolean}
       additionalProperties: false
 
+    WhooshErasure:
+      type: object
+      description: Only for an erased project. The key that erased it, the name of that key, and the time
+      required: [by, name, at]
+      properties: {by: {type: string}, name: {type: string}, at: {type: string}}
+      additionalProperties: false
+
     WhooshProject:
       type: object
       required: [id, name, council_id, team_id, brief, repository, status, phase, quarantined, created_at]
@@ -1894,6 +1902,7 @@ components:
         phase: {type: string}
         quarantined: {type: boolean}
         created_at: {type: string}
+        erased: {$ref: "#/components/schemas/WhooshErasure"}
         state_hash: {$ref: "#/components/schemas/Hash"}
       additionalProperties: false
 
@@ -1928,6 +1937,7 @@ components:
         member_set_hash: {oneOf: [{$ref: "#/components/schemas/Hash"}, {type: "null"}]}
         formation_deadline: {type: [string, "null"]}
         ucxl_address: {type: string}
+        erased: {$ref: "#/components/schemas/WhooshErasure"}
         state_hash: {$ref: "#/components/schemas/Hash"}
       additionalProperties: false
 
@@ -1977,6 +1987,7 @@ components:
           properties: {total: {type: integer}, completed: {type: integer}}
           additionalProperties: false
         created_at: {type: string}
+        erased: {$ref: "#/components/schemas/WhooshErasure"}
         state_hash: {$ref: "#/components/schemas/Hash"}
       additionalProperties: false
 
@@ -2231,6 +2242,16 @@ components:
                   issuer: {type: [string, "null"]}
                 additionalProperties: false
               trouble: {type: [string, "null"], description: "The problem that the node reports, or why it does not respond"}
+              cleanup:
+                type: [object, "null"]
+                description: "How far the node is with deleting its older copies after an erasure; null if it sent no report. It is done with an erasure once `cleaned` has reached that index"
+                required: [erased_at, cleaned, stage, error]
+                properties:
+                  erased_at: {type: integer, description: "The log index of the newest erasure that it has applied; 0 for none"}
+                  cleaned: {type: integer, description: "The log index of the last erasure after which it has cleaned up"}
+                  stage: {type: string, description: "What it is doing, for people"}
+                  error: {type: [string, "null"], description: "Why the last attempt has failed; the node keeps trying"}
+                additionalProperties: false
             additionalProperties: false
       additionalProperties: false
 

@@ -288,6 +288,7 @@ PLACES = (
         thing="locks",
         names=r"(?:threading|asyncio|multiprocessing)\.(?:Lock|RLock|Semaphore|BoundedSemaphore|Condition|Barrier)",
         homes=(
+            "cluster/storage/snapshots.py",
             "cluster/storage/syncer.py",
             "cluster/from_whoosh/names.py",
             "cluster/http/whoosh/ingest.py",
@@ -303,7 +304,7 @@ PLACES = (
         homes=(
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
             *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/transport.py"),
-            *("cluster/telemetry/logs.py", "cluster/runtime/system.py", CHAOS),
+            *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
         ),
         advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
     ),

@@ -33,6 +33,7 @@ from cluster.runtime.randomness import SeededEntropy
 from cluster.security.tls import PeerName
 from cluster.storage import layout
 from cluster.storage.kv import Batch, Family, KeyValue
+from cluster.storage.purge import MemoryPurger
 from cluster.storage.store import ORIGIN, Store
 from cluster.telemetry.metrics import Metrics
 from swoosh import genesis as genesis_document
@@ -210,6 +211,7 @@ class NodeProcess(Process):
             syncer=self.syncer,
             shelf=host.shelf,
             place=host.place,
+            purger=MemoryPurger(host.kv),
             transport=self.transport,
             peers=PeerHttp(context, self.name, self.clock),
             send=OutsideHttp(context, self._ask_outside, self.clock, (self.name, host.starts)).send,

@@ -17,6 +17,7 @@ import click
 
 from cluster.agents.policy import history
 from cluster.cli.completion import task_ids
+from cluster.cli.erased import erasure_in, sentence_about
 from cluster.cli.shared import (
     Connection,
     connected,
@@ -384,10 +385,14 @@ def projects(connection: Connection) -> None:
 
     found = connection.ask(ask)
     rows = (
-        (row["project"], row["phases"].get("Lifecycle"), row["phases"].get("Execution"), short(row["state_hash"]))
+        (row["project"], _lifecycle(row["phases"]), row["phases"].get("Execution"), short(row["state_hash"]))
         for row in found
     )
     connection.show(found, ("PROJECT", "LIFECYCLE", "EXECUTION", "STATE-HASH"), rows)
+
+
+def _lifecycle(phases: Mapping[str, str]) -> str | None:
+    return "ERASED" if phases.get("Retention") == "ERASED" else phases.get("Lifecycle")
 
 
 @click.command(epilog="Example: swoosh state --project atlas --projection Council,Execution")
@@ -413,7 +418,10 @@ def state(connection: Connection, project: str, projection: str, consistency: st
     async def ask(client: Client) -> Any:
         query = {"project": project, "consistency": consistency} | ({"projection": projection} if projection else {})
         query |= {} if at is None else {"at": await place(client, project, at)}
-        return await client.get("/state", **query)
+        found = await client.get("/state", **query)
+        if erasure := erasure_in(found["projection"]):
+            say(await sentence_about(client, project, erasure))
+        return found
 
     found = connection.ask(ask, attempt=connection.timeout)
     rows = (

@@ -59,6 +59,7 @@ from cluster.shhh.scanner import Scanner
 from cluster.storage import layout
 from cluster.storage.history import History
 from cluster.storage.kv import Family, RocksKeyValue, StoreMissing, free_bytes
+from cluster.storage.purge import DirectoryPurger
 from cluster.storage.snapshot_install import DirectoryPlace
 from cluster.storage.snapshots import DirectoryShelf
 from cluster.storage.store import Store
@@ -245,6 +246,7 @@ async def run(
             syncer=syncer,
             shelf=DirectoryShelf(settings.snapshots_path),
             place=place,
+            purger=DirectoryPurger(kv, settings.data_dir, settings.snapshots_path, History(settings.history_path)),
             transport=transport,
             peers=peers,
             send=sockets.send,

@@ -344,7 +344,7 @@ def ask_for_completion(
         return []
 
 
-def _complete_project(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
+def complete_project(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """The projects that begin so."""
 
     async def read(client: Client) -> list[CompletionItem]:
@@ -374,7 +374,7 @@ project_option = click.option(
     default=DEFAULT_PROJECT,
     show_default="that of the repository, or default",
     callback=_project,
-    shell_complete=_complete_project,
+    shell_complete=complete_project,
     help="The project's name.",
 )
 

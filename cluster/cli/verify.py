@@ -36,7 +36,8 @@ from cluster.storage.store import Store
 def verify(path: Path, replay: bool, base: Path | None, output: str) -> None:
     """Check a stopped node's directory, a snapshot or a backup for damage.
 
-    Signatures are verified too. If old log entries have been deleted, --replay needs a --base that covers them.
+    Signatures are verified too. If old log entries have been deleted, --replay starts at the oldest snapshot in the
+    node's directory that the log continues, or at --base. It says where it starts.
 
     A backup is unpacked into the temporary directory (TMPDIR) first.
 
@@ -46,8 +47,11 @@ def verify(path: Path, replay: bool, base: Path | None, output: str) -> None:
         kv = open_store(stack, path)
         reports = [examine(kv, packaged_chart())]
         if replay or base is not None:
-            earlier = open_store(stack, base) if base is not None else None
+            start = base or _own_base(path, kv)
+            earlier = open_store(stack, start) if start is not None else None
             reports.append(examine_replay(kv, packaged_chart(), earlier, audited=True))
+            if (after := reports[1].replayed_from) and output != "json":
+                say(_start_of_replay(after, start, Store(kv).erased_at))
         seen = "" if any(report.findings for report in reports) else _seen(kv)
     is_replayed = len(reports) > 1 and not reports[1].unchecked
     if output == "json":
@@ -58,6 +62,20 @@ def verify(path: Path, replay: bool, base: Path | None, output: str) -> None:
         raise click.exceptions.Exit(1)
     if base is not None and not is_replayed:
         fail(f"nothing was replayed from {base}")
+
+
+def _own_base(path: Path, kv: KeyValue) -> Path | None:
+    """The oldest snapshot in a node's directory from which its log continues. None if the log is whole, or if there is
+    no such snapshot."""
+    first = first_logged(kv)
+    complete = (manifest.parent for manifest in path.glob(f"snapshots/*/{MANIFEST_NAME}"))
+    usable = {int(each.name): each for each in complete if each.name.isdecimal() and int(each.name) >= first - 1}
+    return usable[min(usable)] if first > 1 and usable else None
+
+
+def _start_of_replay(after: int, base: Path | None, erased_at: int) -> str:
+    erasure = f" The erasure at index {erased_at} has deleted all earlier states." if 0 < erased_at <= after else ""
+    return f"The replay starts after index {after}, with the state in {base}.{erasure}"
 
 
 def _seen(kv: KeyValue) -> str:

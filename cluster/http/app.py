@@ -50,6 +50,7 @@ from cluster.http.short_waits import SHORT_WAITS, ShortWaits
 from cluster.node.node import Node
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import CONTENT_TYPE, Metrics
+from swoosh.machine import Applied
 
 if TYPE_CHECKING:
     from cluster.telemetry.traces import Traces
@@ -92,6 +93,7 @@ def public_app(
     app[shared_answers.ANSWERS] = shared_answers.Answers()
     watchers = app[watch.WATCHERS] = watch.Watchers(limits.watchers)
     node.on_applied += [watchers.see, *(each.on_applied for each in (metrics, traces) if each), logs.transitions]
+    node.on_applied.append(partial(_drop_answers_after_erasure, app))
     board.follow(app, node)
     whoosh.follow(app, node)
     app[SHORT_WAITS] = ShortWaits(limits.answer)
@@ -108,6 +110,12 @@ def public_app(
         plugin.add_to(app)
     app[HAS_PLUGIN_MIDDLEWARE] = len(app.middlewares) > own_middlewares
     return app
+
+
+def _drop_answers_after_erasure(app: web.Application, applied: Applied) -> None:
+    if any(removal.is_erasure for removal in applied.removals):
+        app[state.ENCODED].clear()
+        app[shared_answers.ANSWERS].clear()
 
 
 @routes.get("/metrics")

@@ -35,7 +35,7 @@ def follow(app: web.Application, node: Node) -> None:
     """Let the application keep the versions and indexes of the boards that are read."""
     versions = app[VERSIONS] = BoardVersions()
     with_boards = app[WITH_BOARDS] = ProjectsWithBoards()
-    app[INDEXED] = IndexedBoards()
+    indexed = app[INDEXED] = IndexedBoards()
 
     def note(applied: Applied) -> None:
         for record, _ in applied.records:
@@ -43,6 +43,10 @@ def follow(app: web.Application, node: Node) -> None:
                 with_boards.note(record.project)
             if versions.follows(record.project) and (project := node.machine.project(record.project)):
                 versions.note(project)
+        for removal in applied.removals:
+            if removal.is_erasure:
+                for cache in (versions, indexed, with_boards):
+                    cache.forget(removal.project)
 
     node.on_applied.append(note)
 

@@ -22,6 +22,7 @@ from cluster.http.request import METRICS, NODE, READ_THROTTLE
 from cluster.network.outbound import Unreachable
 from cluster.network.peer_calls import Misunderstood, PeerCall, Peers
 from cluster.node import election_log
+from cluster.node.cleanup import Progress
 from cluster.node.election_log import Election
 from cluster.node.node import Node
 from cluster.runtime.clock import within
@@ -57,6 +58,7 @@ class Report(msgspec.Struct, frozen=True):
     caller_certificate_until: int | None = None
     elections: tuple[Election, ...] = ()
     trust: Trust | None = None
+    cleanup: Progress | None = None
 
 
 REPORT = PeerCall[str, Report]("/peer/report", None, Decoder(Report))
@@ -96,7 +98,8 @@ class MemberReports:
 
     def own(self) -> Report:
         """This node's report."""
-        node = self._node
+        node, cleanup = self._node, self._node.cleanup.progress
+        troubles = (node.health.reason, *_differences(node), *_troubles_outside(node), cleanup.trouble)
         return Report(
             role=node.raft.role.name.lower(),
             term=node.raft.term,
@@ -105,12 +108,12 @@ class MemberReports:
             cluster_hash=node.machine.cluster_hash if node.health.caught_up else None,
             certificate_until=None if node.certificate is None else node.certificate.expires_at,
             version=health.VERSION,
-            trouble="; ".join(filter(None, (node.health.reason, *_differences(node), *_troubles_outside(node))))
-            or None,
+            trouble="; ".join(filter(None, troubles)) or None,
             plugin_data=msgspec.Raw(self.plugin_data()),
             caller_certificate_until=health.caller_certificate_until(node),
             elections=tuple(node.elections.seen),
             trust=None if node.certificate is None else node.certificate.trust,
+            cleanup=cleanup,
         )
 
     async def reports(self) -> dict[str, Report]:

@@ -227,10 +227,15 @@ def become_new(held: KeyValue, genesis: Genesis, chart: Chart, now_us: int) -> P
 
 
 def _forget_the_node(held: KeyValue) -> None:
-    """Remove what is not state: log, votes, members, refusals, snapshots, and what the old members had agreed on."""
+    """Remove what is not state: log, votes, members, refusals, snapshots, and what the old members had agreed on.
+
+    The index of the last erasure stays, so that the new nodes clean up after it: the old one may not have been done.
+    """
     batch = Batch()
     for family in (Family.META, Family.LOG, *layout.NODE_LOCAL):
         batch.delete_range(family, b"", _END)
+    if (erased := held.get(Family.META, layout.ERASED)) is not None:
+        batch.put(Family.META, layout.ERASED, erased)
     held.write(batch, sync=True)
 
 

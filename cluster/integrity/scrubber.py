@@ -58,6 +58,7 @@ class Scrubber:
         self._begun = origins(Subject(store, chart, genesis))
         self._steps_last_pass = self._steps_expected = 0
         self._finished_at: float | None = None
+        self._starts_over = False
         self.passes = 0
         """How many complete passes were made since the node started."""
         self.steps = 0
@@ -74,21 +75,30 @@ class Scrubber:
         await self._clock.sleep(min(FIRST_AFTER_SECONDS, self._period / 10))
         while True:
             started = self._clock.monotonic()
-            await self._pass()
+            while not await self._pass():
+                pass
             took = self._clock.monotonic() - started
             if took > self._period / 2:
                 _log.warning("the scrubber does not keep up", took_s=round(took), period_s=self._period)
             await self._clock.sleep(max(PAUSE_SECONDS, self._period / 2 - took))
 
-    async def _pass(self) -> None:
-        self.steps, in_slice, slice_began = 0, 0, self._clock.monotonic()
+    def start_over(self) -> None:
+        """Give up the current pass, and begin another. While it reads a project, RocksDB cannot delete those files."""
+        self._starts_over = True
+
+    async def _pass(self) -> bool:
+        """Read everything. Returns False if the pass was given up."""
+        self.steps, in_slice, slice_began, self._starts_over = 0, 0, self._clock.monotonic(), False
         for _ in self.everything():
             self.steps, in_slice = self.steps + 1, in_slice + 1
             if in_slice >= SLICE_STEPS or self._clock.monotonic() - slice_began >= SLICE_SECONDS:
                 await self._clock.sleep(self._pause())
+                if self._starts_over:
+                    return False
                 in_slice, slice_began = 0, self._clock.monotonic()
         self.passes, self._finished_at = self.passes + 1, self._clock.monotonic()
         self._steps_last_pass = self._steps_expected = self.steps
+        return True
 
     def _pause(self) -> float:
         """The pause between two slices, short enough for a pass in a quarter of the period. It is expected to have as

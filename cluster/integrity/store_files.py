@@ -5,7 +5,8 @@ cases: for a new cluster, for a node of a new cluster on its own machine (both `
 store (`swoosh serve --rejoin`). In the last case the store is marked, synced, before it is used, and does not count for
 a majority until the members have accepted it.
 
-Nothing here is ever deleted or repaired. A store that is replaced is moved aside, so that it can be examined.
+Nothing here is ever deleted or repaired. A store that is replaced is moved aside, so that it can be examined. Only the
+cleanup after an erasure deletes it (cluster/storage/purge.py).
 
 Operators may run `swoosh serve --rejoin` as root. The files then go to the owner of the data directory, since the node
 later runs as that user. A file that the user may not open is no damage, and no reason to replace a store.
@@ -26,6 +27,7 @@ from cluster.runtime.randomness import Entropy
 from cluster.security import owners
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing, sync_directory
+from cluster.storage.purge import cleaned_in, mark_set_aside
 from cluster.storage.snapshot_install import CURRENT_NAME, INCOMING_NAME, READY_NAME
 from cluster.storage.snapshots import is_ours
 from cluster.storage.store import ORIGIN, Store
@@ -156,12 +158,12 @@ def set_aside(settings: Config) -> list[Path]:
     The store is moved first: if this is interrupted, a witness without a store still shows that the store is lost.
     """
     installing = [settings.data_dir / name for name in (CURRENT_NAME, INCOMING_NAME, READY_NAME)]
-    return _move([settings.store_path, settings.witness_path, *_snapshots(settings), *installing])
+    return _move(settings, [settings.store_path, settings.witness_path, *_snapshots(settings), *installing])
 
 
 def set_snapshots_aside(settings: Config) -> list[Path]:
     """Move only the snapshots and the history aside. They may hold the wrong state too, and peers borrow snapshots."""
-    return _move([*_snapshots(settings), settings.history_path])
+    return _move(settings, [*_snapshots(settings), settings.history_path])
 
 
 def _snapshots(settings: Config) -> list[Path]:
@@ -169,8 +171,8 @@ def _snapshots(settings: Config) -> list[Path]:
     return sorted(path for path in settings.snapshots_path.glob("*") if path.name.isdecimal() and is_ours(path))
 
 
-def _move(places: list[Path]) -> list[Path]:
-    number = 1
+def _move(settings: Config, places: list[Path]) -> list[Path]:
+    number, cleaned = 1, cleaned_in(settings.store_path)
     while any(_beside(path, number).exists() for path in places):
         number += 1
     moved = []
@@ -178,6 +180,8 @@ def _move(places: list[Path]) -> list[Path]:
         if path.exists():
             moved.append(path.rename(_beside(path, number)))
             sync_directory(path.parent)
+            if path.name != INCOMING_NAME:  # that came from a peer, which may not have cleaned up
+                mark_set_aside(moved[-1], cleaned)
     return moved
 
 

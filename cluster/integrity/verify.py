@@ -31,12 +31,14 @@ class Report(msgspec.Struct, frozen=True):
 
     ``unchecked`` lists what could not be checked and why; that is not a finding. At most ``FINDINGS_MAX`` findings are
     listed. ``checkpoint`` is the last state that a majority of the nodes agreed on.
+    ``replayed_from`` is the index of the state with which a replay began, if that is not the genesis.
     """
 
     index: int
     findings: tuple[Finding, ...]
     unchecked: tuple[str, ...] = ()
     checkpoint: Checkpoint | None = None
+    replayed_from: int = 0
 
 
 def examine(kv: KeyValue, chart: Chart) -> Report:
@@ -71,7 +73,7 @@ def examine_replay(kv: KeyValue, chart: Chart, base: KeyValue | None = None, *, 
             return Report(upto, (), (f"replay: {error}",))
     except (Corrupt, Malformed) as error:
         return Report(0, (Finding("state", "store", str(error)),))
-    return Report(upto, tuple(findings[:FINDINGS_MAX]))
+    return Report(upto, tuple(findings[:FINDINGS_MAX]), replayed_from=after)
 
 
 def examine_projects(kv: KeyValue, chart: Chart) -> Report:
@@ -107,7 +109,8 @@ def _obstacle(found: Subject, earlier: Store | None, after: int) -> str | None:
     """Why a replay cannot begin: entries are missing, or this build lacks the first chart."""
     first = first_logged(found.store.kv)
     if first > after + 1:
-        return f"the log begins at index {first}, the base is at {after}"
+        cause = f"; an erasure at index {first - 1} has deleted the rest" * (first - 1 == found.store.erased_at)
+        return f"the log begins at index {first}, the base is at {after}{cause}"
     if earlier is None and found.chart.find(found.genesis.chart_hash) is None:
         return f"the genesis names chart {found.genesis.chart_hash}, which this build lacks"
     return None

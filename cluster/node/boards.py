@@ -14,6 +14,7 @@ from swoosh.client.task_index import IndexedTasks, TaskIndex
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.machine import Machine
 from swoosh.merkle import MerkleMap
+from swoosh.retention import erasure_of
 from swoosh.state import BoardTask, MergeQueue, Project, ProjectUsage, Tasks, as_project
 
 VERSIONS_MAX = 4_096
@@ -28,6 +29,10 @@ UNUSED = "unused"
 def version_of(project: Project) -> str:
     """The version of a project's board: the hash of its region Tasks."""
     return project.region_hashes.get("Tasks", UNUSED)
+
+
+def _has_board(project: Project) -> bool:
+    return version_of(project) != UNUSED and erasure_of(project.regions) is None
 
 
 class BoardVersions:
@@ -54,6 +59,12 @@ class BoardVersions:
             if len(self._earlier) > VERSIONS_MAX:
                 self._earlier.popitem(last=False)
 
+    def forget(self, project_id: str) -> None:
+        """Drop all versions of a project's board."""
+        self._current.pop(project_id, None)
+        for key in [key for key in self._earlier if key[0] == project_id]:
+            del self._earlier[key]
+
     def find(self, project: Project, version: str) -> Tasks | None:
         """The project's board as it was at a version; None if this node does not know it."""
         self.note(project)
@@ -67,6 +78,10 @@ class IndexedBoards:
 
     def __init__(self) -> None:
         self._latest: dict[str, tuple[MerkleMap[BoardTask], IndexedTasks]] = {}
+
+    def forget(self, project_id: str) -> None:
+        """Drop what is kept of a project's board."""
+        self._latest.pop(project_id, None)
 
     def snapshot(self, project: Project, *, keep: bool = True) -> Generator[None, None, Snapshot]:
         """The project's board. At each yield, the caller can do something else. Later calls do not change the result.
@@ -129,6 +144,10 @@ class ProjectsWithBoards:
         self._names[project_id] = None
         self._names.move_to_end(project_id)
 
+    def forget(self, project_id: str) -> None:
+        """This project has no board any more."""
+        self._names.pop(project_id, None)
+
     def examine(self, machine: Machine) -> Generator[None, None, None]:
         """Look at the next ``EXAMINED_MAX`` of the projects that existed at the first call, with a yield after each."""
         if self._unexamined is None:
@@ -137,7 +156,7 @@ class ProjectsWithBoards:
             if not self._unexamined:
                 return
             project = machine.project(self._unexamined.pop())
-            if project and version_of(project) != UNUSED and project.id not in self._names:
+            if project and _has_board(project) and project.id not in self._names:
                 self._names[project.id] = None
                 self._names.move_to_end(project.id, last=False)
             yield

@@ -24,6 +24,7 @@ from cluster.node.automatic_votes import AutomaticVotes
 from cluster.node.background import BackgroundTasks
 from cluster.node.catch_up import CatchUp
 from cluster.node.change_readiness import ChangeReadiness
+from cluster.node.cleanup import Cleanup
 from cluster.node.election_log import ElectionLog
 from cluster.node.forwarder import Forwarder
 from cluster.node.greetings import Greetings
@@ -143,6 +144,7 @@ class Node:
         self.donor = Donor(config.node_id, parts.shelf, clock)
         self.snapshots = self._snapshots(chart, pace)
         self.scrubber = Scrubber(machine, store, chart, genesis, clock, config.file.scrub_seconds)
+        self.cleanup = self._cleanup()
         self.look_back = None
         if parts.history is not None:
             self.look_back = LookBack(parts.history, genesis, store, self.raft, clock)
@@ -205,7 +207,18 @@ class Node:
             check=self._parts.check_snapshot,
             on_contradiction=self.checkpoints.doubt,
             is_lent=self.donor.is_lent,
+            recall=self.donor.recall,
             may_write=lambda: self.raft.stalled_s is None,
+        )
+
+    def _cleanup(self) -> Cleanup:
+        return Cleanup(
+            *(self.machine, self.store, self._parts.purger, self.clock),
+            raft=self.raft,
+            proposals=self._proposals,
+            snapshots=self.snapshots,
+            installer=self.installer,
+            scrubber=self.scrubber,
         )
 
     def _add_member_changes(self) -> None:
@@ -259,7 +272,8 @@ class Node:
         self.on_leader: list[Callable[[], None]] = []
         """Called when this node's role, its term or the leader it knows has changed."""
         self.on_applied: list[Callable[[Applied], None]] = [
-            *(self.snapshots.on_applied, quota.on_applied, gate.on_applied, self._automatic_votes.on_applied)
+            *(self.snapshots.on_applied, quota.on_applied, gate.on_applied, self._automatic_votes.on_applied),
+            self.cleanup.on_applied,
         ]
         self._providers = self._providers_for(config)
         self._check_support()
@@ -286,6 +300,7 @@ class Node:
             self.catch_up.run(),
             self.installer.run(lambda: self.raft.applied_index),
             self.scrubber.run(),
+            self.cleanup.run(),
             self._automatic_votes.run(),
             *(plugin.run() for plugin in self.plugins),
         )
@@ -367,6 +382,7 @@ class Node:
             self._check_timer.cancel()
         self._background.cancel()
         await self.snapshots.settle()
+        await self.cleanup.settle()
         await self.raft.stop()
         self._forwarder.stop()
 

@@ -21,6 +21,7 @@ from cluster.security.node_key import NodeKey
 from cluster.security.renewal import Renewal
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue
+from cluster.storage.purge import Purger
 from cluster.storage.snapshot_install import Place
 from cluster.storage.snapshot_turns import SECTION_ENTRIES
 from cluster.storage.snapshots import FIRST_AFTER_SECONDS, MIN_INTERVAL_SECONDS, Check, Shelf
@@ -39,6 +40,7 @@ class Parts:
         syncer: runs the writes of the log.
         shelf: keeps this node's snapshots.
         place: receives snapshots from peers.
+        purger: removes erased data from the files.
         transport: carries consensus messages between members.
         peers: carries questions to other members (cluster/network/peer_calls.py).
         send: sends a request to an outside system.
@@ -58,6 +60,7 @@ class Parts:
     syncer: Syncer
     shelf: Shelf
     place: Place
+    purger: Purger
     transport: Links
     peers: Peers
     send: Send

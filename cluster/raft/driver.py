@@ -462,6 +462,14 @@ class Raft:
         if self._is_running and self.retention.cut(behind, self.applied_index):
             self.kick()
 
+    def cut_before(self, first: int) -> None:
+        """Drop the entries before `first`, whoever may still need them. It must be before the last applied entry."""
+        self.retention.cut_before(first)
+        if self.is_voter:
+            self.kick()
+        else:
+            self._journal.sync()  # it has no ticks
+
     # --- called by the transport --------------------------------------------------------------------------------------
 
     def local_hello(self) -> Hello:

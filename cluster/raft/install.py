@@ -91,6 +91,9 @@ class Installer:
         self._bytes_per_second = bytes_per_second
         self._wanted: tuple[str, int] | None = None
         self._asked = Bell()
+        self._discarded = asyncio.Event()
+        """Clear while somebody waits for `discard_partial`."""
+        self._discarded.set()
         self._unsound: set[str] = set()
         """Donors whose files were not what they had offered."""
         self.progress: Progress | None = None
@@ -103,6 +106,12 @@ class Installer:
         self._asked.ring()
         return None
 
+    async def discard_partial(self) -> None:
+        """Remove a snapshot that is partly fetched. An install in progress ends first."""
+        self._discarded.clear()
+        self._asked.ring()
+        await self._discarded.wait()
+
     async def run(self, applied: Callable[[], int]) -> None:
         """Install requested snapshots until cancelled. `applied` returns the index that the node has reached by
         itself."""
@@ -110,8 +119,9 @@ class Installer:
             await self._place.discard()  # of one that was removed in part, the rest may be here
         while True:
             half = self._place.offered()
-            if half is not None and half.manifest.last_applied_index <= applied():
+            if not self._discarded.is_set() or (half is not None and half.manifest.last_applied_index <= applied()):
                 await self._place.discard()
+                self._discarded.set()
             self._wanted = None  # the leader asks again if it is still needed
             await self._asked.rest(self._clock, LOOK_SECONDS)
             if self._wanted is None:

@@ -76,12 +76,18 @@ class Retention:
     def cut(self, behind: int, applied: int) -> bool:
         """Drop the entries that are neither kept nor leased. Call it between two ticks; the next barrier makes it
         durable."""
-        first, journal = self._first_kept(behind, applied), self._journal
-        if first is None:
-            return False
+        first = self._first_kept(behind, applied)
+        if first is not None:
+            self.cut_before(first)
+        return first is not None
+
+    def cut_before(self, first: int) -> None:
+        """Drop the entries before `first`, also those that are kept or leased. It must be before the last applied
+        entry."""
+        journal = self._journal
         _log.info("log cut", before=first, was=journal.first_index, last=journal.last_index)
         journal.cut_before(first)
-        return True
+        self._leases = {peer: lease for peer, lease in self._leases.items() if lease.index >= first}
 
     def _first_kept(self, behind: int, applied: int) -> int | None:
         """Where the log would begin after a cut; None if that would drop too little.

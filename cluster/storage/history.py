@@ -13,8 +13,9 @@ A file gets its name only when it is complete. An earlier state is the one at th
 after it applied. So a new part begins when the last one has grown as large as a state, and old parts can be removed
 whole.
 
-The files are written by the process that checks snapshots, never by the node itself. A backup has a copy of them, and
-so does the cluster that is restored from it. This module does not apply entries.
+The files are written by the process that checks snapshots, never by the node itself, which only removes them after an
+erasure. A backup has a copy of them, and so does the cluster that is restored from it. This module does not apply
+entries.
 """
 
 from __future__ import annotations
@@ -160,6 +161,16 @@ class History:
                 total -= part.size
                 (part.path / (STATE + SUFFIX)).unlink()  # first: without it, an interrupted removal leaves no part
                 shutil.rmtree(part.path)
+
+    def remove_before(self, index: int) -> None:
+        """Remove, durably, every part that begins before an entry, also those that are incomplete or ``held``."""
+        if not self.directory.is_dir():
+            return
+        for path in self.directory.iterdir():
+            if (begin := _mark_of(path)) is not None and begin.index < index:
+                (path / (STATE + SUFFIX)).unlink(missing_ok=True)
+                shutil.rmtree(path)
+        kv.sync_directory(self.directory)
 
     # --- copying ------------------------------------------------------------------------------------------------------
 

@@ -21,7 +21,9 @@ import bisect
 import fcntl
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import StrEnum
+from itertools import pairwise
 from pathlib import Path
 from typing import NoReturn
 
@@ -29,7 +31,9 @@ import msgspec
 from rocksdict import (
     BlockBasedIndexType,
     BlockBasedOptions,
+    BottommostLevelCompaction,
     Checkpoint,
+    CompactOptions,
     DbClosedError,
     DBRecoveryMode,
     Options,
@@ -46,6 +50,10 @@ from cluster.security import owners
 from cluster.storage import endless_records
 
 _MIB = 1 << 20
+_MANIFEST_BYTES = 4 * _MIB
+"""RocksDB begins a new list of its files when the list is longer than this. That is enough for more than a terabyte."""
+_FILES_A_PIECE = 4
+_ERRORS = "rocksdb.background-errors"
 
 
 class Family(StrEnum):
@@ -119,7 +127,7 @@ class RocksKeyValue:
     """The real store. Call `create` once for a new node, and `open` at every start."""
 
     def __init__(self, path: Path, *, create: bool) -> None:
-        self._path = path
+        self.path = path
         self.staging = path / "checkpoint"
         """Where a checkpoint costs hard links only, whatever the operator has mounted elsewhere."""
         families: dict[str, Options] = {family.value: _options(create) for family in Family}
@@ -220,7 +228,7 @@ class RocksKeyValue:
                 # A synced write would hold the interpreter's lock, and so block all other threads, for as long as the
                 # disk takes. This call syncs the log with everything written to it, and lets other threads run.
                 self._db.flush_wal(True)
-                system.flush_drive(self._path)
+                system.flush_drive(self.path)
         except Exception as error:
             self._fail("write", error)
 
@@ -229,7 +237,7 @@ class RocksKeyValue:
         try:
             for table in self._tables.values():
                 table.flush()
-            system.flush_drive(self._path)
+            system.flush_drive(self.path)
         except Exception as error:
             self._fail("flush", error)
 
@@ -239,6 +247,77 @@ class RocksKeyValue:
             Checkpoint(self._db).create_checkpoint(str(path))
         except Exception as error:
             self._fail("checkpoint", error)
+
+    # --- removing deleted rows from the files; all of these are slow, and may run in a thread -------------------------
+
+    def retire_logs(self) -> set[str]:
+        """Make RocksDB drop its present write-ahead logs. Returns their names."""
+        names = {file.name for file in self.path.glob("*.log")}
+        self._change_list_of_files(b"")
+        self.flush()
+        return names
+
+    def pieces(self, start: bytes | None, end: bytes | None) -> list[tuple[bytes | None, bytes | None]]:
+        """The ranges to compact, in this order, for the range from ``start`` to ``end``.
+
+        A compaction cannot be interrupted, and others wait for it. So a long range is first compacted a few files at a
+        time, which leaves little to do for the last one: the whole range.
+        """
+        if start is None or end is None:
+            return [(start, end)]
+        inside = sorted(key for file in self._db.live_files() if start < (key := file["start_key"]) < end)
+        return [*pairwise([start, *inside[_FILES_A_PIECE::_FILES_A_PIECE]]), (start, end)]
+
+    def compact(self, family: Family, start: bytes | None, end: bytes | None) -> None:
+        """Rewrite every file with keys in this range, without deleted and overwritten rows. None is no bound."""
+        self._compact(self._tables[family], start, end)
+
+    def _compact(self, table: Rdict, start: bytes | None, end: bytes | None) -> None:
+        options = CompactOptions()
+        options.set_bottommost_level_compaction(BottommostLevelCompaction.force())  # else deleted keys may stay there
+        errors = self._db.property_int_value(_ERRORS)
+        table.compact_range(start, end, options)
+        if self._db.property_int_value(_ERRORS) != errors:  # rocksdict does not raise them
+            raise OSError(f"a compaction has failed; the cause is in {self.path / 'LOG'}")
+
+    def retire_manifest(self) -> set[str]:
+        """Make RocksDB begin a new list of its files. Returns the names of the old lists.
+
+        The list has the first and the last key of every file since it was begun. RocksDB replaces it only at its start
+        and when it is too long, and one file with a very long key makes it so.
+        """
+        names = {file.name for file in self.path.glob("MANIFEST-*")}
+        while (self.path / "CURRENT").read_text(encoding="ascii").strip() in names:
+            self._change_list_of_files(bytes(_MANIFEST_BYTES // 2))
+        self._compact(self._db, None, None)
+        return names
+
+    def _change_list_of_files(self, key: bytes) -> None:
+        """Write a key and its deletion to new files of RocksDB's default family, which holds nothing else."""
+        try:
+            self._db.put(key, b"")
+            self._db.flush()
+            self._db.delete_range(b"", b"\1")
+            self._db.flush()
+        except Exception as error:
+            self._fail("flush", error)
+
+    def unused_tables(self) -> set[str]:
+        """The names of the table files that are not part of the store: no longer, or not yet."""
+        return self.still_there({file.name for file in self.path.glob("*.sst")})
+
+    def still_there(self, names: set[str]) -> set[str]:
+        """Those of the files that exist, and are not tables of the store."""
+        live = {file["name"].lstrip("/") for file in self._db.live_files()}
+        return {name for name in names - live if (self.path / name).exists()}
+
+    def empty_info_log(self) -> None:
+        """Empty RocksDB's own log, which names the keys at which compactions begin and end."""
+        for file in self.path.glob("LOG.old.*"):
+            file.unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            os.truncate(self.path / "LOG", 0)
+            sync_file(self.path / "LOG")
 
     def close(self) -> None:
         """Close the store. The handles of the families keep RocksDB open, so they are released first.
@@ -258,9 +337,9 @@ class RocksKeyValue:
             self._fail("close", failed)
 
     def _fail(self, what: str, error: Exception) -> NoReturn:
-        _end_if_ours(self._path, error)
+        _end_if_ours(self.path, error)
         code = ExitCode.DAMAGED if _is_damage(error) else ExitCode.DISK
-        exits.fatal(code, f"store {what} failed", path=str(self._path), error=str(error))
+        exits.fatal(code, f"store {what} failed", path=str(self.path), error=str(error))
 
 
 def _options(create: bool) -> Options:
@@ -277,6 +356,7 @@ def _options(create: bool) -> Options:
     options.set_max_background_jobs(2)
     options.set_level_zero_file_num_compaction_trigger(8)  # by default 4: a compaction writes all of a family anew
     options.set_bytes_per_sync(_MIB)  # else a table file goes to the disk at once, and a sync of the log waits for it
+    options.set_max_manifest_file_size(_MANIFEST_BYTES)
     options.set_keep_log_file_num(3)
     options.set_max_log_file_size(8 * _MIB)
     return options
@@ -340,6 +420,8 @@ class MemoryKeyValue:
         self._disk = Tables()
         self._unsynced: list[Batch] = []
         self.checkpoints: dict[Path, MemoryKeyValue] = {}
+        self.cleaned = 0
+        """In place of the file ``CLEANED`` (purge.py)."""
 
     def get(self, family: Family, key: bytes) -> bytes | None:
         return self._live.values[family].get(key)

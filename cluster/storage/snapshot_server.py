@@ -117,6 +117,10 @@ class Donor:
             if offer is not None and loan is not None:
                 self._end(loan)
 
+    def recall(self) -> None:
+        """End the current loan, because its snapshot is being deleted. The borrower's next read fails."""
+        self._loan = None
+
     def _end(self, loan: Loan) -> None:
         """Let other peers borrow."""
         if self._loan is loan:

@@ -15,7 +15,7 @@ Each snapshot is checked before the next is taken. A check uses only idle time, 
 the load. Only a snapshot that an operator orders does not wait for it.
 
 A snapshot is complete once ``manifest.json`` has its final name. One without it was interrupted, and is removed. A
-snapshot that a peer (snapshot_server.py) or a check needs is kept until they are done.
+snapshot that a peer (snapshot_server.py) or a check needs is kept until they are done, except after an erasure.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ import asyncio
 import os
 import re
 import shutil
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, closing, contextmanager, suppress
 from pathlib import Path
 
 import structlog
 
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock, Handle
+from cluster.runtime.clock import Bell, Clock, Handle
 from cluster.runtime.exits import ExitCode
-from cluster.runtime.together import until_one_ends
+from cluster.runtime.together import end_all, until_one_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
 from cluster.storage.snapshot_install import File, digest_of, piece_of
@@ -78,6 +78,7 @@ class Snapshots:
         check: examines each new snapshot.
         on_contradiction: called with what a check found. It does not return: the node must not go on.
         is_lent: whether a peer is reading the snapshot at an index.
+        recall: ends such a loan.
         may_write: False while a write would have to wait for a slow sync.
     """
 
@@ -95,11 +96,12 @@ class Snapshots:
         check: Check | None = None,
         on_contradiction: Callable[[str], Awaitable[None]] | None = None,
         is_lent: Callable[[int], bool] = lambda index: False,
+        recall: Callable[[], None] = lambda: None,
         may_write: Callable[[], bool] = lambda: True,
     ) -> None:
         self._store, self._shelf, self._clock = store, shelf, clock
         self.turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
-        self._on_contradiction, self._may_write = on_contradiction, may_write
+        self._on_contradiction, self._may_write, self._recall = on_contradiction, may_write, recall
         self._reverb_transitions = frozenset(_reverb_transitions(chart))
         self._kept = shelf.manifests()
         self._first_after, self._apart = first_after, apart
@@ -113,6 +115,10 @@ class Snapshots:
         self._needed: tuple[int, ...] = (self._newest_index,)
         """The snapshots that the running check reads, or the one at which the next will begin."""
         self._check_began: float | None = None
+        self._checking: asyncio.Future[str | None] | None = None
+        self._turn = asyncio.Lock()  # guards no state: the shelf works on one snapshot at a time
+        self._is_replacing = self._was_replaced = False
+        self._replaced = Bell()
         self.verified = 0
         """The index of the newest snapshot that this process has taken and checked. No log entry before it is needed
         any more, not even for the next check."""
@@ -175,29 +181,65 @@ class Snapshots:
         while True:
             await self._taken.wait()
             self._taken.clear()
-            if self._newest_index > self.verified:
-                await self._check_newest()
-            await self._clock.sleep(self._min_interval)
+            if self._newest_index > self.verified and not await self._check_newest():
+                continue
+            await self._replaced.rest(self._clock, self._min_interval)
             if not self._taken.is_set():
                 self._may_take.set()
 
-    async def _check_newest(self) -> None:
-        """Check the newest snapshot against the last one that was checked, which covers any in between."""
+    async def _check_newest(self) -> bool:
+        """Check the newest snapshot against the last one that was checked, which covers any in between. Returns False
+        if it was replaced before the check had ended."""
+        if self._is_replacing:
+            return False
         *older, target = (manifest.last_applied_index for manifest in self._kept)
         base = max((index for index in older if index <= self._needed[-1]), default=0)
         self._needed, self._check_began = (base, target), self._clock.monotonic()
         if self._check is not None:
             earlier = self._shelf.path(base) if base else None
-            contradiction = await self._check(earlier, self._shelf.path(target), self.turns.replays(base, target))
-            if contradiction is not None and self._on_contradiction is not None:
+            replays = self.turns.replays(base, target) and not (self._was_replaced and earlier is None)
+            checking = self._checking = asyncio.ensure_future(self._check(earlier, self._shelf.path(target), replays))
+            try:
+                await asyncio.wait([checking])
+            finally:
+                await end_all([] if checking.done() else [checking])
+            if checking.cancelled():
+                return False
+            if (contradiction := checking.result()) is not None and self._on_contradiction is not None:
                 await self._on_contradiction(contradiction)
         self._needed, self._check_began, self.verified = (target,), None, target
+        return True
+
+    @asynccontextmanager
+    async def replaced(self, machine: Machine) -> AsyncIterator[None]:
+        """Delete all snapshots, also those that a check or a peer is reading, and take a new one after the block.
+
+        No check runs within the block, so nothing writes to the history.
+        """
+        async with self._turn:
+            self._is_replacing = self._was_replaced = True
+            try:
+                await end_all([] if self._checking is None else [self._checking])
+                self._kept, self._needed, self._check_began = [], (0,), None
+                self._recall()
+                await self._shelf.clear()
+                self._recall()  # a peer may have borrowed one meanwhile
+                yield
+                await self._take(machine)
+            finally:
+                self._is_replacing = False
+                self._taken.set()
+                self._replaced.ring()
 
     async def take(self, machine: Machine) -> Manifest:
         """Take a snapshot now. If nothing was applied since the newest one, return that one instead.
 
         ``machine`` must be the one that commits to the store.
         """
+        async with self._turn:
+            return await self._take(machine)
+
+    async def _take(self, machine: Machine) -> Manifest:
         self._due = self.turns.next_section(machine.position.index)
         if self._scheduled is not None:
             self._scheduled.cancel()
@@ -278,6 +320,17 @@ class DirectoryShelf:
     async def finish(self, manifest: Manifest, drop: list[int]) -> None:
         """Make the snapshot complete and durable, and remove those at ``drop``."""
         await self._in_thread(lambda: self.complete(manifest, drop))
+
+    async def clear(self) -> None:
+        """Remove all snapshots, and what is left of any, as far as that is possible."""
+
+        def remove() -> None:
+            for path in list(filter(is_ours, self._root.glob("*"))):
+                with suppress(OSError):
+                    (path / MANIFEST_NAME).unlink()
+                shutil.rmtree(path, ignore_errors=True)
+
+        await self._in_thread(remove)
 
     async def files(self, index: int) -> tuple[File, ...]:
         """The files of the complete snapshot at ``index``, without its manifest."""
@@ -360,6 +413,9 @@ class MemoryShelf:
         self._manifests[manifest.last_applied_index] = manifest
         for index in drop:
             del self._manifests[index], self._taken[index]
+
+    async def clear(self) -> None:
+        self._taken, self._manifests, self._dumped = {}, {}, b""
 
     async def files(self, index: int) -> tuple[File, ...]:
         self._dumped = self._taken[index].dump()

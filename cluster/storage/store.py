@@ -33,7 +33,7 @@ from swoosh.idempotency import LedgerEntry
 from swoosh.machine import Applied, HeadSummary, Position
 from swoosh.outcome import Refused
 from swoosh.retention import Removal
-from swoosh.state import Head, Project, RemovedRecords, Retention, Row
+from swoosh.state import Erasure, Head, Project, RemovedRecords, Retention, Row
 from swoosh.wal import WalRecord
 
 ORIGIN = Position(0, 0, 0)
@@ -230,8 +230,12 @@ class Store:
         """Record a refusal for operators, on this node only and outside every hash.
 
         The oldest are dropped beyond ``REJECTIONS_KEPT``. ``at_us`` is this node's wall clock in microseconds,
-        ``signer`` a canonical principal.
+        ``signer`` a canonical principal. For an erased project, nothing that the caller has written is stored: an
+        agent that keeps trying would bring the erased text back.
         """
+        if self.erased_at and self.erasure(refused.project) is not None:
+            reasons = ("the project is erased, so no details are kept",)
+            refused = Refused(refused.code, reasons, refused.project, refused.transition)
         document = msgspec.to_builtins(refused)
         del document["type"]
         batch = Batch()
@@ -241,6 +245,12 @@ class Store:
             batch.delete(Family.REJECTION, layout.number(self._refusals - REJECTIONS_KEPT))
         self.kv.write(batch, sync=False)
         self._refusals += 1
+
+    def forget_refusals(self) -> None:
+        """Delete all recorded refusals. One that names no project may quote any of them."""
+        batch = Batch()
+        batch.delete_range(Family.REJECTION, b"", layout.number(self._refusals + 1))
+        self.kv.write(batch, sync=False)
 
     def keep_snapshot(self, index: int, manifest: bytes, *, oldest: int) -> None:
         """Store the manifest of the snapshot that is about to be taken, and remove those below ``oldest``."""
@@ -336,8 +346,15 @@ class Store:
 
     def removed(self, project_id: str) -> RemovedRecords | None:
         """Up to where a project's records are removed; None while it has them all. It reads only one row."""
+        return self._retention(project_id).removed or None
+
+    def erasure(self, project_id: str) -> Erasure | None:
+        """Who has erased a project, and when; None if nobody has. It reads only one row."""
+        return self._retention(project_id).erasure or None
+
+    def _retention(self, project_id: str) -> Retention:
         found = self._get(*layout.row((project_id, "retention")))
-        return None if found is None else _decoded("retention", found, Retention).removed or None
+        return Retention() if found is None else _decoded("retention", found, Retention)
 
     def first_seq(self, project_id: str) -> int:
         """The sequence number of a project's oldest record that is not removed."""

@@ -86,6 +86,7 @@ class Gauges(NamedTuple):
     log_writes_dropped: int = 0
     backup_age_s: float = 0.0
     snapshot_check_running_s: float = 0.0
+    is_cleanup_pending: bool = False
 
 
 class BoardGauges(NamedTuple):
@@ -298,6 +299,8 @@ def _gauges(now: Gauges) -> Iterator[Metric]:
     yield gauge("swoosh_backup_age_seconds", "Time since this node's last backup, or its start", now.backup_age_s)
     checking = "How long the current check of a snapshot has been running, or 0"
     yield gauge("swoosh_snapshot_check_running_seconds", checking, now.snapshot_check_running_s)
+    pending = "1 until this node has deleted its older copies after the erasure of a project"
+    yield gauge("swoosh_erasure_cleanup_pending", pending, now.is_cleanup_pending)
     if now.certificate_seconds_left is not None:
         until = now.certificate_seconds_left
         yield gauge("swoosh_certificate_left_seconds", "Time until this node's certificate expires", until)

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cluster.config.file import Http
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import OutboundRules
+from cluster.node.cleanup import Progress
 from cluster.node.election_log import ElectionLog
 from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
@@ -139,6 +140,7 @@ class Desk:
             document=lambda: dict(passes=0, steps=0, steps_last_pass=0, reading="", age_s=None, period_s=86_400.0),
         )
         self.donor: Any = SimpleNamespace(loan=None, backed_up_at=self.clock.monotonic())
+        self.cleanup = SimpleNamespace(progress=Progress())
         self.installer = SimpleNamespace(progress=None)
         self.greetings = SimpleNamespace(is_removed=False)
         self.member_change = SimpleNamespace(document=lambda: None)

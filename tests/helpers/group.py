@@ -32,6 +32,7 @@ from cluster.runtime import exits
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.node_key import NodeKey
 from cluster.storage.kv import KeyValue
+from cluster.storage.purge import MemoryPurger
 from cluster.storage.store import ORIGIN
 from cluster.storage.store import Store as StateStore
 from swoosh import genesis, principal, state
@@ -103,6 +104,7 @@ class NodeProcess(RaftProcess):
             syncer=self.syncer,
             shelf=host.shelf,
             place=host.place,
+            purger=MemoryPurger(host.kv),
             transport=self.transport,
             peers=Neighbours(host),
             send=nothing_sent,

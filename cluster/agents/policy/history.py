@@ -123,6 +123,8 @@ def _action(record: Record) -> str:
         case "MERGE_WARNING_RAISED" | "MERGE_WARNING_CLEARED":
             verb = "raised" if step == "MERGE_WARNING_RAISED" else "cleared"
             return f"{verb} the warning {logged['code']}" + (f" for {tasks[0]}" if tasks else "")
+        case "PROJECT_ERASED":
+            return "erased the project"
         case "BUDGETS_SET":
             return "changed the budgets"
         case "AGENTS_PAUSED":

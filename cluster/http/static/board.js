@@ -4,6 +4,7 @@ import { run } from "./actions.js";
 import { canAct } from "./api.js";
 import { columnsSection } from "./columns.js";
 import { element, render } from "./dom.js";
+import { erasedNotice, erasureOf } from "./erased.js";
 import { onBoard, selectCards } from "./feed.js";
 import { plural, withCode } from "./format.js";
 import { shortcuts } from "./keys.js";
@@ -19,6 +20,7 @@ const CARDS_OF_ONE_COLUMN = 48;
 export function mount(place, { project, query }) {
   let board = null;
   let result = null;
+  let erasure = null;
   let limits = {}; // of the columns in which somebody asked for more
   const unfolded = new Set(); // the names of the lists that are shown in full
 
@@ -41,6 +43,7 @@ export function mount(place, { project, query }) {
   });
   const heading = () => element("h1", { class: "visually-hidden" }, `The board of ${project}`);
   const draw = () => {
+    if (erasure) return render(place, heading(), erasedNotice(erasure));
     const work = board.progress.total ? columnsSection(board, query, showMore) : beginning(board);
     const needs =
       (board.progress.total > 0 || board.needs_total > 0) && needsSection(board, folding("needs"), Boolean(query.q));
@@ -53,12 +56,19 @@ export function mount(place, { project, query }) {
     render(place, heading(), main, side);
   };
 
+  const showErasure = (found) => {
+    erasure = found;
+    if (erasure && board) draw();
+  };
+
   place.classList.add("board");
   const stopListening = onBoard((news) => {
     if (news.failure && !news.failure.isOutage) render(place, heading(), unreadable(project, news.failure));
     if (!news.hasCards) return; // an answer without them was read for the view before this one
+    const isNewlyEmpty = !news.board.progress.total && board?.progress.total !== 0;
     board = news.board;
     draw();
+    if (isNewlyEmpty) erasureOf(project).then(showErasure);
   });
   const receive = (news) => {
     result = news;
@@ -83,6 +93,7 @@ export function mount(place, { project, query }) {
       select();
     },
     unmount() {
+      board = null; // a late answer must not draw over the next view
       stopListening();
       reading?.stop();
       removeShortcuts();

@@ -140,6 +140,7 @@ function projectLink(project) {
 
 /** Where a project stands, in a few words: what holds it up, else the phases that matter now. `regions` have the reasons. */
 export function standing(phases) {
+  if (phases.Retention === "ERASED") return { text: words(phases.Retention), isHeld: false, regions: [] };
   const holds = { Policy: ["QUARANTINED"], Pause: ["PAUSED"], License: ["EXPIRED"], Recovery: ["RECOVERY"] };
   const held = Object.keys(holds).filter((region) => holds[region].includes(phases[region]));
   if (phases.Lifecycle !== "TERMINATED" && held.length) {

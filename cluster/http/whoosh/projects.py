@@ -51,8 +51,8 @@ async def get_projects(request: web.Request) -> web.Response:
 def _listed(node: Node, shown: Iterable[tuple[str, ProjectRegions]], counts: Mapping[str, int]) -> Iterator[bytes]:
     """The list in pieces, since briefs may be long."""
     yield msgspec.json.encode(counts)[:-1] + b',"projects":['
-    for position, each in enumerate(shown):
-        yield b"," * (position > 0) + msgspec.json.encode(view(node, *each))
+    for position, (name, regions) in enumerate(shown):
+        yield b"," * (position > 0) + msgspec.json.encode(view(node, name, regions) | reading.erasure(node, regions))
     yield b"]}"
 
 

@@ -16,6 +16,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import PREFIX
 from swoosh.errors import Malformed
+from swoosh.hlc import time_text
 from swoosh.outcome import Code
 from swoosh.state import Project, ProjectRegions
 
@@ -47,7 +48,16 @@ async def of_project(request: web.Request, view: View, what: str) -> web.Respons
         return responses.refuse(Code.NOT_FOUND, f"there is no {what} {named[:80]}")
     context_of(request).project = project.id
     assert isinstance(project.regions, ProjectRegions)
-    return responses.ok({**view(node, project.id, project.regions), "state_hash": project.state_hash})
+    shown = view(node, project.id, project.regions) | erasure(node, project.regions)
+    return responses.ok({**shown, "state_hash": project.state_hash})
+
+
+def erasure(node: Node, regions: ProjectRegions) -> dict[str, Any]:
+    """The field `erased` for an erased project: who erased it, and when."""
+    if not (found := regions.retention.erasure):
+        return {}
+    identity = node.machine.registry.cluster.identities.entries.get(found.by)
+    return {"erased": {"by": found.by, "name": identity.name if identity else "", "at": time_text(found.at_ms)}}
 
 
 def find(node: Node, named: str) -> Project | None:

@@ -1,0 +1,222 @@
+"""After the erasure of a project, removes every older copy of it from this node.
+
+The erasure itself only changes the state. Its text is still in the log, in snapshots, in the history, in refusals and
+in RocksDB's files. Each node removes these by itself, whenever its store has an erasure that is newer than its last
+cleanup. So it makes no difference whether the node was down, has installed a snapshot, is new or was restored. A
+cleanup that is interrupted starts again.
+
+The order matters:
+
+1. The log must keep its last two entries, and the entry of the erasure may hold other steps of the project. So the
+   leader adds entries until two follow it.
+2. A new snapshot replaces all others, so that a peer which is behind the cut has one to install.
+3. The log is cut right after the erasure, at the same entry on every node. The refusals are deleted.
+4. The store is compacted.
+5. The snapshot of step 2 shares the files from before the compaction, so another replaces it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from enum import StrEnum
+from functools import partial
+
+import msgspec
+import structlog
+
+from cluster.integrity.scrubber import Scrubber
+from cluster.proposals.queue import Proposals
+from cluster.raft.driver import Raft, Role
+from cluster.raft.install import Installer
+from cluster.runtime import exits
+from cluster.runtime.clock import Bell, Clock
+from cluster.storage import layout
+from cluster.storage.kv import Family
+from cluster.storage.purge import Purger
+from cluster.storage.snapshots import Snapshots
+from cluster.storage.store import Store
+from swoosh.entry import MarkItem
+from swoosh.machine import Applied, Machine
+
+ENTRIES_AFTER = 2
+POLL_SECONDS = 0.1
+PEERS_SECONDS = 10.0
+"""How long a leader keeps its log for connected peers that do not have the erasure yet. Then they need a snapshot."""
+RETRY_SECONDS = 30.0
+REST_SECONDS = 3_600.0
+PROJECTS_A_SLICE = 64
+
+_log = structlog.get_logger(__name__)
+
+
+class Stage(StrEnum):
+    """What a node is doing about the newest erasure."""
+
+    WAITING = "waiting for the leader"
+    SNAPSHOT = "replacing snapshots and history"
+    LOG = "cutting the log"
+    COMPACTING = "compacting the store"
+    FILES = "deleting old files"
+    DONE = "done"
+
+
+class Progress(msgspec.Struct, frozen=True):
+    """The log indexes of the newest erasure that a node has applied, and of the last one after which it has cleaned up;
+    0 for none. ``error`` is why the last attempt failed."""
+
+    erased_at: int = 0
+    cleaned: int = 0
+    stage: Stage = Stage.DONE
+    error: str | None = None
+
+    @property
+    def is_pending(self) -> bool:
+        """Whether the node may still hold erased data."""
+        return self.cleaned < self.erased_at
+
+    @property
+    def trouble(self) -> str | None:
+        """A pending cleanup, in words."""
+        if not self.is_pending:
+            return None
+        doing = f"failed, and is tried again: {self.error}" if self.error else f"is not finished: {self.stage}"
+        return f"the cleanup after the erasure at index {self.erased_at} {doing}"
+
+
+class Cleanup:
+    """The cleanup of one node."""
+
+    def __init__(
+        self,
+        machine: Machine,
+        store: Store,
+        purger: Purger,
+        clock: Clock,
+        *,
+        raft: Raft,
+        proposals: Proposals,
+        snapshots: Snapshots,
+        installer: Installer,
+        scrubber: Scrubber,
+    ) -> None:
+        self._machine, self._store, self._purger, self._clock = machine, store, purger, clock
+        self._raft, self._proposals, self._snapshots = raft, proposals, snapshots
+        self._installer, self._scrubber = installer, scrubber
+        self._cleaned, self._stage = purger.cleaned(), Stage.WAITING
+        self._error: str | None = None
+        self._erased = Bell()
+        self._is_adding_entry = False
+
+    @property
+    def progress(self) -> Progress:
+        """How far this node is."""
+        erased_at = self._store.erased_at
+        return Progress(erased_at, self._cleaned, self._stage if self._cleaned < erased_at else Stage.DONE, self._error)
+
+    def on_applied(self, applied: Applied) -> None:
+        """Begin at once after an erasure."""
+        if self._store.erased_at == applied.position.index:
+            self._erased.ring()
+
+    async def run(self) -> None:
+        """Clean up after each erasure, until cancelled."""
+        while True:
+            if self.progress.is_pending:
+                await self._clean_up(self._store.erased_at)
+            else:
+                await self._erased.rest(self._clock, REST_SECONDS)
+
+    async def settle(self) -> None:
+        """Return when no work on the store is left. Call it after cancelling ``run`` and before closing the store."""
+        await self._purger.settle()
+
+    async def _clean_up(self, erased_at: int) -> None:
+        began = self._clock.monotonic()
+        _log.info("cleaning up after an erasure", index=erased_at)
+        self._begin(Stage.WAITING)
+        while self._machine.position.index < erased_at + ENTRIES_AFTER:
+            self._add_entry()
+            await self._clock.sleep(POLL_SECONDS)
+
+        self._begin(Stage.SNAPSHOT)
+        async with self._snapshots.replaced(self._machine):
+            await self._purger.remove_history(erased_at)
+
+        self._begin(Stage.LOG)
+        await self._cut_log(erased_at + 1)
+        await self._until(lambda: self._raft.stalled_s is None)
+        self._store.forget_refusals()
+
+        self._begin(Stage.COMPACTING)
+        await self._insist(partial(self._purger.compact, await self._erased_projects()))
+
+        self._begin(Stage.FILES)
+        await self._delete_files(erased_at)
+        await self._purger.mark_cleaned(erased_at)
+        self._cleaned, self._stage = erased_at, Stage.WAITING
+        _log.info("cleaned up after an erasure", index=erased_at, took_s=round(self._clock.monotonic() - began, 3))
+
+    def _begin(self, stage: Stage) -> None:
+        self._stage = stage
+        exits.failpoint(f"cleanup.{stage.name.lower()}")
+
+    def _add_entry(self) -> None:
+        """On the leader, add an entry that changes no state."""
+
+        def ended(committed: bool) -> None:
+            self._is_adding_entry = False
+
+        if self._raft.role is Role.LEADER and self._raft.suspended is None and not self._is_adding_entry:
+            self._is_adding_entry = True
+            self._proposals.note(MarkItem(), ended)
+
+    async def _cut_log(self, first: int) -> None:
+        """Delete the entries before ``first``. Returns when that is written, so that a compaction drops them."""
+        raft, deadline = self._raft, self._clock.monotonic() + PEERS_SECONDS
+
+        def may_cut() -> bool:
+            is_needed = any(peer.reachable and peer.match_index < first for peer in raft.peers())
+            return raft.role is not Role.LEADER or not is_needed or self._clock.monotonic() >= deadline
+
+        if raft.first_index < first:
+            await self._until(may_cut)
+            raft.cut_before(first)
+        await self._until(lambda: next(self._store.kv.iterate(Family.LOG, end=layout.number(first)), None) is None)
+
+    async def _erased_projects(self) -> list[str]:
+        """The projects that were erased since the last cleanup."""
+        found = []
+        for number, project in enumerate(self._machine.project_ids(), 1):
+            if (erasure := self._store.erasure(project)) is not None and erasure.index > self._cleaned:
+                found.append(project)
+            if number % PROJECTS_A_SLICE == 0:
+                await self._clock.sleep(0)
+        return found
+
+    async def _delete_files(self, erased_at: int) -> None:
+        if await self._purger.has_obsolete_files():
+            self._scrubber.start_over()
+        while await self._purger.has_obsolete_files():
+            await self._clock.sleep(POLL_SECONDS)
+        async with self._snapshots.replaced(self._machine):
+            oldest_clean = self._machine.position.index
+        exits.failpoint("cleanup.replaced")
+        await self._installer.discard_partial()
+        await self._insist(partial(self._purger.remove_leftovers, erased_at, oldest_clean))
+
+    async def _insist(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Repeat work on files until it succeeds. The node can serve meanwhile, and reports the error."""
+        while True:
+            try:
+                await work()
+            except OSError as error:
+                self._error = str(error)
+                _log.warning("the cleanup after an erasure failed", reason=self._error)
+                await self._clock.sleep(RETRY_SECONDS)
+            else:
+                self._error = None
+                return
+
+    async def _until(self, holds: Callable[[], bool]) -> None:
+        while not holds():
+            await self._clock.sleep(POLL_SECONDS)

@@ -1,0 +1,163 @@
+"""After an erasure every node removes its older copies by itself, on virtual time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from cluster.node import cleanup
+from cluster.node.cleanup import Stage
+from cluster.runtime import exits
+from cluster.storage.purge import MemoryPurger
+from swoosh.entry import ProposalItem
+from swoosh.outcome import Refused
+from tests.helpers.group import Group, NodeHost, accepted
+from tests.helpers.planted import PLANTED, is_in
+
+FAILPOINTS = ("waiting", "snapshot", "log", "compacting", "compacted", "files", "replaced")
+
+
+@pytest.fixture
+def group() -> Iterator[Group]:
+    with Group(seed=1) as made:
+        yield made
+
+
+def step(group: Group, transition: str, inputs: dict[str, Any], project: str, **how: Any) -> ProposalItem:
+    held = group.leading().node.machine.project(project)
+    head = {} if held is None else {"head": held.state_hash}
+    return group.people.item(group._now(group.people.document(transition, inputs, project=project, **head, **how)))
+
+
+def plant(group: Group, project: str = "atlas") -> None:
+    """A closed project with the text in its state, a key, a refusal and a snapshot of every node."""
+    leader = group.leading().name
+    accepted(group.propose(leader, step(group, "PROJECT_CREATED", {"brief": PLANTED}, project)))
+    for host in group.live():
+        refused = group.propose(host.name, step(group, "CONTROL_RESUMED", {"reason": "r"}, project, key=PLANTED))
+        assert isinstance(refused, Refused)
+    accepted(group.propose(leader, step(group, "PROJECT_CLOSED", {"reason": PLANTED}, project, key=PLANTED)))
+    group.converge()
+    for host in group.live():
+        group.run_until(group.call(host, host.node.snapshots.take(host.node.machine)).done)
+        assert len(copies(host)) >= 2
+
+
+def erase(group: Group, project: str = "atlas") -> int:
+    return accepted(group.propose(group.leading().name, step(group, "PROJECT_ERASED", {}, project))).index
+
+
+def copies(host: NodeHost) -> list[str]:
+    """The stores of a node that have the text."""
+    snapshots = {f"snapshot {each.last_applied_index}": each.last_applied_index for each in host.shelf.manifests()}
+    stores = {"store": host.kv} | {name: host.shelf.taken(index) for name, index in snapshots.items()}
+    return [name for name, kv in stores.items() if is_in(kv.dump())]
+
+
+def wait_until_cleaned(group: Group, index: int) -> None:
+    group.run_until(lambda: all(host.kv.cleaned == index for host in group.live()), 60)
+    assert {host.name: copies(host) for host in group.live()} == {host.name: [] for host in group.live()}
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_an_idle_cluster_cleans_up_and_keeps_its_leader(nodes: int) -> None:
+    with Group(seed=2, nodes=nodes) as group:
+        plant(group)
+        term, index = group.leading().raft.term, erase(group)
+        assert group.leading().node.cleanup.progress.is_pending
+        wait_until_cleaned(group, index)
+        group.converge()
+        for host in group.live():
+            assert host.node.cleanup.progress == cleanup.Progress(index, index, Stage.DONE)
+            assert (host.raft.term, host.raft.first_index, host.starts) == (term, index + 1, 1)
+            assert len(host.shelf.manifests()) == 1
+
+
+def test_a_node_that_was_down_cleans_up_when_it_returns(group: Group) -> None:
+    plant(group)
+    away = next(host for host in group.live() if host is not group.leading())
+    away.kill()
+    index = erase(group)
+    wait_until_cleaned(group, index)
+    assert copies(away)
+    away.start()
+    group.run_until(lambda: away.alive and away.kv.cleaned == index, 60)
+    assert copies(away) == []
+    group.converge()
+
+
+def test_a_node_that_installs_the_snapshot_of_a_peer_that_is_not_done_cleans_up(
+    group: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first snapshot after an erasure still has the old log."""
+    plant(group)
+    away = next(host for host in group.live() if host is not group.leading())
+    away.kill()
+
+    async def obsolete(purger: MemoryPurger) -> bool:
+        return purger._store is not away.kv
+
+    with monkeypatch.context() as patched:
+        patched.setattr(MemoryPurger, "has_obsolete_files", obsolete)
+        index = erase(group)
+        group.run_until(lambda: all(host.node.cleanup.progress.stage is Stage.FILES for host in group.live()))
+        assert all(copies(host) for host in group.live())
+        away.start()
+        group.run_until(lambda: away.alive and away.kv.cleaned == index, 60)
+        assert copies(away) == []
+    wait_until_cleaned(group, index)
+
+
+@pytest.mark.parametrize("failpoint", FAILPOINTS)
+def test_a_cleanup_goes_on_after_a_crash(group: Group, failpoint: str) -> None:
+    plant(group)
+    exits.arm(f"cleanup.{failpoint}", 2, lambda: exits.fatal(exits.ExitCode.DISK, "a planted crash"))
+    index = erase(group)
+    group.run_until(lambda: len(group.live()) == 2)
+    [crashed] = [host for host in group.hosts.values() if not host.alive]
+    assert crashed.kv.cleaned == 0
+    crashed.start()
+    group.run_until(lambda: crashed.alive and crashed.kv.cleaned == index, 60)
+    wait_until_cleaned(group, index)
+    group.converge()
+
+
+def test_an_erasure_during_a_cleanup_gets_its_own(group: Group) -> None:
+    plant(group)
+    plant(group, "borealis")
+    erase(group)
+    wait_until_cleaned(group, erase(group, "borealis"))
+
+
+def test_a_caller_that_keeps_trying_does_not_bring_the_text_back(group: Group) -> None:
+    plant(group)
+    index = erase(group)
+    wait_until_cleaned(group, index)
+    leader = group.leading()
+    again = group.propose(leader.name, step(group, "PROJECT_CREATED", {"brief": PLANTED}, "atlas", key=PLANTED))
+    assert isinstance(again, Refused)
+    assert sum(map(len, leader.node.store.rejections("atlas", None))) == 1
+    assert copies(leader) == []
+
+
+def test_a_file_that_cannot_be_removed_is_reported_and_tried_again(
+    group: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    errors = [PermissionError("store.damaged-1 belongs to root")]
+
+    async def remove_leftovers(*_: object) -> None:
+        for error in errors:
+            raise error
+
+    monkeypatch.setattr(MemoryPurger, "remove_leftovers", remove_leftovers)
+    monkeypatch.setattr(cleanup, "RETRY_SECONDS", 1.0)
+    plant(group)
+    index, leader = erase(group), group.leading()
+    group.run_until(lambda: leader.node.cleanup.progress.error is not None)
+    assert "belongs to root" in (leader.node.cleanup.progress.trouble or "")
+    accepted(group.propose(leader.name, group.create("borealis")))
+    errors.clear()
+    wait_until_cleaned(group, index)
+    assert leader.node.cleanup.progress.trouble is None

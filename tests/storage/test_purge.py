@@ -1,0 +1,139 @@
+"""Deleted rows leave the files of a real store, while it stays open."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from cluster.storage import layout, purge
+from cluster.storage.history import History
+from cluster.storage.kv import Batch, Family, RocksKeyValue
+from cluster.storage.purge import DirectoryPurger, mark_set_aside
+from tests.helpers.planted import PLANTED, files_with_it
+
+ERASED_AT = 40
+
+
+class Node:
+    def __init__(self, data: Path) -> None:
+        self.data, self.kv = data, RocksKeyValue.create(data / "store")
+        self.purger = DirectoryPurger(self.kv, data, data / "snapshots", History(data / "history"))
+
+    def put(self, family: Family, project: str, key: str, value: str = "") -> None:
+        batch = Batch()
+        batch.put(family, layout.named(project, key), (value + "padding " * 40).encode())
+        self.kv.write(batch, sync=False)
+
+    def delete(self, family: Family, project: str, key: str | None = None) -> None:
+        batch = Batch()
+        if key is None:
+            batch.delete_range(family, *layout.under(project))
+        else:
+            batch.delete(family, layout.named(project, key))
+        self.kv.write(batch, sync=False)
+
+    async def purge(self, *projects: str) -> None:
+        await self.purger.compact(projects)
+        assert not await self.purger.has_obsolete_files()
+        await self.purger.remove_leftovers(ERASED_AT, ERASED_AT)
+
+    def directory(self, name: str) -> Path:
+        (self.data / name).mkdir(parents=True)
+        (self.data / name / "000001.log").write_text(PLANTED)
+        return self.data / name
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Node]:
+    made = Node(tmp_path / "data")
+    yield made
+    made.kv.close()
+
+
+@pytest.mark.parametrize("family", [Family.LEDGER, Family.REGISTRY])
+async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Family) -> None:
+    node.put(family, "atlas", PLANTED)
+    node.put(family, "kept", "key", "value")
+    node.kv.compact(family, layout.named("atlas", PLANTED), None)
+    node.put(family, "atlas", "other", f"{'padding ' * 9}{PLANTED}")
+    node.delete(family, "atlas")
+    assert {Path(name).suffix or Path(name).name[:3] for name in files_with_it(node.data)} == {
+        *(".sst", ".log", "MAN", "LOG")
+    }
+    await node.purge("atlas")
+    assert files_with_it(node.data) == []
+    assert [key for key, _ in node.kv.iterate(family)] == [layout.named("kept", "key")]
+
+
+async def test_a_deletion_that_is_alone_in_its_file_leaves_too(node: Node) -> None:
+    """RocksDB would only move such a file to the last level."""
+    node.delete(Family.PROJECT, "atlas", PLANTED)
+    node.kv.flush()
+    assert files_with_it(node.data)
+    await node.purge("atlas")
+    assert files_with_it(node.data) == []
+
+
+async def test_the_search_sees_into_compressed_blocks(node: Node) -> None:
+    node.put(Family.WAL, "atlas", "key", f"{PLANTED[:15]} {PLANTED[12:]} {PLANTED}")
+    node.delete(Family.WAL, "kept")
+    node.kv.flush()
+    [name] = [name for name in files_with_it(node.data) if name.endswith(".sst")]
+    assert PLANTED[-14:].encode() not in (node.data / name).read_bytes()
+
+
+async def test_the_files_of_other_projects_are_not_rewritten(node: Node) -> None:
+    node.put(Family.WAL, "kept", "key")
+    node.kv.compact(Family.WAL, None, None)
+    [table] = node.kv.path.glob("*.sst")
+    node.put(Family.WAL, "atlas", "key", PLANTED)
+    node.delete(Family.WAL, "atlas")
+    await node.purge("atlas")
+    assert table.exists()
+    assert files_with_it(node.data) == []
+
+
+async def test_many_projects_are_purged_as_one_range(node: Node) -> None:
+    projects = [f"project-{number}" for number in range(purge.RANGES_MAX + 1)]
+    for project in projects:
+        node.put(Family.LEDGER, project, PLANTED)
+    node.kv.flush()
+    for project in projects:
+        node.delete(Family.LEDGER, project)
+    await node.purge(*projects)
+    assert files_with_it(node.data) == []
+
+
+async def test_a_file_that_an_iterator_reads_is_waited_for(node: Node) -> None:
+    node.put(Family.PROJECT, "atlas", "key", PLANTED)
+    node.kv.flush()
+    reading = node.kv.iterate(Family.PROJECT)
+    next(reading)
+    node.delete(Family.PROJECT, "atlas")
+    await node.purger.compact(["atlas"])
+    assert await node.purger.has_obsolete_files()
+    del reading
+    assert not await node.purger.has_obsolete_files()
+    assert files_with_it(node.data) == []
+
+
+async def test_leftovers_are_removed_and_other_files_stay(node: Node, tmp_path: Path) -> None:
+    old = ("store-3", "store.damaged-1", "incoming.damaged-1", "history.damaged-2", "history/39-7", "snapshots/39")
+    for name in (*old, "snapshots/12.damaged-1", "snapshots/39.reading-7"):
+        node.directory(name)
+    mark_set_aside(node.data / "history.damaged-2", ERASED_AT - 1)
+    (node.data / "store-1.damaged-3").symlink_to(shutil.move(node.directory("linked"), tmp_path))
+    staying = [node.directory(name) for name in ("history/40-9", "notes", "snapshots/40", "store.damaged-4")]
+    mark_set_aside(staying[-1], ERASED_AT)
+    await node.purge()
+    assert files_with_it(tmp_path) == [f"{path.relative_to(tmp_path)}/000001.log" for path in staying]
+
+
+async def test_a_checkpoint_does_not_count_as_cleaned(node: Node, tmp_path: Path) -> None:
+    assert node.purger.cleaned() == 0
+    await node.purger.mark_cleaned(ERASED_AT)
+    node.kv.checkpoint(tmp_path / "copy")
+    assert (node.purger.cleaned(), purge.cleaned_in(tmp_path / "copy")) == (ERASED_AT, 0)
