@@ -260,6 +260,14 @@ class Workspace(Protocol):
         """
         ...
 
+    def note_submission(self, saved: Saved, commit: str) -> None:
+        """Note that the submission ``commit`` was made of what was saved here, and published.
+
+        If the files change after that, their snapshot contains the submission. The next attempt so takes it for the
+        newer work, on whatever branch it is.
+        """
+        ...
+
     async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
         """If the saved work changes dependencies, update its lock files and packages. It must then be saved again.
 

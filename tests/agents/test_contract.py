@@ -258,6 +258,26 @@ async def test_a_submission_has_no_snapshot_in_its_history_and_supersedes_kept_b
     assert {first.snapshot, saved.snapshot, submission.commit} <= world.on_refs()
 
 
+@pytest.mark.parametrize("end", ["is stopped", "crashes", "submits again"])
+async def test_what_an_agent_writes_after_its_submission_is_the_newer_work(world, end):
+    repository = await world.machine(local=True)
+    workspace, first = await attempt(world, repository, {"new": "half\n"})
+    submission = await repository.gate(ADA, "t", first, "Title", RULES)
+    await repository.publish("t", first, submission, owner=True)
+    workspace.note_submission(first, submission.commit)
+    assert await workspace.save() == first
+    world.write(workspace, "new", "whole\n")
+    if end == "crashes":
+        assert await repository.recover([ADA]) == []
+    else:
+        saved = await workspace.save()
+        again = await repository.gate(ADA, "t", saved, "Title", RULES) if end == "submits again" else None
+        await repository.publish("t", saved, again, owner=again is not None)
+        await workspace.remove()
+    later = await repository.open(BOB, "t", 2, RULES)
+    assert (world.read(later, "new"), later.resumed.others) == ("whole\n", ())
+
+
 async def test_work_in_the_workspace_of_a_frozen_agent_is_resumed(world):
     repository = await world.machine(local=True)
     frozen = await repository.open(ADA, "t", 1, RULES)

@@ -245,6 +245,24 @@ async def test_a_message_that_comes_during_the_gate_gets_a_follow_up(story, pupp
     assert "> Add a test" in second.job.prompt and {"code", "test"} <= story.files(parser(story).commit)
 
 
+async def test_a_stopped_follow_up_is_resumed_and_not_the_submission_before_it(story, puppets, tmp_path):
+    gate = tmp_path / "gate"
+    story.atlas.hook(f"mkdir {gate} || exit 0; until test -e {gate}/open; do sleep 0.01; done", "pre-commit")
+    async with story.running("alice", puppets):
+        first = await puppets.next()
+        first.write("code")
+        first.end()
+        await until(gate.exists)
+        sure(await story.board().message("parser", "Add a test"))
+        (gate / "open").touch()
+        (await puppets.next()).write("test")
+        sure(await story.board().stop("parser", "Wait"))
+        await until(lambda: not first.folder.exists())
+        sure(await story.board().reopen("parser", "Go on"))
+        third = await puppets.next()
+        assert (third.folder / "code").exists() and (third.folder / "test").exists()
+
+
 async def test_a_missed_message_may_answer_a_question_but_waits_out_a_limit(story, puppets):
     async with story.running("alice", puppets, once=True) as alice:
         first = await puppets.next()

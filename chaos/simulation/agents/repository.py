@@ -30,6 +30,7 @@ from cluster.agents.policy.pushes import Scan
 from cluster.agents.policy.submission import FileChange, Kind, Project
 from cluster.agents.policy.target import start_branches
 from cluster.agents.policy.text import SHORT
+from cluster.agents.workspace.records import Submitted
 from swoosh.state import TaskRules
 
 IGNORED = "data/"
@@ -108,6 +109,7 @@ class FakeWorkspace:
     def __post_init__(self) -> None:
         self._clone = self.repository.clone
         self._began_with = dict(self.files)
+        self._submitted: Submitted | None = None
         self._clone.workspaces.append(self)
 
     @property
@@ -131,6 +133,9 @@ class FakeWorkspace:
     async def update_dependencies(self, saved: Saved, rules: TaskRules) -> bool:
         return False
 
+    def note_submission(self, saved: Saved, commit: str) -> None:
+        self._submitted = Submitted(commit, saved.head, saved.snapshot, saved.tree)
+
     def stash(self) -> None:
         """Move all changes to a commit that is not checked out, as `git stash --include-untracked` does."""
         objects = self._clone.objects
@@ -149,11 +154,13 @@ class FakeWorkspace:
         if self not in clone.workspaces:
             raise RepositoryError(f"{self.folder} is gone")
         files = {path: content for path, content in self.files.items() if not path.startswith(IGNORED)}
-        earlier = [self.resumed.commit] if self.resumed else []
-        if changed := files != self._began_with:
-            snapshot = objects.commit(files, [self.base, *earlier], self.agent.public_name, "snapshot")
+        if not (changed := files != self._began_with):
+            snapshot = self.resumed.commit if self.resumed else self.base
+        elif self._submitted and self._submitted.tree == objects.tree(files):
+            snapshot = self._submitted.snapshot
         else:
-            snapshot = [self.base, *earlier][-1]
+            earlier = [each.commit for each in (self.resumed, self._submitted) if each]
+            snapshot = objects.commit(files, [self.base, *earlier], self.agent.public_name, "snapshot")
         strays = tuple(map(clone.keep, self.strays))
         return Saved(self.base, self.base, clone.keep(snapshot), objects.tree(files), changed, strays)
 

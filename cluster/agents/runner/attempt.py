@@ -321,7 +321,10 @@ class Attempt:
             ContentRefused: the remote does not take the submission.
         """
         await self.heartbeat()
-        return await self._publish(saved, submission, owner=True)
+        branch = await self._publish(saved, submission, owner=True)
+        if submission and self.workspace and saved == self._saved:  # the agent goes on if the board refuses it
+            self.workspace.note_submission(saved, submission.commit)
+        return branch
 
     async def publish_aside(self, saved: Saved) -> str | None:
         """Put saved work on a branch of its own, since somebody else may have the task. Returns the branch."""

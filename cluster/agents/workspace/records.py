@@ -45,6 +45,16 @@ class Start:
 
 
 @dataclass(frozen=True, slots=True)
+class Submitted:
+    """The ``commit`` of a submission, and what was saved for it, as in ``Saved``."""
+
+    commit: str
+    head: str
+    snapshot: str
+    tree: str
+
+
+@dataclass(frozen=True, slots=True)
 class Record:
     """One workspace.
 
@@ -53,6 +63,7 @@ class Record:
         agent: the name of its agent on this machine. None for a check.
         author: the name in the commits that are made there.
         start: None unless it is that of an attempt and is ready. Without it, there is nothing to save.
+        submitted: the last submission that was published from it.
     """
 
     path: str
@@ -62,6 +73,7 @@ class Record:
     agent: str | None
     author: str
     start: Start | None = None
+    submitted: Submitted | None = None
 
     @property
     def folder(self) -> Path:

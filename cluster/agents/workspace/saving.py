@@ -1,6 +1,7 @@
 """Puts everything that an attempt wrote on refs of the user's repository, and says what keeps it from being submitted.
 
-A snapshot has the agent's HEAD and the resumed commit as its parents, so ancestry tells which work on a task is newer.
+The parents of a snapshot are the agent's HEAD, the resumed commit, and a submission after which the agent has gone on.
+So ancestry tells which work on a task is newer.
 """
 
 from __future__ import annotations
@@ -97,9 +98,12 @@ class Saver:
             is_changed = not (is_committed and await git.succeeds("merge-base", "--is-ancestor", head, base))
         if not is_changed:
             return self._unchanged()
-        resumed = start.resumed.commit if start.resumed else None
+        submitted = self.record.submitted
+        if submitted and (submitted.head, submitted.tree) == (head, tree):
+            return Saved(base, head, submitted.snapshot, tree, changed=True)
+        earlier = [each.commit for each in (start.resumed, submitted) if each]
         is_merging = (await git.own_folder() / "MERGE_HEAD").exists()
-        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD") if is_merging else None, resumed])]
+        parents = [head, *filter(None, [await git.resolve("MERGE_HEAD") if is_merging else None]), *earlier]
         if is_committed and len(parents) == 1 and not ignored:
             return Saved(base, head, head, tree, changed=True)
         snapshot = await commit_snapshot(git, start.task, tree, parents, start.seconds, ignored)

@@ -38,7 +38,7 @@ from cluster.agents.workspace.ignored import ignored_sources
 from cluster.agents.workspace.location import choose_root
 from cluster.agents.workspace.lock_files import dependency_changes, update_lock_files
 from cluster.agents.workspace.python_path import python_path
-from cluster.agents.workspace.records import Record, Records, Start
+from cluster.agents.workspace.records import Record, Records, Start, Submitted
 from cluster.agents.workspace.resume import Earlier, resume
 from cluster.agents.workspace.sandbox import Sandbox
 from cluster.agents.workspace.saving import Saver
@@ -233,6 +233,13 @@ class GitWorkspace:
         if not self._records.is_live(self.folder):  # some of its files may have been deleted before they were read
             raise RepositoryError(f"the workspace {self.folder} has been removed")
         return replace(saved, rewritten=self._times_written(self._resumed_files) != self._resumed_files)
+
+    def note_submission(self, saved: Saved, commit: str) -> None:
+        """See ``Workspace.note_submission``."""
+        with self._explained("cannot be saved"):
+            if self._records.is_live(self.folder):
+                self.record = replace(self.record, submitted=Submitted(commit, saved.head, saved.snapshot, saved.tree))
+                self._records.write(self.record)
 
     async def remove(self) -> None:
         """Delete the workspace; see ``Workspace.remove``."""
