@@ -4,10 +4,12 @@ import pytest
 
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import home_of
-from cluster.agents.local.greeting import other_branch
+from cluster.agents.local.greeting import _with_merges, other_branch
 from cluster.agents.local.project import can_follow
+from cluster.agents.local.records import report_on
 from cluster.agents.merging.pruning import delete_old_history, find_old_history
 from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.policy.report import RunRecord, report_lines
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.trailers import ChangeName
 from swoosh.state import TaskRules
@@ -30,6 +32,22 @@ async def story(tmp_path, monkeypatch):
 
 def has_receipt(story, commit=TARGET):
     return "Swoosh-Receipt" in story.atlas.git("log", "-1", "--format=%B", commit)
+
+
+@extended
+async def test_after_a_rewrite_nobody_is_told_to_merge_until_the_target_is_rebuilt(story):
+    async def advice():
+        home, (board, queue) = await home_of(story.atlas.path), await story.board().read_with_queue()
+        record = RunRecord(project="atlas", as_of_ms=0, rules=board.rules, tasks=board.tasks, queue=queue)
+        report = await report_on(home, record, 0, cluster_answers=False)
+        return "\n".join([*report_lines(report), *await _with_merges(home, board, queue)])
+
+    mistake = story.atlas.commit({"password": "text\n"})
+    await story.merged(one={"shop": "text\n"})
+    story.drop(mistake)
+    assert ((await advice()).count("do not merge yet"), "git merge" in await advice()) == (2, False)
+    await story.merge()
+    assert (await advice()).count(f"git merge {TARGET}") == 2
 
 
 # --- taking work ------------------------------------------------------------------------------------------------------

@@ -144,6 +144,13 @@ async def test_a_left_workspace_is_saved_and_a_used_one_stays(user):
     await used.remove()
 
 
+async def test_no_empty_folders_stay(user):
+    left, root = await user.open(), (await user.workspaces()).root
+    await clean(user.top, "--yes")
+    left.held.close()
+    assert not root.exists()
+
+
 async def test_of_a_repository_that_is_gone_only_workspaces_need_asking(user):
     workspace, home = await user.open(), await user.home()
     workspace.held.close()

@@ -124,8 +124,11 @@ async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team)
         await joins(invitation, clone)
         home = await home_of(clone)
         assert home.membership().endpoints == (pinned,)
-        await join(home, Join((f"https://localhost:{right.port}",), home.key()))
-        assert home.membership().endpoints == (pinned.replace("127.0.0.1", "localhost"),)
+        warnings = []
+        await join(home, Join((f"https://localhost:{right.port}",), home.key()), warnings.append)
+        assert (home.membership().endpoints, warnings) == ((pinned.replace("127.0.0.1", "localhost"),), [])
+        await join(home, Join((team.url,), home.key()), warnings.append)
+        assert "now uses plain HTTP" in warnings[0] and pin_of(ours) in warnings[0]
 
 
 async def test_an_interrupted_join_is_finished_by_the_same_command(team, monkeypatch):

@@ -13,7 +13,8 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import log_file
 from cluster.agents.local.teams import Agents
 from cluster.agents.merging.takeover import takeover
-from cluster.agents.merging.untaken import untaken_work
+from cluster.agents.merging.untaken import difference
+from cluster.agents.policy.report import NOT_BEFORE_REBUILD
 from cluster.agents.policy.rules import reviewers_for
 from cluster.agents.policy.usage import budget_text
 from swoosh.client.tasks import Seen
@@ -23,6 +24,7 @@ from swoosh.state import MergeQueue, TaskRules
 async def greeting(
     home: Home,
     board: Seen,
+    queue: MergeQueue,
     agents: Agents | None,
     sandbox: SandboxMode,
     page: str,
@@ -59,7 +61,7 @@ async def greeting(
         lines.append(f"Budgets:      {', '.join(limits)}")
     if rules.paused:
         lines.append("Paused:       no attempt begins until you type swoosh resume")
-    lines += await (_with_pull_requests(home, rules) if rules.delivery else _with_merges(home, board))
+    lines += await (_with_pull_requests(home, rules) if rules.delivery else _with_merges(home, board, queue))
     lines += await other_branch(home, rules)
     if home.top != home.git_folder and not await succeeds(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
@@ -80,11 +82,13 @@ async def other_branch(home: Home, rules: TaskRules) -> list[str]:
     ]
 
 
-async def _with_merges(home: Home, board: Seen) -> list[str]:
+async def _with_merges(home: Home, board: Seen, queue: MergeQueue) -> list[str]:
     waiting = await takeover(home, board.rules)
-    if waiting.commits and not await untaken_work(home, board, MergeQueue()):  # a squash leaves the commits behind
-        waiting = waiting._replace(commits=0)
-    return [f"Take over:    {waiting.command}" + (f"   ({waiting.commits} commits wait)" if waiting.commits else "")]
+    found = await difference(home, board, queue) if waiting.commits else None
+    if found and found.is_outdated:
+        return [f"Take over:    {NOT_BEFORE_REBUILD}"]
+    count = f"   ({waiting.commits} commits wait)" if found and found.untaken else ""  # a squash leaves commits behind
+    return [f"Take over:    {waiting.command}{count}"]
 
 
 async def _with_pull_requests(home: Home, rules: TaskRules) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,6 +29,7 @@ from cluster.network.repositories import place
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.key_tokens import claimed_key, token_for
 from swoosh.client import Client, Key, Policy, Rejected
+from swoosh.client.pins import pin_in
 from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
 from swoosh.outcome import Code
@@ -64,7 +65,16 @@ class Join:
     key_file: Path | None = None
 
 
-async def join(home: Home, wanted: Join) -> None:
+def _unpinned_warning(endpoints: Sequence[str], earlier: Sequence[str]) -> str:
+    is_plain = any(each.startswith("http://") for each in endpoints)
+    how = "plain HTTP, which others on the network can read" if is_plain else "TLS without a pin"
+    return (
+        f"The server at {', '.join(endpoints)} does not show the key that this repository had pinned, so SWOOSH now "
+        f"uses {how}. To go back, join again with the earlier address: {', '.join(earlier)}"
+    )
+
+
+async def join(home: Home, wanted: Join, warn: Callable[[str], None] = lambda _: None) -> None:
     """Take the repository into a cluster that runs elsewhere. That is recorded only once its project has answered.
 
     The keys of its admins are recorded too, so that an audit in this repository knows the whole team.
@@ -79,6 +89,8 @@ async def join(home: Home, wanted: Join) -> None:
     wanted = dataclasses.replace(
         wanted, endpoints=await keeping_pin(wanted.endpoints, earlier.endpoints, SystemClock())
     )
+    if any(map(pin_in, earlier.endpoints)) and (unpinned := [each for each in wanted.endpoints if not pin_in(each)]):
+        warn(_unpinned_warning(unpinned, earlier.endpoints))
     if token_key != wanted.key.principal and not {*wanted.endpoints} & {*earlier.endpoints}:
         earlier = Membership()  # another cluster
     project = wanted.project or earlier.project or _project_name(repository_name(repository))

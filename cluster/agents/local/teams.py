@@ -89,6 +89,7 @@ class Agents:
         words += label_options(self.labels)
         words += ["--evidence", self.evidence.value] if self.evidence is not EvidenceMode.ON else []
         words += ["--timeout", f"{self.seconds:g}"] if self.seconds != ATTEMPT_SECONDS else []
+        words += ["--until-done"] if self.until_done else []
         words += [ALLOW_COMMANDS] if self.allows_commands else []
         words += ["--memory", f"{self.memory // MB}MB"] if self.memory else []
         words += ["--run-budget", budget_setting(self.run_budget)] if self.run_budget else []

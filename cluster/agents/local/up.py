@@ -127,7 +127,7 @@ async def up(request: Request, server: Server, display: Display, clock: Clock) -
         await forge.begin(request.rules.base or last_base(home) or base, log.say)
         home = forge.home
         if isinstance(own, Join):
-            await join(home, own)
+            await join(home, own, log.warn)
             own = OwnCluster()
         nodes = own_nodes(home, own, server, clock, log.warn)
         if own.listen:
@@ -230,12 +230,14 @@ class _Run:
         await self.plans.start(board, say, can_wait=not (agents and agents.until_done))
         if goal := start.options.goal:
             say(standing(goal.id, await add_goal_once(board, goal)))
-        seen = await board.read()
+        seen, queue = await board.read_with_queue()
         self.unseen = UnseenFiles(home, start_folder(home, self.request.repository), say)
         await self.unseen.look(seen)
         url = page_url(self.page_port)
         with_token = page_url(self.page_port, token_of(home)) if self.request.on_terminal else url
-        lines = await greeting(home, seen, agents, self.sandbox, url, self.forge.url, detached=self.request.detached)
+        lines = await greeting(
+            home, seen, queue, agents, self.sandbox, url, self.forge.url, detached=self.request.detached
+        )
         for line in () if self.request.plan_only else lines:
             say(line, shown=line.replace(url, with_token))
         last_run = load(home) if self.request.plan_only else None

@@ -10,7 +10,7 @@ from cluster.agents.changes.visible import spelled_out
 from cluster.agents.git.branches import Branches
 from cluster.agents.home import Home
 from cluster.agents.merging.takeover import takeover
-from cluster.agents.merging.untaken import untaken_work
+from cluster.agents.merging.untaken import difference
 from cluster.agents.policy.result import Outstanding, Size
 from cluster.agents.policy.target import TARGET
 from cluster.agents.policy.text import named_files
@@ -28,14 +28,15 @@ async def outstanding(home: Home, board: Seen, queue: MergeQueue) -> Outstanding
     except NothingToShow:
         return Outstanding((), Size(0, 0, 0), TAKE)
     if rules.delivery:
-        tasks = await _not_pulled(home, board, change)
+        tasks, is_outdated = await _not_pulled(home, board, change), False
     else:
-        tasks = [each.task for each in await untaken_work(home, board, queue)]
+        untaken, is_outdated = await difference(home, board, queue)
+        tasks = [each.task for each in untaken]
     with isolated(home, change.commit) as git:
         counts = [each or (0, 0) for _, each in await with_counts(git, change.old, change.head)]
     size = Size(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
     command = (await takeover(home, rules)).command if rules.delivery or home.top == home.git_folder else TAKE
-    return Outstanding(tuple(dict.fromkeys(tasks)), size, command)
+    return Outstanding(tuple(dict.fromkeys(tasks)), size, command, is_outdated)
 
 
 async def _not_pulled(home: Home, board: Seen, change: Comparison) -> list[str]:

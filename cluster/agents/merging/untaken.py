@@ -32,6 +32,13 @@ class Untaken(NamedTuple):
     doubt: Doubt | None = None
 
 
+class Difference(NamedTuple):
+    """The ``untaken`` work, oldest first. If the target ``is_outdated``, it has commits that the user has removed."""
+
+    untaken: list[Untaken]
+    is_outdated: bool
+
+
 @asynccontextmanager
 async def for_comparing(home: Home) -> AsyncIterator[GitMergeRepository]:
     """The repository, for a command that applies changes. A merge driver runs in the sandbox, if there is one."""
@@ -41,7 +48,12 @@ async def for_comparing(home: Home) -> AsyncIterator[GitMergeRepository]:
 
 
 async def untaken_work(home: Home, board: Seen, queue: MergeQueue, onto: str | None = None) -> list[Untaken]:
-    """The merged work that the commit ``onto`` lacks, oldest first. The default is the user's local base branch.
+    """The merged work that the commit ``onto`` lacks; see ``difference``."""
+    return (await difference(home, board, queue, onto)).untaken
+
+
+async def difference(home: Home, board: Seen, queue: MergeQueue, onto: str | None = None) -> Difference:
+    """How the target differs from the commit ``onto``. The default is the user's local base branch.
 
     Raises:
         RepositoryError: git failed.
@@ -52,11 +64,12 @@ async def untaken_work(home: Home, board: Seen, queue: MergeQueue, onto: str | N
         tip = (await repository.tips(branch)).get(branch)
         onto = onto or await local.tip(rules.base) or await local.git.resolve("HEAD")
         if not (tip and onto):
-            return []
+            return Difference([], is_outdated=False)
         comparison = await Comparer(repository, board, queue, Target(branch, tip, onto, rules)).compare()
-    return [
+    untaken = [
         Untaken(each.task, each.id, each.change.before, each.change.after, each.doubt)
         for each in comparison.untaken
         if each.task in board.tasks and each.change and each.change.before
         if not (home.remote and each.was_in)  # a colleague has taken it, and this clone has not pulled that
     ]
+    return Difference(untaken, bool(comparison.removed) and not home.remote)  # with one, a clone may only be behind

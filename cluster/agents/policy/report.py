@@ -61,6 +61,7 @@ _STATE_WORDS = {
     TaskState.STUCK: "stuck",
     TaskState.DROPPED: "dropped",
 }
+NOT_BEFORE_REBUILD = "do not merge yet: the target has commits that you have removed, until `swoosh up` has rebuilt it"
 
 
 class RunState(StrEnum):
@@ -171,6 +172,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         today: what was used today in UTC, and the day's budget, in words.
         commits: how many commits of the target the base branch lacks; None if git could not tell.
         take_over: the command that brings them there.
+        target_outdated: that command would bring back commits that the user has removed from their branch.
         start_first: the command that lets the agents go on, if the cluster is not running.
     """
 
@@ -194,6 +196,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     today: str | None
     commits: int | None
     take_over: str | None
+    target_outdated: bool = False
     start_first: str | None
     log: str
 
@@ -242,6 +245,7 @@ def report_of(
         today=today_text(record.board, record.usage, now_ms),
         commits=commits,
         take_over=take_over,
+        target_outdated=bool(outstanding and outstanding.is_outdated),
         start_first=None if cluster_answers or not source.has_ended else record.command,
         log=log,
     )
@@ -369,12 +373,14 @@ def _figures(report: Report) -> Iterator[str]:
         yield f"Read it:   {REVIEW_COMMAND}"
     is_unsafe = any(each.kind in (Problem.BASE_REWRITTEN, Problem.WORK_IN_DOUBT) for each in report.needs_you)
     if result.tasks and result.command not in (None, report.take_over):
-        or_merge = "" if is_unsafe else "; or merge it, as below"
+        or_merge = "" if is_unsafe or report.target_outdated else "; or merge it, as below"
         yield f"Take it:   {result.command}   (one commit for each task{or_merge})"
     if report.commits == 0 or (not result.tasks and result.size and not result.size.files):
         yield "Take over: nothing waits"
     elif is_unsafe:
         yield 'Take over: do not merge yet, since that could bring back what you have removed; see "Needs you"'
+    elif report.target_outdated:
+        yield f"Take over: {NOT_BEFORE_REBUILD}"
     elif report.take_over:
         waiting = "1 commit waits" if report.commits == 1 else f"{report.commits} commits wait"
         yield f"Take over: {report.take_over}   ({waiting})"

@@ -38,11 +38,15 @@ class Size(msgspec.Struct, frozen=True):
 
 
 class Outstanding(msgspec.Struct, frozen=True):
-    """What git says about the merged ``tasks`` that the user's branch lacks, oldest first. ``command`` takes them."""
+    """What git says about the merged ``tasks`` that the user's branch lacks, oldest first. ``command`` takes them.
+
+    If the target ``is_outdated``, it has commits that the user has removed from their branch.
+    """
 
     tasks: tuple[str, ...]
     size: Size
     command: str
+    is_outdated: bool = False
 
 
 class Reason(msgspec.Struct, frozen=True):

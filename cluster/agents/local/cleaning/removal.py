@@ -9,7 +9,7 @@ from cluster.agents.home import Home
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.cleaning.items import Item, Use
 from cluster.agents.local.cleaning.machine import items_beside
-from cluster.agents.local.cleaning.repository import items_of
+from cluster.agents.local.cleaning.repository import items_of, remove_empty_folders
 from cluster.runtime.clock import Clock
 
 
@@ -46,4 +46,6 @@ async def remove(home: Home | None, clock: Clock, agreed: Collection[Item]) -> R
                 size += item.size * len(parts) // len(item.parts)
             except (OSError, RepositoryError) as error:
                 failures.append(f"{item.what}: {error}")
+    if home:
+        remove_empty_folders(home)
     return Removal(size, failures)

@@ -142,13 +142,25 @@ def _checks(home: Home, progress: _Progress) -> Iterator[Item]:
     yield files("output of checks that failed", Use.KEPT if progress.has_unfinished else Use.UNNEEDED, failures)
 
 
+def _is_used(home: Home) -> bool:
+    """Whether agents or checks may run."""
+    return home.is_up or bool(names_in_use(home.folder / "agents")) or is_held(home.merge_lock)
+
+
+def remove_empty_folders(home: Home) -> None:
+    """Remove the folders for this repository's workspaces that hold none. No workspace is looked into."""
+    for top in () if _is_used(home) else folders_of(home.folder):
+        for folder in (*top.glob("agents/*"), *top.glob("*"), top):
+            with suppress(OSError):
+                folder.rmdir()
+
+
 def _caches(home: Home) -> Iterator[Item]:
     """Downloads stay while agents or checks may run: environments refer to them, and Codex cannot fetch them again."""
-    is_used = home.is_up or bool(names_in_use(home.folder / "agents")) or is_held(home.merge_lock)
     kinds = (
         ("caches of the check", caches.FOLDER, Use.UNNEEDED),
         ("prepared workspaces", prepared.FOLDER, Use.UNNEEDED),
-        ("downloads and caches of package managers", tool_caches.FOLDER, Use.KEPT if is_used else Use.UNNEEDED),
+        ("downloads and caches of package managers", tool_caches.FOLDER, Use.KEPT if _is_used(home) else Use.UNNEEDED),
     )
     for what, name, use in kinds:
         found = [path for folder in folders_of(home.folder) for path in folder.glob(f"{name}*")]
