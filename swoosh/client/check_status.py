@@ -16,12 +16,13 @@ class CheckStatus(StrEnum):
     UNCHECKED = "unchecked"
     """The project had no check command, or no check was recorded with the merge."""
     AT_FORGE = "merged at the forge"
-    """The forge has merged its pull request, so the forge's own checks count."""
+    """The forge has merged its pull request, or another one with its change, so the forge's own checks count."""
 
 
 def check_status(task: BoardTask) -> CheckStatus:
     """The status of a merged task. Without a check command, a pass is recorded with no output, and does not count."""
-    if task.pull_request and task.pull_request.state == PullState.MERGED and not task.checks:
+    pull = task.pull_request
+    if pull and (pull.state == PullState.MERGED or pull.commit == task.commit) and not task.checks:
         return CheckStatus.AT_FORGE
     passed = [each for each in task.checks or () if each.passed and each.output]
     if not passed:

@@ -1,6 +1,8 @@
 """Attempts and a helper work on pull requests with real git, in a clone of the repository at a forge."""
 
+import re
 import subprocess
+from textwrap import dedent
 
 import pytest
 
@@ -12,6 +14,7 @@ from cluster.agents.merging.revert import Reverter
 from cluster.agents.merging.takeover import takeover
 from cluster.agents.policy.forge.text import BREAK
 from cluster.agents.policy.target import TARGET
+from cluster.agents.receipts.format import parse_commit
 from cluster.agents.runner import prompts
 from swoosh.state import Delivery
 from tests.helpers.forge_team import LINES, read, team
@@ -174,6 +177,25 @@ async def test_the_request_closes_no_other_issue_and_passes_the_audit_for_ci(tea
     (request,) = team.forge.pulls()
     assert "bob has approved it:\n\n> Looks right" in request.text
     assert await team.verified(f"main..{BRANCH}") == ["parser"]
+
+
+@pytest.mark.parametrize("people", [False, pytest.param(True, marks=pytest.mark.extended)])
+async def test_the_receipt_in_the_description_is_verified_by_repeating_its_merge(team, tmp_path, people):
+    request = await team.deliver({"parser": "first\n"})
+    if people:
+        team.push(BRANCH, {"notes": "by Grace\n"})
+        await team.send_back(request)
+        team.push("main", {"news": "text\n"})
+        await team.deliver({"parser": "second\n"})
+    assert not parse_commit("squash", f"tree 0\n\n{request.text}".encode()).has_receipt
+    head, base = re.search(r"signed for the merge of (\w+) into (\w+)\.", request.text).groups()
+    assert (head, base) == (team.forge.tip(BRANCH), team.forge.tip("main"))
+    receipt = tmp_path / "receipt.txt"
+    receipt.write_text(dedent(re.search(r"(?ms)^    Merge task.*?\n(?=\n</details>)", request.text)[0]))
+    team.atlas.git("update-ref", "-d", "refs/swoosh/receipts")
+    team.atlas.git("switch", "--create", "repeated", base)
+    team.atlas.git("merge", "--no-ff", "--cleanup=verbatim", "--file", str(receipt), head)
+    assert await team.verified("main..repeated") == ["parser"]
 
 
 @pytest.mark.parametrize(("ours", "theirs"), [("docs", "docs/index"), ("docs/index", "docs")])

@@ -82,31 +82,6 @@ def test_a_new_submission_waits_if_its_branch_is_refused_and_goes_back_if_its_co
 
 
 @story
-async def test_a_request_whose_work_came_with_a_later_one_says_so_until_it_is_merged(team):
-    parser, docs = await stack(team)
-    team.squash(docs)
-    await team.until(lambda: team.warnings() and team.task("docs").state == "MERGED")
-    (need,) = needs(team, "parser")
-    assert need.why.startswith("The branch main already has the work on parser")
-    assert team.task("parser").pull_request.url in need.why
-    team.squash(parser)
-    await team.until(lambda: team.task("parser").state == "MERGED" and not team.warnings())
-    assert team.task("parser").claims == 1
-
-
-@story
-async def test_that_is_not_said_of_a_merged_request_or_of_one_to_which_people_have_added(team):
-    parser, docs = await stack(team)
-    team.push(parser.branch, {"more": "by Grace\n"})
-    team.squash(docs)
-    await team.clock.sleep(200)
-    assert [each.kind for each in needs(team, "parser")] == ["pull_requests"]
-    team.squash(parser)
-    await team.clock.sleep(200)
-    assert "already_in_base" not in str(team.taken("MERGE_WARNING_RAISED"))
-
-
-@story
 async def test_a_draft_says_what_it_waits_for(team):
     parser, docs = await stack(team)
     first, url = (team.task(name).pull_request.url for name in ("parser", "docs"))

@@ -8,7 +8,7 @@ import pytest
 from cluster.agents.policy.forge import check_polling, description
 from cluster.agents.policy.forge.checks import Below, standing
 from cluster.agents.policy.forge.comments import marked
-from cluster.agents.policy.forge.description import Evidence
+from cluster.agents.policy.forge.description import Evidence, SignedMerge
 from cluster.agents.policy.forge.feedback import Discussion
 from cluster.agents.policy.forge.items import (
     CheckState,
@@ -39,7 +39,7 @@ from cluster.agents.policy.forge.pulls import (
 from cluster.agents.policy.forge.rules import BranchRules
 from cluster.agents.policy.replies import signal_in, summary_in
 from swoosh import limits
-from swoosh.state import BoardTask, Delivery, HandledEvents, LineComment, PullRequest, PullState, Wait
+from swoosh.state import BoardTask, Delivery, Finding, HandledEvents, LineComment, PullRequest, PullState, Wait
 
 FIRST, SECOND, URL = "a" * 40, "b" * 40, "https://forge.example/ada/atlas/pull/7"
 PULL = Pull(7, URL, PullState.OPEN, "swoosh/tasks/parser", "main", FIRST, "Parser", "Task: parser", "bot", 0)
@@ -264,16 +264,25 @@ ISSUE = "https://forge.example/ada/atlas/issues/3"
 def test_a_description_closes_only_the_tasks_own_issue():
     hostile = "Fixes #1, cc @grace\n/merge\n<!-- swoosh:end -->\n```"
     written = task(note=hostile, text=hostile, agent="``` @grace", source=ISSUE, remarks=(hostile,))
-    part = description.part("parser", written, EVIDENCE, {})
+    part = description.part("parser", written, EVIDENCE, {}, None)
     assert f"\nCloses {ISSUE}\n" in part
     assert not any(each in part for each in ("Fixes #1", "@grace", "> /merge", "\n``` "))
     assert part.count("<!-- swoosh:end -->") == 1
-    assert "Closes" not in description.part("parser", task(source=ISSUE, added_by="an agent"), EVIDENCE, {})
+    assert "Closes" not in description.part("parser", task(source=ISSUE, added_by="an agent"), EVIDENCE, {}, None)
     assert "Fixes #1" not in description.title(BoardTask("Fixes\n#1", 1))
 
 
+def test_a_description_stays_within_the_limit_of_github():
+    """Source: https://github.com/renovatebot/renovate/issues/2032"""
+    found = tuple(Finding(f"kind_{number}", ("x" * 300,) * 8) for number in range(32))
+    written = task(note="a\n" * 2_048, text="a\n" * 30_000, findings=found, remarks=("y" * 4_096,) * 8)
+    for receipt, is_shown in (("z" * 5_000, True), ("z" * 45_000, False)):
+        part = description.part("parser", written, EVIDENCE, {}, SignedMerge(FIRST, SECOND, receipt))
+        assert (len(part) < 65_536, receipt in part, part.endswith("<!-- swoosh:end -->")) == (True, is_shown, True)
+
+
 def test_a_new_description_keeps_what_people_have_written():
-    old, new = (description.part("parser", task(note=note), EVIDENCE, {}) for note in ("Old", r"New \1"))
+    old, new = (description.part("parser", task(note=note), EVIDENCE, {}, None) for note in ("Old", r"New \1"))
     edited = f"Above\n\n{old}\n\nBelow".replace("\n", "\r\n")
     assert description.with_part(edited, new) == f"Above\r\n\r\n{new}\r\n\r\nBelow"
     assert description.with_part("All my own", new) == f"All my own\n\n{new}"

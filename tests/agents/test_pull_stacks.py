@@ -158,6 +158,17 @@ async def test_a_dropped_dependency_leaves_the_request_of_a_later_task(team):
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("style", ["squash", "rebase", "merge"])
+async def test_the_merge_of_the_last_request_finishes_a_chain_whose_tasks_change_the_same_line(team, style):
+    await plan(team, middle=["parser"], last=["middle"])
+    requests = [await team.deliver({"parser": f"by {name}\n"}, name) for name in ("parser", "middle", "last")]
+    merged = await team.merge_at_forge(requests[-1], style)
+    await team.help()
+    assert [(x.state, x.merged, x.claims) for x in (await team.tasks()).values()] == [("MERGED", merged, 1)] * 3
+    assert [(each.is_open, team.forge.tip(each.branch)) for each in requests] == [(False, None)] * 3
+
+
+@pytest.mark.extended
 async def test_a_task_whose_dependencies_conflict_waits_for_a_merge(team):
     await plan(team, lexer=[], both=["parser", "lexer"])
     await team.deliver({"readme": "parser\n"})

@@ -224,6 +224,7 @@ RULES = "push declined due to repository rule violations"
         (declined("GitLab: Commit message does not follow the pattern 'JIRA'"), Failure.CONTENT),
         (declined("error: branch x is protected from changing file LICENSE"), Failure.CONTENT),
         (declined("- Changes must be made through a pull request.", RULES), Failure.ACCESS),  # henne49/dbus-opendtu#235
+        (declined("error: GH006: Protected branch update failed\nremote: - Branches that are queued"), Failure.ACCESS),
         (declined("- Commits must have verified signatures.", RULES), Failure.ACCESS),
         (declined("", "refusing to allow a bot to create or update workflow `ci.yml`"), Failure.ACCESS),
         (declined("GitLab: You are not allowed to push code to protected branches on this project."), Failure.ACCESS),

@@ -109,7 +109,7 @@ class Team(Story):
         trust = parse_trust([f"{keys[name]}={role}" for name, role in _ROLES.items()])
         found = audit(history, trust, Demands(True, 1), await compare(self.atlas.path, history, all_merges=True))
         assert not found.faults, found.faults
-        return [each.merge.task for each in found.changes]
+        return [each.merge.task for each in found.changes] + [each.task for each in found.merges]
 
 
 @pytest.fixture

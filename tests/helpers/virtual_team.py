@@ -218,10 +218,10 @@ class VirtualTeam:
     async def claim(self, name):
         return isinstance(await self.worker.claim(name, agent="claude", seconds=3_600), Accepted)
 
-    async def submit(self, name, files=None):
+    async def submit(self, name, files=None, base=None):
         """As the runner does, for a claimed task. Returns whether the board has taken the submission."""
         board, objects = await self.worker.read(), self.objects
-        task, base = board.tasks[name], self.branches["main"]
+        task, base = board.tasks[name], base or self.branches["main"]
         self.prompts.append(prompts.work(name, board, None, Shell.ANY).text)
         is_rework = task.pull_request and task.pull_request.state != "merged"
         head = self.branches.get(task_branch(name), base) if is_rework else base

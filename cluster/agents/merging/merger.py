@@ -34,7 +34,6 @@ from cluster.agents.merging.log import NotRecorded, QueueLog, Snapshot
 from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import BLOCKING, Notes
 from cluster.agents.merging.pull_log import PullLog
-from cluster.agents.merging.pull_merges import PullMerges
 from cluster.agents.merging.pull_requests import Deliveries
 from cluster.agents.merging.pull_watcher import PullWatcher
 from cluster.agents.merging.recorded_checks import RecordedChecks
@@ -90,7 +89,6 @@ _OF_OTHER_ROLE = {
         *blockers.CODES,
         Problem.NOT_REBUILT,
         Problem.REBUILD_REFUSED,
-        Problem.ALREADY_IN_BASE,
         Problem.DEPENDENCY_UNMERGED,
     ),
     _Role.DELIVERS: (*NOT_FOLLOWED, Problem.BASE_MISSING),
@@ -134,8 +132,9 @@ class Merger:
         if forge:
             parts = self._log, self._pulls, self._batches, checks, self._messages, self._notes
             self._deliveries = Deliveries(forge, repository, *parts, clock)
-            merges = PullMerges(repository, self._pulls, self._messages, self._warnings)
-            self._watcher = PullWatcher(board, forge, repository, self._base, self._pulls, merges, self._notes, clock)
+            self._watcher = PullWatcher(
+                board, forge, repository, self._base, self._pulls, self._messages, self._notes, clock
+            )
         self._role = _Role.STANDS_BY
         self._bell = Bell()
         self._idle_at: Target | None = None

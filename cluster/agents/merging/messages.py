@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from cluster.agents.merging.warnings import Warnings
 from cluster.agents.policy.approvals import reviews_of
-from cluster.agents.policy.forge.description import ISSUE, Evidence, own_issue
+from cluster.agents.policy.forge.description import ISSUE, Evidence, SignedMerge, own_issue
 from cluster.agents.policy.forge.text import inert
 from cluster.agents.policy.merge_problems import Problem
 from cluster.agents.policy.target import Target
@@ -63,6 +63,11 @@ class Messages:
         receipt = await self.message([landing], 0, parent, check, target.rules)
         names = {who: self._registry.name(who) for who in landing.task.verdicts}
         return Evidence(names, target.tip, without_secrets(target.rules.check) or None, receipt)
+
+    async def signed_merge(self, landing: Landing, check: Check, target: Target, head: str) -> SignedMerge:
+        """The message for the merge of a pull request's commit ``head`` into the base branch. Raises Unavailable."""
+        landing = landing._replace(carried=None if head == landing.task.commit else head)
+        return SignedMerge(target.tip, head, await self.message([landing], 0, target.tip, check, target.rules))
 
     async def signer(self) -> tuple[Identity, ...]:
         """This merger's key, and those that vouch for it. Raises Unavailable."""

@@ -14,20 +14,25 @@ from cluster.agents.git.branches import task_branch
 from cluster.agents.merging.batches import Batches
 from cluster.agents.merging.interfaces import Conflict, Merged, MergeRepository
 from cluster.agents.merging.log import Snapshot
+from cluster.agents.policy.pull_dependencies import recorded_dependencies
 from cluster.agents.policy.target import Target
-from swoosh.state import BoardTask, PullState
+from cluster.runtime.clock import Clock
+from swoosh.state import BoardTask, Dependency, PullState
+
+EMPTY_SECONDS = 55.0
+"""How long an open request must have changed nothing. A forge moves the base branch before it shows a merge."""
 
 
 class PullConflicts:
     """Examines the delivered submissions of one project."""
 
-    def __init__(self, forge: Forge, repository: MergeRepository, batches: Batches) -> None:
-        self._forge, self._repository, self._batches = forge, repository, batches
+    def __init__(self, forge: Forge, repository: MergeRepository, batches: Batches, clock: Clock) -> None:
+        self._forge, self._repository, self._batches, self._clock = forge, repository, batches, clock
         self._tip: str | None = None
         self._fitting: dict[str, tuple[str, frozenset[str]]] = {}
         """For each task whose request merges into that tip: its last pushed commit, and the files that it changes."""
-        self._empty: dict[str, str] = {}
-        """For each task whose open request would change nothing: its last pushed commit."""
+        self._empty: dict[str, tuple[str, float]] = {}
+        """For each task whose open request would change nothing: its last pushed commit, and since when."""
 
     async def base_moved(self, target: Target) -> None:
         """Forget the results that may not hold for this commit of the base branch."""
@@ -47,23 +52,38 @@ class PullConflicts:
         assert record, "the task is delivered"
         if name in self._fitting and self._fitting[name][0] == record.pushed:
             return False
-        self._empty.pop(name, None)
+        commit, since = self._empty.pop(name, (None, 0.0))
         merged = await self._merge(snapshot, target, name, record.pushed)
         files = await self._files(target, merged)
+        is_in_base = isinstance(merged, Merged) and not files
         if merged and not files:  # it may have been merged since, or people may have added to it or solved a conflict
             head = await self._head(record.number, target)
             merged = await self._merge(snapshot, target, name, head) if head else None
             files = await self._files(target, merged)
         if isinstance(merged, Conflict):
             return True
-        if merged and not files:
-            self._empty[name] = record.pushed
-        self._fitting[name] = record.pushed, files
+        if is_in_base and merged and not files:  # not if people have made it empty, by giving up its change
+            self._empty[name] = record.pushed, since if commit == record.pushed else self._clock.monotonic()
+        else:
+            self._fitting[name] = record.pushed, files
         return False
 
     def is_empty(self, name: str, task: BoardTask) -> bool:
-        """Whether ``has_conflict`` has last found that the base branch has all changes of the task's open request."""
-        return bool(task.is_delivered and task.pull_request and self._empty.get(name) == task.pull_request.pushed)
+        """Whether ``has_conflict`` has found for a while that the base branch has all changes of the open request."""
+        if not (task.is_delivered and task.pull_request and name in self._empty):
+            return False
+        commit, since = self._empty[name]
+        return commit == task.pull_request.pushed and self._clock.monotonic() >= since + EMPTY_SECONDS
+
+    async def may_be_merged(self, snapshot: Snapshot, name: str) -> bool:
+        """Whether the forge has merged a later request that includes this task's work, and the log lacks that yet."""
+        included = Dependency(name, snapshot.waiting[name].commit)
+        for task in snapshot.board.tasks.values():
+            if (record := task.open_pull_request) and included in recorded_dependencies(task):
+                with suppress(NotFound):
+                    if (await self._forge.pull(record.number)).state == PullState.MERGED:
+                        return True
+        return False
 
     async def _files(self, target: Target, merged: Merged | Conflict | None) -> frozenset[str]:
         """The files that a merge changes, if it has succeeded."""

@@ -81,6 +81,10 @@ class PullLog:
             return _taken(await self._board.merged_at_forge(name, number, commit))
         return _taken(await self._board.merged(name, task.commit, commit, pull_request=number))
 
+    async def merged_otherwise(self, name: str, task: BoardTask, commit: str) -> bool:
+        """Report that ``commit`` of the base branch has a delivered task's change, without a merge of its request."""
+        return _taken(await self._board.merged(name, task.commit, commit))
+
     async def take(
         self, name: str, task: BoardTask, forge: str, step: RequestChanges | Decline | Reopen | Steer
     ) -> bool:

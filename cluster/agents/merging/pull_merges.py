@@ -5,7 +5,7 @@ No forge says how it has rewritten the commits. So the change is applied again: 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from cluster.agents.git.branches import task_branch
@@ -22,20 +22,32 @@ from cluster.agents.policy.forge.delivery import Arrival, Remainder
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
 from cluster.agents.policy.merge_problems import Problem
-from cluster.agents.policy.pull_dependencies import delivered_work
+from cluster.agents.policy.pull_dependencies import delivered_work, recorded_dependencies
 from cluster.agents.policy.target import Change, Target
 from cluster.agents.policy.trailers import ChangeName
-from swoosh.state import BoardTask, MergeWarning, PullContent, PullState
+from swoosh.state import BoardTask, MergeWarning, PullContent, PullState, TaskState
 
 _COMMITS_READ = 100
 """Among how many of the newest commits of a request that of SWOOSH is looked for."""
 
 
 class PullMerges:
-    """Examines merged requests for one helper. Every method may raise ``RepositoryError``."""
+    """Examines merged requests for one helper. Every method may raise ``RepositoryError``.
 
-    def __init__(self, repository: MergeRepository, log: PullLog, messages: Messages, warnings: Warnings) -> None:
+    Args:
+        is_base: says whether an open request goes to a branch.
+    """
+
+    def __init__(
+        self,
+        repository: MergeRepository,
+        log: PullLog,
+        messages: Messages,
+        warnings: Warnings,
+        is_base: Callable[[str], bool],
+    ) -> None:
         self._repository, self._log, self._messages, self._warnings = repository, log, messages, warnings
+        self._is_base = is_base
 
     async def report(self, name: str, task: BoardTask, pull: Pull, base: Target, merged: str) -> None:
         """Tell the board what has become of a task whose request the forge has merged in the commit ``merged``."""
@@ -48,16 +60,52 @@ class PullMerges:
                 return
             self._warnings.event(MergeWarning(Problem.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged))
         else:
-            await self._delete_branches(name, [pull.head, record.commit])
+            await self.delete_branches(name, [pull.head, record.commit])
         if found is Arrival.ALTERED and not record.altered:
             await self._log.delivered(name, pull.number, pull.url, Record(record.commit, altered=True))
         if not is_shown and found is not Arrival.MISSING:  # the change has come another way
             merged = base.tip
-        if await self._log.merged(name, task, pull.number, merged) and not task.is_delivered:
+        is_reworked = not (task.is_delivered or task.state == TaskState.MERGED)
+        if await self._log.merged(name, task, pull.number, merged) and is_reworked:
             text = f"{name} was merged at {pull.url}, without any work that was done on it since its delivery"
             self._warnings.event(MergeWarning(Problem.REWORK_UNMERGED, text, task=name, commit=merged))
 
-    async def _delete_branches(self, name: str, commits: Sequence[str | None]) -> None:
+    async def report_dependencies(self, name: str, tasks: Mapping[str, BoardTask], base: Target, merged: str) -> None:
+        """Finish the tasks whose work has come with the request of ``name``, which people have merged before theirs.
+
+        Their changes are compared together with that task's own, since it may have changed their lines.
+        """
+        repository, record = self._repository, tasks[name].pull_request
+        included = [each for each in recorded_dependencies(tasks[name]) if each.commit]
+        waiting = [x.task for x in included if tasks[x.task].is_delivered and tasks[x.task].commit == x.commit]
+        if not (waiting and record and record.content and await repository.has(record.pushed, task_branch(name))):
+            return
+        first = (await repository.history(record.content.base, most=len(included)))[0]
+        if not await self._has(merged, Change(first.parents[0], record.pushed), base):
+            return
+        tips = await repository.tips(*map(task_branch, waiting))
+        for each in waiting:
+            if tips.get(task_branch(each)) == delivered_work(each, tasks[each]).head:  # else people have added to it
+                await self._log.merged_otherwise(each, tasks[each], merged)
+
+    async def has_arrived(self, name: str, task: BoardTask, base: Target) -> bool:
+        """Whether the base branch has all of a task's delivered change. An empty change never counts."""
+        repository, work = self._repository, delivered_work(name, task)
+        if not await repository.has(work.head, task_branch(name)):
+            return False
+        change = await delivered_change(repository, work, base.tip)
+        if change.before is None or (work.base and not await repository.changed_files(change.before, change.after)):
+            return False
+        return await self._has(base.tip, change, base)
+
+    async def _has(self, commit: str, change: Change, base: Target) -> bool:
+        again = await self._repository.apply(commit, change, base.rules, runs_tools=False)
+        return not isinstance(again, Conflict) and again.tree == await self._repository.tree(commit)
+
+    async def delete_branches(self, name: str, commits: Sequence[str | None]) -> None:
+        """Delete those branches of a merged task that have nothing but these commits."""
+        if self._is_base(task_branch(name)):  # the forge would close the requests that go to it
+            return
         with suppress(RepositoryError):
             for each in await self._repository.commits(list(dict.fromkeys(filter(None, commits)))):
                 await self._repository.forget([name], each.id)

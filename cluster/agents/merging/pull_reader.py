@@ -63,6 +63,8 @@ class PullReader:
         self._forge, self._repository, self._clock, self._lacks_right = forge, repository, clock, lacks_right
         self._started_ms = clock.wall_us() // 1000
         self._pulls: dict[int, Pull] = {}
+        self._bases: dict[int, str] = {}
+        """For each open request that goes to a task's branch, whoever has opened it: that branch."""
         self._known: dict[int, _Known] = {}
         self._since_ms: int | None = None
         self._full_list_at = self._sweep_at = clock.monotonic()
@@ -75,6 +77,10 @@ class PullReader:
     def open_pulls(self) -> list[Pull]:
         """The open requests from this repository's task branches, as they were last listed."""
         return [each for each in self._pulls.values() if each.state == PullState.OPEN]
+
+    def is_base(self, branch: str) -> bool:
+        """Whether an open request goes to this branch of a task."""
+        return branch in self._bases.values()
 
     def checks_due_after(self, time: float) -> list[float]:
         """When the checks of new commits should be read. One that was due before could not be, and is in no hurry."""
@@ -173,6 +179,9 @@ class PullReader:
 
     def _keep(self, listed: list[Pull]) -> None:
         for each in listed:
+            self._bases.pop(each.number, None)
+            if each.state == PullState.OPEN and each.base.startswith(_OURS):
+                self._bases[each.number] = each.base
             if each.number in self._pulls or (each.branch.startswith(_OURS) and not each.is_from_fork):
                 self._pulls[each.number] = each
 

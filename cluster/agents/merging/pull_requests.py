@@ -36,7 +36,7 @@ from cluster.agents.policy.forge.comments import marked, marker_of
 from cluster.agents.policy.forge.delivery import DependencyConflict, Failure, Obstacle
 from cluster.agents.policy.forge.items import Pull
 from cluster.agents.policy.forge.pulls import Record
-from cluster.agents.policy.merge_problems import Problem, already_in_base, push_refused, submission_error
+from cluster.agents.policy.merge_problems import Problem, push_refused, submission_error
 from cluster.agents.policy.pull_dependencies import recorded_dependencies, unmerged_dependencies
 from cluster.agents.policy.target import Target
 from cluster.runtime.clock import Clock
@@ -46,7 +46,7 @@ RETRY_SECONDS = 55.0
 """How soon a delivery that has failed is tried again. A merger's next look at the remote is after that."""
 GIVE_WAY_SECONDS = 15
 """For how long a delivery is left to the machine whose check of it has passed first."""
-_OF_OPEN_REQUESTS = (Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED, Problem.ALREADY_IN_BASE)
+_OF_OPEN_REQUESTS = (Problem.NOT_REBUILT, Problem.REBUILD_REFUSED, Problem.DEPENDENCY_UNMERGED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +98,8 @@ class Deliveries:
     ) -> None:
         self._forge, self._repository, self._log, self._pulls = forge, repository, log, pulls
         self._batches, self._messages, self._notes, self._clock = batches, messages, notes, clock
-        self._conflicts, self._trials = PullConflicts(forge, repository, batches), PullTrials(repository, batches)
+        self._conflicts = PullConflicts(forge, repository, batches, clock)
+        self._trials = PullTrials(repository, batches)
         self._checks, self._writer = TrialChecks(checks, notes, clock), PullWriter(forge, repository, messages)
         self._examined: dict[str, tuple[Hashable, bool]] = {}
         """The tasks that only wait for their check: their inputs, and whether they have an open request."""
@@ -126,10 +127,6 @@ class Deliveries:
             self._notes.delay(why, quietly=True)
             return Progress.BLOCKED
         present = {each.why.key for name, each in self._postponed.items() if waiting[name].is_delivered}
-        for name, task in waiting.items():
-            if task.pull_request and self._conflicts.is_empty(name, task):
-                self._notes.warnings.warn(found := already_in_base(name, target.branch, task.pull_request.url))
-                present.add(found.key)
         for warning in snapshot.queue.warnings or ():
             if warning.code in _OF_OPEN_REQUESTS and warning.key not in present:
                 self._notes.warnings.clear(Problem(warning.code), warning.task)
@@ -142,7 +139,7 @@ class Deliveries:
         if earlier and now < earlier.until and earlier.inputs == job.inputs and earlier.base in (None, job.target.tip):
             return Progress.NOTHING
         try:
-            progress = await self._deliver(job) if await self._is_due(job) else Progress.NOTHING
+            progress = await self._deliver(job) if await self._is_due(job) else await self._finish_if_empty(job)
         except ForgeUnusable:
             raise
         except (NotRecorded, RepositoryError, OSError) as error:
@@ -162,6 +159,13 @@ class Deliveries:
         if any(each.commit for each in recorded_dependencies(job.task)):
             return False
         return await self._conflicts.has_conflict(job.snapshot, job.target, job.name)
+
+    async def _finish_if_empty(self, job: _Job) -> Progress:
+        """The base branch may get a change in another way, as by `git cherry-pick`. The watcher closes the request."""
+        if not self._conflicts.is_empty(job.name, job.task):
+            return Progress.NOTHING
+        await self._pulls.merged_otherwise(job.name, job.task, job.target.tip)
+        return Progress.CHANGED
 
     def _postpone(self, job: _Job, postponed: _Postponed) -> Progress:
         self._postponed[job.name] = postponed
@@ -254,6 +258,8 @@ class Deliveries:
             return Progress.CHANGED
         if isinstance(await self._request(job), Progress):  # people may have merged or closed it just now
             return Progress.NOTHING
+        if await self._conflicts.may_be_merged(job.snapshot, name):  # the watcher finds that out
+            return Progress.NOTHING
         if isinstance(obstacle, Failure):
             await self._log.failed(name, task, obstacle.reason)
         else:
@@ -289,9 +295,10 @@ class Deliveries:
         except AccessRefused as refusal:
             why = push_refused(name, task_branch(name), refusal.reason, is_rebuild=task.is_delivered)
             return self._postpone(job, _Postponed(why, job.inputs, until=self._clock.monotonic() + RETRY_SECONDS))
-        part = description.part(
-            name, task, evidence, {each.task: job.snapshot.board.tasks[each.task] for each in dependencies}
-        )
+        # The receipt of a merge covers all commits that it brings, so it must not bring those of dependencies.
+        merge = None if trial.included else await self._messages.signed_merge(landing, check, job.target, written.head)
+        before = {each.task: job.snapshot.board.tasks[each.task] for each in dependencies}
+        part = description.part(name, task, evidence, before, merge)
         if pull is None:
             title, base = description.title(task), job.target.rules.base
             pull = await self._forge.open_pull(task_branch(name), base, title, part, is_draft=bool(dependencies))

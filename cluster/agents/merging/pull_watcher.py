@@ -17,6 +17,7 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.base_branch import BaseBranch
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import NotRecorded
+from cluster.agents.merging.messages import Messages
 from cluster.agents.merging.notes import Notes
 from cluster.agents.merging.pull_authors import close_with_notice, is_from_stranger
 from cluster.agents.merging.pull_log import PullLog
@@ -26,8 +27,10 @@ from cluster.agents.policy.forge import blockers, description, polling, pulls
 from cluster.agents.policy.forge.blockers import Blockers
 from cluster.agents.policy.forge.comments import marked
 from cluster.agents.policy.forge.items import Pull
-from cluster.agents.policy.forge.pulls import Action, Close, Post, Record, ReportMerge, Request
+from cluster.agents.policy.forge.pulls import Action, Close, Decline, Post, Record, Reopen, ReportMerge, Request
 from cluster.agents.policy.merge_problems import Problem
+from cluster.agents.policy.pull_dependencies import recorded_dependencies
+from cluster.agents.policy.target import Target
 from cluster.runtime.clock import Bell, Clock
 from swoosh.client import Unavailable
 from swoosh.client.tasks import Seen
@@ -58,14 +61,14 @@ class PullWatcher:
         repository: MergeRepository,
         base: BaseBranch,
         log: PullLog,
-        merges: PullMerges,
+        messages: Messages,
         notes: Notes,
         clock: Clock,
     ) -> None:
         self._board, self._forge, self._repository, self._base = board, forge, repository, base
         self._log, self._notes, self._warnings, self._clock = log, notes, notes.warnings, clock
         self._reader = PullReader(forge, repository, clock, self._warn_of_rights)
-        self._merges = merges
+        self._merges = PullMerges(repository, log, messages, self._warnings, self._reader.is_base)
         self._bell, self._changed_at = Bell(), clock.monotonic()
         self._settled: dict[str, tuple[BoardTask, Delivery, Request]] = {}
         """For each task, what the policy has last found nothing to do about."""
@@ -239,13 +242,36 @@ class PullWatcher:
                     self._warn_of_rights(error)
                 self._reader.note_posted(pull.number, marker)
             case Close():
-                await self._forge.close_pull(pull.number)
-                self._notes.say(f"{name} was dropped, so its pull request is closed: {pull.url}")
+                await self._close(name, task, pull)
+            case Decline() | Reopen() if task.is_delivered and await self._report_if_arrived(name, task):
+                pass
             case _:
                 is_taken = await self._log.take(name, task, self._forge.kind, action)
                 if is_taken and (told := pulls.told(name, action, pull)):
                     self._notes.news(told)
         return True
+
+    async def _close(self, name: str, task: BoardTask, pull: Pull) -> None:
+        assert task.pull_request, "it is followed"
+        await self._forge.close_pull(pull.number)
+        why = f"{name} was dropped"
+        if task.state == TaskState.MERGED:
+            why = f"the base branch already has the work on {name}"
+            await self._merges.delete_branches(name, [task.pull_request.pushed, task.commit])
+        self._notes.say(f"{why}, so its pull request is closed: {pull.url}")
+
+    async def _report_if_arrived(self, name: str, task: BoardTask) -> bool:
+        """Whether the base branch has the change of a closed request. Bots such as bors push a squash, and close."""
+        base = await self._base.sync()
+        if not await self._merges.has_arrived(name, task, base):
+            return False
+        await self._report_dependencies(name, task, base, base.tip)
+        await self._log.merged_otherwise(name, task, base.tip)
+        return True
+
+    async def _report_dependencies(self, name: str, task: BoardTask, base: Target, merged: str) -> None:
+        if recorded_dependencies(task):
+            await self._merges.report_dependencies(name, (await self._board.read()).tasks, base, merged)
 
     async def _report_merge(self, name: str, task: BoardTask, pull: Pull) -> bool:
         """Tasks that wait for this one begin at once, so the base branch must show the merge first."""
@@ -255,6 +281,8 @@ class PullWatcher:
         is_shown = pull.base != base.branch or await repository.contains(base.tip, merged)
         if not is_shown and now < self._merged_since.setdefault(pull.number, now) + MERGE_SECONDS:
             return False
+        if is_shown and pull.base == base.branch:
+            await self._report_dependencies(name, task, base, merged)
         await self._merges.report(name, task, pull, base, merged)
         self._merged_since.pop(pull.number, None)
         return True

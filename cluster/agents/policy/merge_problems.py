@@ -67,8 +67,6 @@ class Problem(StrEnum):
     """A pull request is outdated, and the remote refuses the account or the branch, as by a ban on force pushes."""
     DEPENDENCY_UNMERGED = "dependency_unmerged"
     """Work does not fit, and the cause is another task that is not merged yet."""
-    ALREADY_IN_BASE = "already_in_base"
-    """The base branch has all changes of a pull request that is still open."""
     CHANGE_MISSING = "change_missing"
     """The forge has merged a pull request, and the base branch lacks its change. Statechart 6 records that itself."""
     REWORK_UNMERGED = "rework_unmerged"
@@ -89,11 +87,10 @@ HEADINGS: dict[str, Heading] = {
     Problem.BASE_CHECK_FAILS: Heading("Forge", "A check fails on the base branch", "merge"),
     Problem.NOT_REBUILT: Heading("Forge", "A pull request is not rebuilt", after_ms=GRACE_MS),
     Problem.REBUILD_REFUSED: Heading("Push waits", "A pull request is not rebuilt", "lock"),
-    Problem.ALREADY_IN_BASE: Heading("Pull request", "The base branch already has this work", "merge"),
     Problem.PULL_REQUEST_ERROR: Heading("Forge", "A pull request is not followed", after_ms=GRACE_MS),
 }
 """The warnings that are needs until a merger clears them. The report lists all others as warnings."""
-INSTEAD_OF_MERGE = frozenset({Problem.REBUILD_REFUSED, Problem.ALREADY_IN_BASE})
+INSTEAD_OF_MERGE = frozenset({Problem.REBUILD_REFUSED})
 """A pull request with one of these needs is not listed among those to review and merge."""
 EVENTS = frozenset(
     {
@@ -143,13 +140,3 @@ def push_refused(task: str, branch: str, words: str, *, is_rebuild: bool) -> Mer
     advice = f"Correct the token, or let the rule allow force pushes to {branch}. SWOOSH tries again each minute."
     text = f"the pull request of {task} is outdated, because the remote refuses the push"
     return MergeWarning(Problem.REBUILD_REFUSED, text, advice, words, task)
-
-
-def already_in_base(task: str, base: str, url: str) -> MergeWarning:
-    """The branch ``base`` has all changes of the task's open pull request at ``url``."""
-    text = f"the branch {base} already has the work on {task}, for example from a later request that was merged first"
-    advice = (
-        f"To finish the task, merge {url}, which changes no file, or drop the task. "
-        f"Closing the request does not take the work out of {base}."
-    )
-    return MergeWarning(Problem.ALREADY_IN_BASE, text, advice, task=task)

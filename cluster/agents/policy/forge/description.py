@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from textwrap import indent
 from typing import NamedTuple
 
 from cluster.agents.policy import findings
@@ -23,6 +24,9 @@ from cluster.agents.policy.text import SHORT, one_line, short_line
 from swoosh.state import BoardTask, PullRequest, WaitCause
 
 _TITLE_CHARS, _TASK_CHARS, _REASON_CHARS = 160, 8_000, 1_000
+_POINTS_CHARS = 8_000
+_PART_CHARS = 60_000
+"""GitHub refuses a description of more than 65,536 characters, and people may add to it."""
 _BEGIN = "<!-- swoosh:task {name} - SWOOSH rewrites this part. Write above or below it. -->"
 _END = "<!-- swoosh:end -->"
 _PART = re.compile(rf"<!-- swoosh:task [^>]*-->.*?{_END}", re.DOTALL)
@@ -32,6 +36,7 @@ ISSUE = re.compile(
 """The address of an issue at GitHub, GitLab or Gitea."""
 _DROPPED = "dropped"
 _DEPENDENCIES = "### Merge these first"
+_FEEDBACK = "A review that does not approve, or a comment that begins with `/swoosh`, sends this back to an agent."
 
 
 class Evidence(NamedTuple):
@@ -48,6 +53,14 @@ class Evidence(NamedTuple):
     base: str
     command: str | None
     receipt: str
+
+
+class SignedMerge(NamedTuple):
+    """The ``message``, with a receipt, for the merge of a request's commit ``head`` into the commit ``base``."""
+
+    base: str
+    head: str
+    message: str
 
 
 class Notice(NamedTuple):
@@ -67,10 +80,13 @@ def title(task: BoardTask) -> str:
     return inert(short_line(task.title, _TITLE_CHARS))
 
 
-def part(name: str, task: BoardTask, evidence: Evidence, dependencies: Mapping[str, BoardTask]) -> str:
+def part(
+    name: str, task: BoardTask, evidence: Evidence, dependencies: Mapping[str, BoardTask], merge: SignedMerge | None
+) -> str:
     """SWOOSH's part of the description, for the task's accepted submission and its unmerged dependencies."""
-    paragraphs = [*_dependencies(dependencies), *_paragraphs(name, task, evidence)]
-    return "\n\n".join([_BEGIN.format(name=name), *paragraphs, _END])
+    start = [_BEGIN.format(name=name), *_dependencies(dependencies), *_paragraphs(name, task, evidence)]
+    whole = "\n\n".join([*start, *_receipt(merge), _FEEDBACK, _END])
+    return whole if len(whole) <= _PART_CHARS else "\n\n".join([*start, _FEEDBACK, _END])
 
 
 def with_part(description: str, own: str) -> str:
@@ -126,6 +142,15 @@ def drop_notice(task: BoardTask) -> Notice:
     return Notice(f"{_DROPPED} {task.since_ms}", f"SWOOSH closes this request, because its task was dropped.{why}")
 
 
+def merge_notice(task: BoardTask) -> Notice:
+    """For a request that is about to be closed, because the base branch has got its change in another way."""
+    text = (
+        f"SWOOSH closes this request, because the base branch already has its change, as of {task.merged[:SHORT]}. "
+        "That happens when a later request that includes it is merged first. The task counts as merged."
+    )
+    return Notice(f"merged {task.merged}", text)
+
+
 def duplicate_notice(recorded: PullRequest) -> Notice:
     """For a second request of one task."""
     return Notice("duplicate", f"SWOOSH has closed this request, because it duplicates {recorded.url}")
@@ -176,7 +201,7 @@ def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]
         yield "Nobody has reviewed it in SWOOSH."
     if points := list(map(str, reasons_to_read(task))):
         yield "Look at these points with care:"
-        yield block_quote("\n".join(f"- {one_line(each)}" for each in points))
+        yield block_quote(_cut("\n".join(f"- {one_line(each)}" for each in points), _POINTS_CHARS))
     if task.runs:
         yield "These runs were made before the review:"
         yield block_quote("\n".join(f"- {each}" for each in findings.run_sentences(task.runs)))
@@ -185,7 +210,14 @@ def _paragraphs(name: str, task: BoardTask, evidence: Evidence) -> Iterator[str]
     else:
         yield from (f"Merged into {evidence.base[:SHORT]}, it has passed the check:", code_block(evidence.command))
     yield "To verify this in a clone, before or after the merge, type `swoosh receipts fetch` and `swoosh audit`."
-    yield "A review that does not approve, or a comment that begins with `/swoosh`, sends this back to an agent."
+
+
+def _receipt(merge: SignedMerge | None) -> Iterator[str]:
+    """Programs read this. It is indented, so that a squash whose message is the description has no receipt line."""
+    if merge:
+        yield "<details><summary>Receipt</summary>"
+        yield f"This message is signed for the merge of {merge.head} into {merge.base}."
+        yield from (indent(merge.message.rstrip("\n"), "    "), "</details>")
 
 
 def _agent(task: BoardTask) -> str:

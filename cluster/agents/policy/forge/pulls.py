@@ -218,8 +218,8 @@ def _reopened(task: BoardTask, record: PullRequest, request: Request) -> Action 
 
 
 def _open(task: BoardTask, record: PullRequest, request: Request) -> Action | None:
-    if task.state == TaskState.DROPPED:
-        notice = Post(*description.drop_notice(task))
+    if task.state in (TaskState.DROPPED, TaskState.MERGED):
+        notice = Post(*(description.drop_notice if task.state == TaskState.DROPPED else description.merge_notice)(task))
         return Close() if request.has(notice) else notice
     if task.is_finished or task.state == TaskState.DONE:  # no agent reads anything until the review has ended
         return None
