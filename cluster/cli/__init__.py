@@ -58,6 +58,8 @@ _GROUPS = {
         "council": "council",
         "worker": "worker",
         "quarantine": "quarantine",
+        "close-project": "erase",
+        "erase": "erase",
         "policy": "policy",
         "scan": "policy",
     },

@@ -195,6 +195,7 @@ def gauges(node: Node, *, watchers: int) -> Gauges:
         log_writes_dropped=logs.dropped(),
         backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
         snapshot_check_running_s=node.snapshots.check_running_s,
+        is_cleanup_pending=node.cleanup.progress.is_pending,
         providers_well={provider.name: provider.trouble is None for provider in node.providers} if leads(node) else {},
         providers_counts={
             provider.name: provider.counts for provider in node.providers if isinstance(provider, Counting)
