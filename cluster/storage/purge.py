@@ -25,9 +25,8 @@ from cluster.runtime import exits
 from cluster.storage import kv, layout
 from cluster.storage.history import History
 from cluster.storage.kv import Family, MemoryKeyValue, RocksKeyValue
-from cluster.storage.snapshots import is_ours
+from cluster.storage.snapshots import CLEANED_NAME, is_ours
 
-MARKER = "CLEANED"
 BY_PROJECT = (Family.PROJECT, Family.LEDGER, Family.WAL, Family.DECISION, Family.SUBMISSION)
 """These families grow without a bound, so only the rows of erased projects are compacted. The others are as a whole."""
 RANGES_MAX = 16
@@ -98,7 +97,7 @@ class DirectoryPurger:
 
     async def mark_cleaned(self, erased_at: int) -> None:
         """Record durably that the cleanup after this erasure is complete."""
-        await self._in_thread(partial(kv.replace_file, self._store.path / MARKER, b"%d\n" % erased_at))
+        await self._in_thread(partial(kv.replace_file, self._store.path / CLEANED_NAME, b"%d\n" % erased_at))
 
     async def settle(self) -> None:
         """Return when no work on the store is left."""
@@ -145,7 +144,7 @@ Purger = DirectoryPurger | MemoryPurger
 def cleaned_in(directory: Path) -> int:
     """The number in a directory's ``CLEANED``; 0 if that cannot be read, which only repeats a cleanup."""
     try:
-        return int((directory / MARKER).read_bytes())
+        return int((directory / CLEANED_NAME).read_bytes())
     except (OSError, ValueError):
         return 0
 
@@ -155,7 +154,7 @@ def mark_set_aside(directory: Path, cleaned: int) -> None:
     erasure. Its disk may be failing."""
     if cleaned and directory.is_dir():
         with suppress(OSError):
-            (directory / MARKER).write_bytes(b"%d\n" % cleaned)
+            (directory / CLEANED_NAME).write_bytes(b"%d\n" % cleaned)
 
 
 def _ranges(projects: Sequence[str]) -> Iterator[tuple[Family, bytes | None, bytes | None]]:

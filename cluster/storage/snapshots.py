@@ -51,6 +51,8 @@ MIN_INTERVAL_SECONDS = 60.0
 FIRST_AFTER_SECONDS = 15.0
 STALLED_SECONDS = 0.1
 MANIFEST_NAME = "manifest.json"
+CLEANED_NAME = "CLEANED"
+"""See purge.py. A snapshot has this file only if it was set aside and put back, and a peer must not get it."""
 _OURS = re.compile(r"\d+(\.tmp|\.reading-\d+)?")
 """The name of a snapshot, of one that RocksDB was making, or of a copy made to read one."""
 _FILES = re.compile(
@@ -338,7 +340,7 @@ class DirectoryShelf:
 
     def _list(self, path: Path) -> tuple[File, ...]:
         listed, found = list[File](), set[tuple[int, int, int]]()
-        for file in sorted(file for file in path.iterdir() if file.name != MANIFEST_NAME):
+        for file in sorted(file for file in path.iterdir() if file.name not in (MANIFEST_NAME, CLEANED_NAME)):
             status = file.stat()
             same = status.st_ino, status.st_size, status.st_mtime_ns
             digest = self._digests[same] = self._digests.get(same) or digest_of(file)

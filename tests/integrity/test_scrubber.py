@@ -157,3 +157,16 @@ def test_health_shows_the_progress_of_the_scrub() -> None:
         group.run_until(lambda: leader.node.scrubber.passes == 2)
         document = leader.node.scrubber.document()
         assert document["passes"] == 2 and document["steps_last_pass"] > 0 and 0 <= document["age_s"] <= 10.0
+
+
+def test_a_pass_that_is_given_up_does_not_count_and_the_next_begins_at_once() -> None:
+    with Group(144, nodes=1, scrub_period=10.0) as group:
+        leader = group.leading()
+        for number in range(10):
+            group.propose(leader.name, group.create(f"p{number}"))
+        reader = leader.node.scrubber
+        group.run_until(lambda: reader.steps > SLICE_STEPS)
+        reader.start_over()
+        group.run_until(lambda: reader.steps <= SLICE_STEPS, 1.0)
+        assert reader.passes == 0
+        group.run_until(lambda: reader.passes == 1)

@@ -56,7 +56,7 @@ def node(tmp_path: Path) -> Iterator[Node]:
 @pytest.mark.parametrize("family", [Family.LEDGER, Family.REGISTRY])
 async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Family) -> None:
     node.put(family, "atlas", PLANTED)
-    node.put(family, "kept", "key", "value")
+    node.put(family, "atlas-2", "key", "value")
     node.kv.compact(family, layout.named("atlas", PLANTED), None)
     node.put(family, "atlas", "other", f"{'padding ' * 9}{PLANTED}")
     node.delete(family, "atlas")
@@ -65,7 +65,7 @@ async def test_keys_and_values_leave_every_kind_of_file(node: Node, family: Fami
     }
     await node.purge("atlas")
     assert files_with_it(node.data) == []
-    assert [key for key, _ in node.kv.iterate(family)] == [layout.named("kept", "key")]
+    assert [key for key, _ in node.kv.iterate(family)] == [layout.named("atlas-2", "key")]
 
 
 async def test_a_deletion_that_is_alone_in_its_file_leaves_too(node: Node) -> None:

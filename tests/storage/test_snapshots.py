@@ -284,6 +284,29 @@ async def test_a_check_that_falls_behind_shows_how_long_it_has_run():
         assert (node.snapshots.verified, node.snapshots.check_running_s) == (5, 0)
 
 
+async def test_replacing_the_snapshots_cancels_a_check_and_the_new_one_is_checked_at_once():
+    begun, ended = [], []
+
+    async def check(base, target, replays):
+        begun.append((base, target.name, replays))
+        try:
+            await (asyncio.Event().wait() if len(begun) == 1 else asyncio.sleep(0))
+        finally:
+            ended.append(target.name)
+
+    node = Node(MemoryKeyValue(), MemoryShelf(), check=check)
+    node.apply(5)
+    async with node.running():
+        await node.newest(5)
+        await turns(50)
+        node.apply(7)
+        async with node.snapshots.replaced(node.machine):
+            assert (ended, node.indexes(), node.shelf.manifests()) == (["5"], [], [])
+        await turns(50)
+        assert begun == [(None, "5", True), (None, "7", False)]
+        assert (node.indexes(), node.snapshots.verified) == ([7], 7)
+
+
 # --- on disk ----------------------------------------------------------------------------------------------------------
 
 

@@ -325,3 +325,18 @@ async def test_thousands_of_projects_scroll(page, context):
         while await page.evaluate(rows) < PROJECTS + 1:
             await page.evaluate(f"({scroll})(document.querySelector('#projects ol'))")
         await expect(page.locator("#projects li:last-child a")).to_have_text(f"p{PROJECTS - 1:04}")
+
+
+@pytest.mark.extended
+async def test_an_erased_project_says_who_erased_it(page, context):
+    desk = BoardDesk.with_tasks(0)
+    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "t", "title": "A password"}]})
+    async with serving(desk, context) as url:
+        await page.goto(f"{url}#/atlas")
+        await shows(page, ".board", "A password")
+        desk.does("atlas", "PROJECT_CLOSED", {"reason": "done"})
+        desk.does("atlas", "PROJECT_ERASED", {}, "admin")
+        await shows(page, ".board", "This project was erased by admin")
+        await go(page, "/atlas/statechart")
+        await shows(page, "#standing", "erased")
+        await shows(page, "#last-step", "PROJECT_ERASED, by admin")
