@@ -305,6 +305,7 @@ PLACES = (
             *("cluster/storage/snapshots.py", "cluster/storage/snapshot_install.py", "cluster/storage/syncer.py"),
             *("cluster/storage/append_file.py", "swoosh/client/sync.py", "swoosh/client/transport.py"),
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
+            "cluster/storage/archive.py",
         ),
         advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
     ),

@@ -82,6 +82,7 @@ _GROUPS = {
         "member": "member",
         "clock": "clock",
         "outbox": "outbox",
+        "retention": "retention",
         "plan-capacity": "capacity",
     },
     "Take over from WHOOSH": {

@@ -10,13 +10,16 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import click
+from msgspec.structs import replace
 
-from cluster.cli.shared import fail, in_one_line, output_option, print_json, print_table, say
+from cluster.cli.shared import FOLDER, fail, in_one_line, output_option, print_json, print_table, say
 from cluster.config import packaged_chart
-from cluster.integrity.stored import first_logged
-from cluster.integrity.verify import Report, examine, examine_replay
+from cluster.integrity.archive_check import ArchiveCheck
+from cluster.integrity.stored import first_logged, subject
+from cluster.integrity.verify import FINDINGS_MAX, Report, examine, examine_replay
 from cluster.security import owners
 from cluster.storage import backup
+from cluster.storage.archive import DiskFolder
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing
 from cluster.storage.snapshot_install import current_store
 from cluster.storage.snapshots import MANIFEST_NAME, opened
@@ -32,8 +35,13 @@ from cluster.storage.store import Store
     "registered at the time.",
 )
 @click.option("--base", type=click.Path(exists=True, path_type=Path), help="Replay from this snapshot or backup.")
+@click.option(
+    "--archive",
+    type=FOLDER,
+    help="The folder of the archive. Also check that it has every record and task that retention has removed.",
+)
 @output_option
-def verify(path: Path, replay: bool, base: Path | None, output: str) -> None:
+def verify(path: Path, replay: bool, base: Path | None, archive: Path | None, output: str) -> None:
     """Check a stopped node's directory, a snapshot or a backup for damage.
 
     Signatures are verified too. If old log entries have been deleted, --replay starts at the oldest snapshot in the
@@ -52,8 +60,17 @@ def verify(path: Path, replay: bool, base: Path | None, output: str) -> None:
             reports.append(examine_replay(kv, packaged_chart(), earlier, audited=True))
             if (after := reports[1].replayed_from) and output != "json":
                 say(_start_of_replay(after, start, Store(kv).erased_at))
-        seen = "" if any(report.findings for report in reports) else _seen(kv)
-    is_replayed = len(reports) > 1 and not reports[1].unchecked
+        is_replayed, archived = len(reports) > 1 and not reports[1].unchecked, ""
+        if archive is not None and not reports[0].findings:
+            check = ArchiveCheck(subject(kv, packaged_chart()), DiskFolder(archive))
+            with in_one_line():
+                check.run()
+            reports.append(Report(reports[0].index, tuple(check.findings[:FINDINGS_MAX]), tuple(check.unchecked)))
+            archived = f"; the archive has the {check.records} records and {check.tasks} tasks before those"
+        elif not reports[0].findings and (removed := _removed(kv)):
+            note = f"{removed} records that have left the nodes; if they were archived, name the folder with --archive"
+            reports[0] = replace(reports[0], unchecked=(*reports[0].unchecked, note))
+        seen = "" if any(report.findings for report in reports) else _seen(kv) + archived
     if output == "json":
         print_json(reports)
     else:
@@ -82,8 +99,15 @@ def _seen(kv: KeyValue) -> str:
     """How much a sound store holds."""
     store = Store(kv)
     heads = [store.head(name) for name, _ in store.projects()]
-    records, entries = sum(head.seq for head in heads if head), store.position().index - max(first_logged(kv), 1) + 1
+    records = sum(head.seq for head in heads if head) - _removed(kv)
+    entries = store.position().index - max(first_logged(kv), 1) + 1
     return f"{len(heads)} projects with {records} records, and of {entries} log entries"
+
+
+def _removed(kv: KeyValue) -> int:
+    """How many records a store no longer has."""
+    store = Store(kv)
+    return sum(store.first_seq(name) - 1 for name, _ in store.projects())
 
 
 def open_store(stack: ExitStack | AsyncExitStack, path: Path) -> KeyValue:

@@ -212,7 +212,6 @@ class File(Section, frozen=True, kw_only=True):
     raft: Raft = Raft()
     log: Log = Log()
     history: History = History()
-    archive: Live[Archive] = Archive()
     install: Install = Install()
     disk: Disk = Disk()
     policy: Live[Policy] = Policy()
@@ -224,6 +223,7 @@ class File(Section, frozen=True, kw_only=True):
     mcp: Live[Servers] = Servers()
     bubble: Live[Bubble] = Bubble()
     slurp: Live[Slurp] = Slurp()
+    archive: Live[Archive] = Archive()
     issues: Live[Issues] = Issues()
     whoosh: WhooshTable = WhooshTable()
 

@@ -7,19 +7,25 @@ providers (cluster/providers/system.py).
 from __future__ import annotations
 
 import ssl
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from cluster.config import Config
 from cluster.network.license_gate import LicenseGate
 from cluster.network.outbound import Http, Outbound, OutboundRules, address_of
 from cluster.providers.agents import Agents
+from cluster.providers.archive import Archiver
+from cluster.providers.bubble import Decisions
+from cluster.providers.outbox import Outbox
 from cluster.providers.policy import PolicyInForce
 from cluster.providers.provider import Provider
+from cluster.providers.remover import Remover
+from cluster.providers.slurp import Submissions
 from cluster.providers.system import Host
 from cluster.providers.whoosh_settings import CLOSED
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 from cluster.shhh.scanner import Scanner
+from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.store import Store
 
 
@@ -46,8 +52,19 @@ def sockets(config: Config) -> Http:
     return Http(proxy=config.outbound.proxy, context=context)
 
 
-def providers(config: Config, outside: Outbound, entropy: Entropy, store: Store) -> Iterator[Provider]:
-    """Those of each configured system, and what every node has."""
+def providers(
+    config: Config,
+    outside: Outbound,
+    entropy: Entropy,
+    store: Store,
+    *,
+    archive: OpenFolder = DiskFolder,
+    differences: Callable[[], Collection[str]] = tuple,
+) -> Iterator[Provider]:
+    """Those of each configured system, and what every node has.
+
+    ``differences`` returns the names of the settings in which another member differs from this one.
+    """
     scanner = Scanner(config.policy)
     host = Host(
         node_id=config.node_id,
@@ -58,9 +75,18 @@ def providers(config: Config, outside: Outbound, entropy: Entropy, store: Store)
         redact=scanner.redact,
         license=config.license_path,
         authorities=config.outbound.authorities,
+        folder=archive,
     )
-    for system in config.systems:
-        yield from system.providers(host)
+    configured = [provider for system in config.systems for provider in system.providers(host)]
+    yield from configured
     if config.whoosh != CLOSED:
         yield Agents(config.whoosh, outside, entropy, scanner.redact)
     yield PolicyInForce(scanner)
+    yield _remover(store, configured, differences)
+
+
+def _remover(store: Store, configured: list[Provider], differences: Callable[[], Collection[str]]) -> Remover:
+    archiver = next((each for each in configured if isinstance(each, Archiver)), None)
+    outboxes = [each for each in configured if isinstance(each, Outbox)]
+    lacking = [name for name in (Decisions.name, Submissions.name) if all(each.name != name for each in outboxes)]
+    return Remover(store, archiver, outboxes, lambda: [name for name in lacking if name in differences()])

@@ -331,7 +331,12 @@ class Node:
         if self._make_providers is not None:
             return tuple(self._make_providers(self.outbound_rules, self.store))
         outbound = Outbound(self.outbound_rules, self._parts.send)
-        return tuple(integrations_setup.providers(config, outbound, self._parts.entropy, self.store))
+        made = integrations_setup.providers(
+            *(config, outbound, self._parts.entropy, self.store),
+            archive=self._parts.archive,
+            differences=self.peer_checks.differences,
+        )
+        return tuple(made)
 
     @property
     def providers(self) -> tuple[Provider, ...]:

@@ -19,6 +19,7 @@ from cluster.runtime.randomness import Entropy
 from cluster.security.caller_certificate import CallerCertificate
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import Renewal
+from cluster.storage.archive import DiskFolder, OpenFolder
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue
 from cluster.storage.purge import Purger
@@ -49,6 +50,7 @@ class Parts:
         history: what was proposed, to show earlier states; None if this node keeps none.
         certificate: what this node shows to the other members; None if it has none.
         caller_certificate: what this node shows to its callers; None if it has no TLS for them.
+        archive: opens the folder that the configuration names as the archive.
         addresses: where ``transport`` and ``peers`` find the other nodes; None if they need no addresses.
     """
 
@@ -69,6 +71,7 @@ class Parts:
     history: History | None = None
     certificate: Renewal | None = None
     caller_certificate: CallerCertificate | None = None
+    archive: OpenFolder = DiskFolder
     addresses: AddressBook | None = None
 
 

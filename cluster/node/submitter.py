@@ -120,20 +120,20 @@ class Submitter:
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False
     ) -> list[Answer]:
         """Submit items if this node leads, else answer that it does not. Never forwards."""
-        refusal = self._refusal_as_leader()
+        refusal = self._refusal_as_leader(items)
         if refusal is not None:
             return [refusal] * sum(map(answer_count, items))
         if in_turn and isinstance(items[0], ProposalItem):
             return [await self._turns.submit(items[0], deadline)]
         return await self._proposals.submit(items, deadline, dry_run=dry_run)
 
-    def _refusal_as_leader(self) -> Unavailable | None:
+    def _refusal_as_leader(self, items: Sequence[Item] = ()) -> Unavailable | None:
         """Why this node may not queue proposals now, or None."""
         if self._raft.role is not Role.LEADER or self._health.stopping or self._raft.suspended is not None:
             return not_admitted(Code.NO_LEADER, f"{self._raft.me} does not lead")
         if self._checkpoints.halted is not None:
             return not_admitted(Code.HALTED, self._checkpoints.halted)
-        return self._disk.refusal()
+        return self._disk.refusal(items)
 
     async def submit_forwarded(
         self, items: Sequence[Item], deadline: float, *, dry_run: bool = False, in_turn: bool = False

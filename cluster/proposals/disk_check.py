@@ -1,22 +1,27 @@
 """Refuses proposals while this node's disk is slow or nearly full.
 
 A leader whose disk does not finish a sync refuses proposals: they would wait for the disk while another leader could
-take them. A node that is nearly full refuses them too, since the next write may be the last. It still stores what its
-peers replicate to it; when nothing fits any more, it stops with the exit code of a failed disk.
+take them. A node that is nearly full refuses them too, since the next write may be the last. It still takes the steps
+that make room, and stores what its peers replicate to it; when nothing fits any more, it stops with the exit code of a
+failed disk.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import structlog
 
+from swoosh import proposal
+from swoosh.entry import Item, ProposalItem
+from swoosh.errors import Malformed
 from swoosh.outcome import Code, Unavailable, not_admitted
 
 MIB = 1 << 20
 
 NOTICED_SECONDS = 0.05
 """A faster sync is normal and is not reported."""
+MAKING_ROOM = frozenset({"CLUSTER_RETENTION_SET", "RETENTION_SET", "RECORDS_REMOVED", "TASKS_REMOVED"})
 
 _log = structlog.get_logger(__name__)
 
@@ -65,8 +70,15 @@ class Disk:
             return f"low disk space: {self.free_bytes // MIB} MiB free, {self._least // MIB} MiB are needed"
         return None
 
-    def refusal(self) -> Unavailable | None:
+    def refusal(self, items: Sequence[Item] = ()) -> Unavailable | None:
         """The refusal for new proposals, or None if they may enter."""
-        if not (self.is_stalled or self.is_low):
+        if not self.is_stalled and (not self.is_low or (items and all(map(_makes_room, items)))):
             return None
         return not_admitted(Code.DISK_SLOW if self.is_stalled else Code.DISK_LOW, self.trouble or "")
+
+
+def _makes_room(item: Item) -> bool:
+    try:
+        return isinstance(item, ProposalItem) and proposal.read(item.sent, item.trusted).transition in MAKING_ROOM
+    except Malformed:
+        return False

@@ -18,6 +18,7 @@ from cluster.cli.serve import notices
 from cluster.config import Misconfigured
 from cluster.config.node import NO_READER
 from cluster.node import integrations_setup
+from cluster.providers.archive import Archive
 from cluster.providers.backbeat import Settings
 from cluster.providers.bubble import Bubble
 from cluster.providers.environment import Hook
@@ -316,7 +317,7 @@ token = "token.age"
 
 def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(file: Path) -> None:
     none = config.load(file, {})
-    assert none.systems == (Hook(), Terms(), Settings(), Servers(), Bubble(), Slurp())
+    assert none.systems == (Hook(), Terms(), Settings(), Servers(), Bubble(), Slurp(), Archive())
     seal_for(file.parent, "token.age", "sesame\n")
     file.write_text(file.read_text() + SYSTEMS)
     found = config.load(file, {"SWOOSH_MCP_INTERVAL_MS": "1000", "SWOOSH_BACKBEAT_AGENT": "choir:1"})
@@ -329,13 +330,14 @@ def test_outside_systems_are_reachable_and_have_a_provider_if_they_are_named(fil
         Servers(1_000, 2_500, {"search": search, "files": files}),
         Bubble(path=str(file.parent / "d.jsonl")),
         Slurp(url="https://s.example/x", token="sesame", fields={"who.by": "submitted_by"}),
+        Archive(),
     )
     named = ["receiver:9300", "a:4222", "b:4222", "search.example:443", "[::1]:8800", "s.example:443"]
     assert integrations_setup.addresses(found) == named
     systems = {"environment", "backbeat", "mcp:files", "mcp:search", "bubble", "slurp"}
     for configured, expected in ((none, set()), (found, systems)):
         made = integrations_setup.providers(configured, Gate(), SeededEntropy(0), cast(Any, None))
-        assert {each.name for each in made} == {"license", *expected, "policy"}
+        assert {each.name for each in made} == {"license", *expected, "policy", "retention"}
 
 
 def test_insecure_cluster_gives_roles_to_callers_without_a_token(file: Path) -> None:

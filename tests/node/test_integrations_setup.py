@@ -58,7 +58,7 @@ def faults(file: Path, text: str) -> str:
 
 
 def test_without_an_authority_the_license_comes_from_the_file(file: Path) -> None:
-    rules, (provider, policy) = made(config.load(file, {}))
+    rules, (provider, policy, _) = made(config.load(file, {}))
     assert isinstance(provider, LicenseFile) and isinstance(policy, PolicyInForce)
     with pytest.raises(Blocked):
         rules.permit("kaching", "https://kaching.example/")
@@ -66,7 +66,7 @@ def test_without_an_authority_the_license_comes_from_the_file(file: Path) -> Non
 
 def test_an_authority_replaces_the_file_and_is_reachable_without_a_license(file: Path) -> None:
     found = config.load(add(file, KACHING), {})
-    rules, (provider, _) = made(found)
+    rules, (provider, *_) = made(found)
     assert isinstance(provider, Kaching)
     rules.permit("kaching", found.file.kaching.url)
     with pytest.raises(Blocked, match=r"kaching\.example:80 is not an address"):
@@ -82,7 +82,7 @@ def test_the_first_checks_of_tool_servers_are_spread_in_time(file: Path) -> None
 
 def test_agents_are_asked_if_whoosh_is_configured(file: Path) -> None:
     rules, providers = made(replace(config.load(file, {}), whoosh=Whoosh(agents=("*.agents.test:9000",))))
-    assert [each.name for each in providers] == ["license", "agents", "policy"]
+    assert [each.name for each in providers] == ["license", "agents", "policy", "retention"]
     rules.permit("agents", "http://ada.agents.test:9000/health")
     with pytest.raises(Blocked, match=r"whoosh\.agents"):
         rules.permit("agents", "http://ada.elsewhere.test:9000/health")

@@ -1,0 +1,246 @@
+"""Removes the records and finished tasks that are older than their project's retention period. It runs on the leader.
+
+The order makes a crash at any point harmless: wait for the sinks, write the archive, and only then propose the steps
+that remove. A leader keeps nothing that the next one would miss; at worst, that one archives some records again.
+
+The work is done in small slices with pauses, so that callers hardly notice it. A project is left alone until it has
+enough for one step, or something is overdue by a tenth of the period, since each step is itself a record.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from itertools import islice, takewhile
+from typing import Any, NamedTuple, TypeVar
+
+from msgspec.structs import asdict
+
+from cluster.providers.archive import Archiver
+from cluster.providers.outbox import Outbox
+from cluster.providers.provider import Attempts, Leadership
+from cluster.runtime import exits
+from cluster.storage import archive
+from cluster.storage.oldest_records import oldest
+from cluster.storage.store import Store
+from swoosh import limits, retention, state, wal
+from swoosh.entry import ProposalItem
+from swoosh.hlc import HLC
+from swoosh.outcome import Accepted, Answer, Refused
+from swoosh.proposal import STEWARD_KEY, to_sent
+from swoosh.regions.task_removal import removable
+from swoosh.settings import DAY_MS
+from swoosh.state import Project, ProjectRegions, RetentionPolicy
+
+RECORDS_REMOVED, TASKS_REMOVED = "RECORDS_REMOVED", "TASKS_REMOVED"
+STEP_RECORDS = 128
+"""Every node deletes them while it applies the step, which takes a few milliseconds."""
+STEP_TASKS = min(32, limits.REMOVED_TASKS_MAX)
+FILE_RECORDS, FILE_TASKS = 4_096, 1_024
+SLICE_RECORDS, SLICE_TASKS, PAUSE_SECONDS = 32, 512, 0.005
+SWEEP_PROJECTS, SWEEP_SECONDS = 200, 0.5
+LOOK_MS_MAX = 3_600_000
+"""The longest time between two looks at one project."""
+RETRY_MS = 5_000
+T = TypeVar("T")
+
+
+class _Held(Exception):
+    """Nothing more of a project can be removed now. The text says why."""
+
+
+class _Look(NamedTuple):
+    """When to look at a project again, unless its policy changes."""
+
+    policy: RetentionPolicy
+    at_ms: int
+
+
+class Remover:
+    """The provider that applies retention.
+
+    Args:
+        archiver: None if this node has no archive.
+        outboxes: a record stays until each has delivered it.
+        missing_sinks: returns the names of the sinks that another member has and this node lacks.
+    """
+
+    name = "retention"
+
+    def __init__(
+        self,
+        store: Store,
+        archiver: Archiver | None,
+        outboxes: Sequence[Outbox],
+        missing_sinks: Callable[[], Sequence[str]],
+    ) -> None:
+        self._store, self._archiver, self._outboxes, self._missing_sinks = store, archiver, outboxes, missing_sinks
+        self.counts = Counter(records_removed=0, tasks_removed=0)
+        self._failure: str | None = None
+        self._held: dict[str, str] = {}
+        self._looks: dict[str, _Look] = {}
+        self._archived: dict[str, int] = {}
+        """The last record of each project that this leader has archived and not removed yet."""
+
+    @property
+    def trouble(self) -> str | None:
+        """As `Provider.trouble`."""
+        for project, reason in self._held.items():
+            others = f" and {len(self._held) - 1} more projects" if len(self._held) > 1 else ""
+            return f"nothing is removed from {project}{others}: {reason}"
+        return self._failure
+
+    @trouble.setter
+    def trouble(self, reason: str | None) -> None:
+        self._failure = reason
+
+    async def run(self, leadership: Leadership) -> None:
+        """Look at all projects in turn, until cancelled."""
+        try:
+            while True:
+                for number, project_id in enumerate(leadership.machine.project_ids()):
+                    if number % SWEEP_PROJECTS == 0:
+                        await leadership.clock.sleep(SWEEP_SECONDS)
+                    if leadership.caught_up:
+                        await self._look_at(leadership, project_id)
+                self._failure = None
+        finally:
+            self._held, self._looks, self._archived = {}, {}, {}
+
+    async def _look_at(self, leadership: Leadership, project_id: str) -> None:
+        policy, look = _policy(leadership, project_id), self._looks.get(project_id)
+        if not policy.period_ms:
+            self._held.pop(project_id, None)
+            return
+        if look is not None and look.policy == policy and leadership.now_ms < look.at_ms:
+            return
+        slack_ms = min(policy.period_ms // 10, DAY_MS)
+        before_ms, pause_ms = leadership.now_ms - policy.period_ms, min(slack_ms, LOOK_MS_MAX)
+        try:
+            if policy.archive and self._archiver is None:
+                raise _Held("it must be archived first, but this node has no archive; set archive.path on every node")
+            await self._remove_tasks(leadership, project_id, policy, before_ms, before_ms - slack_ms)
+            while self._are_records_due(project_id, before_ms, before_ms - slack_ms):
+                await self._remove_records(leadership, project_id, policy, before_ms)
+        except _Held as held:
+            self._held[project_id], pause_ms = str(held), min(pause_ms, RETRY_MS)
+        else:
+            self._held.pop(project_id, None)
+        self._looks[project_id] = _Look(policy, leadership.now_ms + pause_ms)
+
+    # --- records ------------------------------------------------------------------------------------------------------
+
+    def _are_records_due(self, project_id: str, before_ms: int, overdue_ms: int) -> bool:
+        """Earlier removals are never overdue. Each leaves a record, so an idle project would never come to rest."""
+        first = self._store.first_seq(project_id)
+        enough = self._store.record(project_id, first + STEP_RECORDS - 1)
+        if enough is not None and _stamp_ms(wal.decode(enough)) <= before_ms:
+            return True
+        records = map(wal.decode, self._store.wal(project_id, first, STEP_RECORDS))
+        overdue = takewhile(lambda record: _stamp_ms(record) <= overdue_ms, records)
+        return any(record.transition_name != RECORDS_REMOVED for record in overdue)
+
+    async def _remove_records(
+        self, leadership: Leadership, project_id: str, policy: RetentionPolicy, before_ms: int
+    ) -> None:
+        """Remove as many as fit into one file of the archive."""
+        first = self._store.first_seq(project_id)
+        archived = self._archived.get(project_id, 0) if policy.archive else 0
+        last = min(self._last_delivered(project_id, first), archived if archived >= first else first + FILE_RECORDS - 1)
+        expired = takewhile(lambda each: each[1].stamp_ms <= before_ms, oldest(self._store, project_id))
+        found = [each async for each in _paced(leadership, islice(expired, last - first + 1), SLICE_RECORDS)]
+        if not found or self._store.first_seq(project_id) != first:
+            return  # it was erased meanwhile, or an earlier step has arrived after all
+        if policy.archive and archived < first:
+            await self._archive(leadership, archive.records_file(project_id, first, [step for step, _ in found]))
+            self._archived[project_id] = first + len(found) - 1
+        for start in range(0, len(found), STEP_RECORDS):
+            steps = found[start : start + STEP_RECORDS]
+            _, ends = steps[-1]
+            inputs = {**asdict(ends), "archived": policy.archive}
+            await _propose(leadership, _project(leadership, project_id), RECORDS_REMOVED, inputs, str(ends.seq))
+            self.counts["records_removed"] += len(steps)
+
+    def _last_delivered(self, project_id: str, first: int) -> int:
+        """The last record that no sink needs any more."""
+        if missing := self._missing_sinks():
+            raise _Held(f"another node sends records to {missing[0]}, and this one does not; configure all nodes alike")
+        last = limits.INTEGER_MAX
+        for outbox in self._outboxes:
+            waiting = outbox.first_waiting(project_id)
+            if waiting == first:
+                raise _Held(f"{outbox.name} has not received record {first} yet; see `swoosh outbox show`")
+            last = last if waiting is None else min(last, waiting - 1)
+        return last
+
+    # --- tasks --------------------------------------------------------------------------------------------------------
+
+    async def _remove_tasks(
+        self, leadership: Leadership, project_id: str, policy: RetentionPolicy, before_ms: int, overdue_ms: int
+    ) -> None:
+        """Each step names the hash of its tasks as they were archived, so it is refused if one has changed since."""
+        project = _project(leadership, project_id)
+        finished = _paced(leadership, removable(state.as_project(project.regions).tasks), SLICE_TASKS)
+        expired = [(name, task) async for name, task in finished if task.since_ms <= before_ms]
+        if len(expired) < STEP_TASKS and all(task.since_ms > overdue_ms for _, task in expired):
+            return
+        for start in range(0, len(expired), FILE_TASKS):
+            tasks = expired[start : start + FILE_TASKS]
+            if policy.archive:
+                lines = [archive.task_line(*each) async for each in _paced(leadership, tasks, SLICE_RECORDS)]
+                await self._archive(leadership, archive.tasks_file(project_id, project.seq, lines))
+            for place in range(0, len(tasks), STEP_TASKS):
+                names = [name for name, _ in tasks[place : place + STEP_TASKS]]
+                inputs = {"tasks": names, "archived": policy.archive}
+                await _propose(leadership, project, TASKS_REMOVED, inputs, f"{project.seq}:{start + place}")
+                self.counts["tasks_removed"] += len(names)
+
+    async def _archive(self, leadership: Leadership, file: archive.File) -> None:
+        assert self._archiver is not None
+        if not await self._archiver.write(file, leadership.clock):
+            reason = self._archiver.trouble
+            await leadership.clock.sleep(RETRY_MS / 1000)  # or every project would be read for nothing
+            raise _Held(f"the archive fails: {reason}")
+        exits.failpoint("retention.archived")
+
+
+def _policy(leadership: Leadership, project_id: str) -> RetentionPolicy:
+    regions = _project(leadership, project_id).regions
+    if not isinstance(regions, ProjectRegions) or retention.erasure_of(regions):
+        return retention.KEEP_EVERYTHING
+    return retention.policy_of(leadership.registry.cluster, regions)
+
+
+def _project(leadership: Leadership, project_id: str) -> Project:
+    project = leadership.machine.project(project_id)
+    assert project is not None, "no project is ever deleted"
+    return project
+
+
+def _stamp_ms(record: wal.WalRecord) -> int:
+    return record.timestamp // 1000
+
+
+async def _paced(leadership: Leadership, items: Iterable[T], at_once: int) -> AsyncIterator[T]:
+    for number, item in enumerate(items, 1):
+        yield item
+        if number % at_once == 0:
+            await leadership.clock.sleep(PAUSE_SECONDS)
+
+
+async def _propose(leadership: Leadership, seen: Project, transition: str, inputs: dict[str, Any], what: str) -> None:
+    """Commit one step that was decided on the state ``seen``. ``what`` tells it from other such steps."""
+    key, attempts = f"{STEWARD_KEY}{transition}:{leadership.term}:{what}", Attempts()
+
+    async def send() -> Answer:
+        latest = HLC.parse(_project(leadership, seen.id).regions.hlc_last.hlc)
+        sent = leadership.document(seen, transition, inputs, key=key, after=latest, in_log_time=attempts.in_log_time)
+        return (await leadership.submit([ProposalItem(to_sent(sent))]))[0]
+
+    answer = await send()
+    if attempts.need_another(answer):
+        answer = await send()
+    if not isinstance(answer, Accepted):
+        raise _Held("; ".join(answer.reasons) if isinstance(answer, Refused) else "the cluster takes no steps now")
+    exits.failpoint("retention.removed")
+    await leadership.clock.sleep(PAUSE_SECONDS)
