@@ -75,6 +75,11 @@ class Family(StrEnum):
     __hash__ = str.__hash__  # Enum's own is slow Python code, and families are looked up for every row
 
 
+_PRUNED = (Family.WAL, Family.DECISION, Family.LEDGER, Family.SUBMISSION)
+_DELETED_SHARE = 0.7
+"""A table file with this share of deletions is compacted at once. While retention only keeps pace, the share is 0.5."""
+
+
 class Put(msgspec.Struct, frozen=True):
     """Set `key` to `value`."""
 
@@ -133,6 +138,9 @@ class RocksKeyValue:
         families: dict[str, Options] = {family.value: _options(create) for family in Family}
         for family in Family:
             families[family].set_block_based_table_factory(_tables(family))
+        for family in _PRUNED:
+            # Otherwise a quiet node would keep removed rows until enough new ones have come to start a compaction.
+            families[family].add_compact_on_deletion_collector_factory(0, 0, _DELETED_SHARE)
         try:
             endless_records.disarm(path)
             self._db = Rdict(str(path), _options(create), column_families=families)

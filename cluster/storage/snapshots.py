@@ -50,6 +50,9 @@ KEPT = 2
 MIN_INTERVAL_SECONDS = 60.0
 FIRST_AFTER_SECONDS = 15.0
 STALLED_SECONDS = 0.1
+MANY_REMOVED, AFTER_REMOVAL_SECONDS = 20_000, 300.0
+"""After retention has removed this many records, snapshots follow each other at this interval until none is left that
+shares the files with those records. The first one flushes the deletions, which starts the compaction."""
 MANIFEST_NAME = "manifest.json"
 CLEANED_NAME = "CLEANED"
 """See purge.py. A snapshot has this file only if it was set aside and put back, and a peer must not get it."""
@@ -109,6 +112,7 @@ class Snapshots:
         self._first_after, self._apart = first_after, apart
         self._scheduled: Handle | None = None
         self._due = turns.next_section(self._newest_index)
+        self._removed = 0
         self._asked = asyncio.Event()
         self._may_take = asyncio.Event()
         """Set when the checks have caught up, or by an order. A snapshot that is asked for waits for it."""
@@ -149,6 +153,7 @@ class Snapshots:
         turned = any(record.transition_name in self._reverb_transitions for record, _ in applied.records)
         if (turned or index >= self._due) and self._scheduled is None:
             self._scheduled = self._clock.call_later(self._seconds_until_turn(index), self.request)
+        self._removed += sum(each.upto - each.after for each in applied.removals if not each.is_erasure)
 
     def _seconds_until_turn(self, index: int) -> float:
         return self._apart * self.turns.order(index)
@@ -167,7 +172,18 @@ class Snapshots:
         """Take a snapshot soon after the start, and then whenever one is asked for, until cancelled."""
         await self._clock.sleep(self._first_after + self._seconds_until_turn(machine.position.index))
         self.order()
-        await until_one_ends(self._keep_taking(machine), self._keep_checking())
+        await until_one_ends(self._keep_taking(machine), self._keep_checking(), self._free_removed())
+
+    async def _free_removed(self) -> None:
+        """A quiet node takes snapshots rarely, and its old ones would hold on to the disk space of removed records."""
+        wanted = 0
+        while True:
+            await self._clock.sleep(AFTER_REMOVAL_SECONDS)
+            if self._removed >= MANY_REMOVED:
+                wanted, self._removed = KEPT + 1, 0
+            if wanted:
+                wanted -= 1
+                self.request()
 
     async def _keep_taking(self, machine: Machine) -> None:
         while True:

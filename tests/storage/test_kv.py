@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -439,3 +440,23 @@ def test_a_failed_write_stops_the_node(tmp_path: Path) -> None:
     with pytest.raises(exits.Stopped) as stop:
         store.write(Batch(), sync=True)
     assert stop.value.code is ExitCode.DISK
+
+
+def test_removed_records_leave_the_files_without_further_writes(tmp_path: Path) -> None:
+    def size() -> int:
+        return sum(file["size"] for file in store._db.live_files())
+
+    entropy, keys = SeededEntropy(1), [number.to_bytes(8) for number in range(1_000)]
+    with closing(RocksKeyValue.create(tmp_path / "store")) as store:
+        written, removed = Batch(), Batch()
+        for key in keys:
+            written.put(Family.WAL, key, entropy.token(500))
+        for key in keys[:900]:
+            removed.delete(Family.WAL, key)
+        for batch in (written, removed):
+            store.write(batch, sync=False)
+            store.flush()
+        deadline = time.monotonic() + 60
+        while size() > 100_000:
+            assert time.monotonic() < deadline, "no compaction has run"
+            time.sleep(0.01)

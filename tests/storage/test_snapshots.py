@@ -33,7 +33,8 @@ from cluster.storage.snapshots import (
 from cluster.storage.store import Store
 from swoosh import snapshot
 from swoosh.errors import Corrupt
-from swoosh.machine import Machine
+from swoosh.machine import Applied, Machine
+from swoosh.retention import Removal
 from tests.helpers.running import turns
 from tests.helpers.store_history import create, dump, history
 
@@ -176,6 +177,21 @@ async def test_snapshots_follow_the_start_and_the_number_of_entries() -> None:
         assert node.indexes() == [3]
         node.clock.advance(2.0)
         await node.newest(13)
+
+
+async def test_a_quiet_node_replaces_its_snapshots_after_many_records_were_removed() -> None:
+    node = Node(MemoryKeyValue(), MemoryShelf())
+    node.apply(3)
+    async with node.running():
+        await node.newest(3)
+        removal = Removal("atlas", 0, snapshots.MANY_REMOVED, is_erasure=False)
+        node.snapshots.on_applied(Applied(node.machine.position, removals=(removal,)))
+        for index in range(4, 10):
+            node.apply(index)
+            for _ in range(5):
+                node.clock.advance(snapshots.AFTER_REMOVAL_SECONDS / 5)
+                await turns(20)
+    assert node.indexes() == [5, 6]
 
 
 async def test_a_project_that_enters_reverb_causes_a_snapshot() -> None:
