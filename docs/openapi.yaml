@@ -1134,6 +1134,7 @@ paths:
                 required: [tasks, total, limit, offset]
                 properties:
                   tasks: {type: array, items: {$ref: "#/components/schemas/WhooshTask"}}
+                  removed: {type: integer, description: "How many tasks of any status were removed after the retention period, and are not listed. Left out if none was"}
                   total: {type: integer}
                   limit: {type: integer}
                   offset: {type: integer}
@@ -1864,6 +1865,9 @@ components:
         task_id: {type: string}
         status: {type: string}
         ucxl_address: {type: string}
+        removed: {const: true, description: "The task was removed after the retention period. Left out otherwise, as are the next two"}
+        outcome: {enum: [merged, completed, dropped], description: How the removed task had ended}
+        finished_at: {type: string, description: When the removed task had ended}
         ignored: {type: boolean}
         reason: {type: string}
         warnings: {type: array, items: {type: string}, description: "What was not kept as it was sent. Left out if all was"}
@@ -1965,6 +1969,9 @@ components:
         evidence: {type: [string, "null"]}
         result: {type: [string, "null"], description: "The result of a completed task, or its hash"}
         reason: {type: [string, "null"], description: Why it was last opened again}
+        removed: {const: true, description: "The task was removed after the retention period. Left out otherwise, as are the next two"}
+        outcome: {enum: [merged, completed, dropped], description: How the removed task had ended}
+        finished_at: {type: string, description: When the removed task had ended}
         ucxl_address: {type: string}
       additionalProperties: false
 
@@ -2364,6 +2371,7 @@ components:
             shown: {type: array, items: {type: string}, description: "The ids of the requested tasks. `tasks` also has the tasks named in their `After` and `FailsWith`. If a requested task has had a merge conflict, `tasks` also has every other unfinished task that has had one"}
             counts: {type: object, additionalProperties: {type: integer}, description: "The number of tasks in each state, on the whole board"}
             finished: {type: integer, description: "How many tasks of the whole board are merged, dropped, or accepted without a commit"}
+            removed: {type: integer, description: "How many of those were removed after the retention period. They are not in `counts`, and are shown only if `tasks` names them"}
 
     Tasks:
       allOf:
@@ -2374,6 +2382,7 @@ components:
             project: {type: string}
             board: {type: boolean, description: "If true, the tasks are on the project's board. If false, they belong to the plan of its council"}
             counts: {type: object, additionalProperties: {type: integer}}
+            removed: {type: integer, description: "How many finished tasks were removed after the retention period. They are neither in `counts` nor listed"}
             tasks:
               description: "Tasks that need attention come first. Tasks of a board are listed without their text, and with the tasks that they wait for in `WaitsFor`"
               type: array

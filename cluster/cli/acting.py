@@ -14,6 +14,7 @@ from cluster.cli.board import accepted, ask, home_here
 from cluster.cli.known_clusters import own_workspace
 from cluster.cli.shared import Connection, fail, say
 from swoosh.client import Board, Key
+from swoosh.removed_tasks import refusal_text
 from swoosh.state import AttemptRole, BoardTask
 
 
@@ -49,8 +50,10 @@ def new_goal(written: str, *, auto_accept: bool) -> NewGoal:
 
 
 def find_task(connection: Connection, project: str, name: str) -> BoardTask:
-    """One task. The command ends if there is none."""
+    """One task. The command ends if there is none, or it was removed."""
     found = ask(connection, lambda client: Sender(Board(client, project)).find(name))
+    if found and found.removed:
+        fail(refusal_text(name, found))
     return found or fail(f"there is no task {name}; `swoosh tasks --all` lists them")
 
 

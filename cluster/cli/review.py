@@ -25,6 +25,7 @@ from cluster.agents.policy.report import need_entries, need_lines
 from cluster.agents.policy.result import Result, evidence_lines, result_of
 from cluster.agents.policy.result_text import REVIEW_COMMAND
 from cluster.agents.policy.revert import revert_note
+from cluster.agents.policy.status import diff_command
 from cluster.agents.policy.task_status import Asked, Asking, InReview, PlanProposed, awaited_input
 from cluster.agents.policy.text import SHORT, one_line
 from cluster.agents.policy.unpushed import waiting_text
@@ -110,7 +111,8 @@ class Session:
         if waiting:
             say(f"You have skipped {', '.join(waiting)}.")
         say("\n".join(["Needs you:", *need_lines(need_entries(needs, source))]) if needs else "Nothing waits for you.")
-        if source.board.count_in(TaskState.MERGED) and (merged := self._result(source.snapshot).tasks):
+        has_merges = source.board.count_in(TaskState.MERGED) or source.board.totals.removed
+        if has_merges and (merged := self._result(source.snapshot).tasks):
             say(f"To go through the {counted(len(merged), 'merged task')} that your branch lacks: {REVIEW_COMMAND}")
 
     def go_through_merged(self) -> None:
@@ -121,6 +123,9 @@ class Session:
             click.secho(f"\n{name}: {one_line(tasks[name].title)} ({number} of {len(result.tasks)})", bold=True)
             if tasks[name].state != TaskState.MERGED:
                 say(f"It was opened again, and is {tasks[name].state} now.")
+                continue
+            if tasks[name].removed:
+                say(f"Only its commits are left after the retention period. To read them: {diff_command(name)}")
                 continue
             if note := revert_note(name, tasks):
                 say(f"{note}.")

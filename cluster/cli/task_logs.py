@@ -12,6 +12,7 @@ from cluster.cli.board import ask, task_argument, users_home
 from cluster.cli.shared import Connection, connected, fail, project_option, say
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client
+from swoosh.removed_tasks import removal_text
 from swoosh.state import BoardTask, TaskState
 
 LOOK_SECONDS = 0.2
@@ -105,6 +106,7 @@ class _Printer:
 
 
 async def _print(client: Client, project: str, printer: _Printer, attempt: int | None, *, follow: bool) -> None:
+    from cluster.agents.transcripts.files import latest_attempt
     from cluster.agents.transcripts.missing import is_running, why_missing
 
     async def read() -> BoardTask:
@@ -112,6 +114,9 @@ async def _print(client: Client, project: str, printer: _Printer, attempt: int |
         return found or fail(f"there is no task {printer.task}; `swoosh tasks --all` lists them")
 
     task, said = await read(), ""
+    if task.removed:  # the board no longer knows its attempts
+        is_there = printer.print_new(attempt or latest_attempt(printer.logs, printer.task))
+        return None if is_there else fail(f"{removal_text(printer.task, task)}; no such transcript is left here")
     waits_for_next = follow and task.state == TaskState.OPEN and not printer.reviewer
     number = attempt or max(task.claims + waits_for_next, 1)
     while True:

@@ -47,18 +47,21 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     """List the tasks, with their state, their agent and what they wait for.
 
     What needs you comes first, then what is under way, then what is open, in the order in which agents take it. On a
-    large board, only the first tasks of each state are listed. The JSON output has all of them.
+    large board, only the first tasks of each state are listed. The JSON output has all of them. Tasks that were removed
+    after the retention period are only counted.
     """
 
     async def read(client: Client) -> Excerpt:
         if not everything and not connection.as_json:
             return await Board(client, project).excerpt(each=listing.FETCHED)
         seen, queue, usage, pools = await Board(client, project).snapshot()
-        return Excerpt(seen, list(dict.fromkeys([*open_in_order(seen.tasks), *seen.tasks])), queue, usage, pools)
+        kept = (name for name, task in seen.tasks.items() if not task.removed)
+        return Excerpt(seen, list(dict.fromkeys([*open_in_order(seen.tasks), *kept])), queue, usage, pools)
 
     seen, names, queue, usage, pools = ask(connection, read)
     if connection.as_json:
-        print_json({"rules": msgspec.to_builtins(seen.rules), "tasks": msgspec.to_builtins(dict(seen.tasks))})
+        kept = {name: task for name, task in seen.tasks.items() if not task.removed}
+        print_json(msgspec.to_builtins({"rules": seen.rules, "tasks": kept, "removed": seen.totals.removed}))
         return
     now, rows = now_ms(), []
     shown = listing.in_order(seen, names) if everything else listing.most_urgent(seen, names)
@@ -68,6 +71,8 @@ def tasks(connection: Connection, project: str, everything: bool) -> None:
     print_table(("TASK", "STATE", "AGENT", "SINCE", "WHAT"), rows)
     if not everything and (rest := listing.left_out(seen, shown)):
         say(rest)
+    if seen.totals.removed:
+        say(status.removed_text(seen.totals.removed))
     for line in listing.footer(_source(connection, project, Snapshot(seen, queue, usage, pools), now), shown):
         say(line)
 
@@ -114,6 +119,9 @@ def show(connection: Connection, project: str, task: str) -> None:
         fail(f"there is no task {task}; `swoosh tasks --all` lists them")
     if connection.as_json:
         print_json(msgspec.to_builtins(found))
+        return
+    if found.removed:
+        click.echo(plain("\n".join(status.details(task, seen))))
         return
     home = home_here() if found.attempts or found.checks or found.state == TaskState.CLAIMED else None
     past = [*_attempts(task, found, home), *check_lines(found, lambda check: where_output_is(home, check))]

@@ -139,6 +139,8 @@ async def _take(step: Step, ask: Ask, results: Results) -> None:
     results[step] = (
         "done" if answer.status < 300 else f"refused: {_field(answer, 'error')[:200] or f'status {answer.status}'}"
     )
+    if _field(answer, "finished_at"):  # the cluster has had the task, and has removed it after the retention period
+        return
     if step.adds is not None and results[step] == "done" and (added := _field(answer, "task_id")):
         for later in _progress(step.project, step.adds, step.adds._replace(id=added, status="open")):
             await _take(later, ask, results)

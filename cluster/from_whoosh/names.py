@@ -101,7 +101,7 @@ class LegacyTasks:
             new = [
                 ListedTask(task_id, name, task.title, task.source)
                 for name, task in found.regions.tasks.entries.entries()
-                if (task_id := f"{found.project}.{name}") not in self._theirs
+                if not task.removed and (task_id := f"{found.project}.{name}") not in self._theirs
             ]
             matched = counterparts(new, [task for project in ids for task in listed.get(project, ())])
             self._theirs |= {task_id: task.id for task_id, task in matched.items()}

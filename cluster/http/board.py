@@ -124,7 +124,7 @@ def excerpt(
     """The answer to `GET /board/excerpt`, in pieces. The snapshot is that of the project as it is given."""
     board, tasks = snapshot.board, snapshot.board.tasks
     shown = list(dict.fromkeys([*(name for name in names if name in tasks), *first_of_each_state(board, each)]))
-    numbers = {"counts": counts_of(board), "finished": board.totals.finished}
+    numbers = {"counts": counts_of(board), "finished": board.totals.finished, "removed": board.totals.removed}
     head = {**as_of, **numbers, "shown": shown, "queue": snapshot.queue, "usage": snapshot.usage}
     return _pieces(project, head, _with_related(tasks, shown, index_of(tasks).names(Group.CONFLICTED)))
 

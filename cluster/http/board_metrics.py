@@ -26,7 +26,7 @@ async def board_gauges(app: web.Application) -> dict[str, BoardGauges]:
 
 def _gauges(snapshot: Snapshot, now_ms: int) -> BoardGauges:
     board, queue, usage = snapshot.board, snapshot.queue, snapshot.usage
-    accepted_and_finished = board.totals.finished - board.count_in(TaskState.MERGED, TaskState.DROPPED)
+    accepted_and_finished = board.totals.finished_kept - board.count_in(TaskState.MERGED, TaskState.DROPPED)
     return BoardGauges(
         counts=counts_of(board),
         total=usage.total,

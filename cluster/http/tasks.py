@@ -37,15 +37,16 @@ async def get_tasks(request: web.Request) -> web.Response:
     regions, has_board, as_of = state.as_project(project.regions), "Tasks" in project.region_hashes, provenance(request)
     if has_board:
         board = (await snapshot_of(request.app, project)).board
-        counts = counts_of(board)
+        counts, removed = counts_of(board), board.totals.removed
         rows = [_board_row(name, regions.tasks) for name in first_of_each_state(board, each)[:limit]]
     else:
         plan = regions.execution.tasks
         groups = await _by_state(plan, request.app[NODE].clock)
         first = [name for group in groups.values() for name in nsmallest(each, group)]
-        counts = {name: len(group) for name, group in groups.items()}
+        counts, removed = {name: len(group) for name, group in groups.items()}, 0
         rows = [{"id": name, **msgspec.to_builtins(plan[name])} for name in first[:limit]]
-    return responses.ok({"project": project.id, "board": has_board, "counts": counts, "tasks": rows, **as_of})
+    numbers = {"counts": counts, "removed": removed}
+    return responses.ok({"project": project.id, "board": has_board, **numbers, "tasks": rows, **as_of})
 
 
 async def _by_state(plan: MerkleMap[state.Task], clock: Clock) -> dict[str, list[str]]:

@@ -118,12 +118,16 @@ class TaskKey(NamedTuple):
 
 
 class TasksByStatus(Index):
-    """The tasks of all projects. The status ``open`` lists only those that an agent can claim now."""
+    """The tasks of all projects. The status ``open`` lists only those that an agent can claim now.
+
+    Tasks that were removed after the retention period are only counted.
+    """
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
         super().__init__(machine, clock)
         self.all: list[TaskKey] = []
         self.by_status: dict[str, list[TaskKey]] = {status: [] for status in STATUS.values()}
+        self.removed = 0
         self._waiting: dict[TaskKey, set[TaskKey]] = {}
         """For a task of a board, the open tasks that come after it."""
 
@@ -161,6 +165,8 @@ class TasksByStatus(Index):
 
     def _move(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
         was, task = _task(old, key), _task(new, key)
+        self.removed += _is_removed(task) - _is_removed(was)
+        was, task = (None if _is_removed(each) else each for each in (was, task))
         _include(self.all, key, task is not None)
         if was is not None:
             _include(self.by_status[STATUS[was.state]], key, False)
@@ -177,6 +183,10 @@ class TasksByStatus(Index):
 
 def _task(regions: ProjectRegions, key: TaskKey) -> AnyTask | None:
     return regions.tasks.entries.get(key.name) if key.is_on_board else regions.execution.tasks.get(key.name)
+
+
+def _is_removed(task: AnyTask | None) -> bool:
+    return isinstance(task, BoardTask) and bool(task.removed)
 
 
 def _is_open(task: AnyTask) -> bool:

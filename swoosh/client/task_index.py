@@ -37,6 +37,8 @@ class Group(Enum):
     """Unfinished, and with ``conflicts``."""
     FAILED = auto()
     """Ready, and with ``failures``."""
+    REMOVED = auto()
+    """Removed after the retention period. Such a task is in no other list, not even that of its state."""
 
 
 _Key = str | Group | tuple[str, ...]
@@ -45,10 +47,17 @@ _Key = str | Group | tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """How many tasks of a board are in each state, and how many are finished."""
+    """How many tasks of a board are in each state, and how many are finished. The ``removed`` ones are among the
+    ``finished``, but not in ``counts``."""
 
     counts: Mapping[str, int]
     finished: int
+    removed: int = 0
+
+    @property
+    def finished_kept(self) -> int:
+        """How many finished tasks are not removed."""
+        return self.finished - self.removed
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +101,8 @@ class TaskIndex:
     def totals(self) -> Totals:
         """The numbers of the indexed tasks."""
         counts = {key: len(names) for key, names in self._lists.items() if isinstance(key, str)}
-        return Totals(counts, len(self._positions) - len(self.names(Group.UNFINISHED)))
+        finished = len(self._positions) - len(self.names(Group.UNFINISHED))
+        return Totals(counts, finished, len(self.names(Group.REMOVED)))
 
     def changed_since(self, older: TaskIndex) -> list[str] | None:
         """The tasks that have changed since an index from which this one was made; None if that is not known."""
@@ -153,7 +163,7 @@ def _for_dependents(task: BoardTask) -> tuple[bool, tuple[str, ...] | None]:
 
 def _keys(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[_Key]:
     """The lists that have this task. In an excerpt of a board, a task that it needs may be missing."""
-    yield task.state
+    yield Group.REMOVED if task.removed else task.state
     if task.is_finished:
         return
     yield Group.UNFINISHED

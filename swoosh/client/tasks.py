@@ -71,7 +71,8 @@ class Seen(NamedTuple):
     """The board as it was read: the rules, and the tasks by id in the order in which they were added.
 
     Later reads do not change it. The dict is the caller's own, but the tasks in it are shared and must not be changed.
-    The lists and counts below come from an index, unless the caller has made or changed the dict.
+    The lists and counts below come from an index, unless the caller has made or changed the dict. They leave
+    out tasks that were ``removed`` after the retention period. Those stay in the dict, since others may name them.
     """
 
     rules: TaskRules
@@ -91,6 +92,11 @@ class Seen(NamedTuple):
     def active(self) -> list[str]:
         """The unfinished tasks that are not open: claimed, in review, waiting to be merged, or stuck."""
         return list(index_of(self.tasks).names(Group.ACTIVE))
+
+    @property
+    def removed(self) -> list[str]:
+        """The finished tasks of which only the ids, outcomes and commits are left."""
+        return list(index_of(self.tasks).names(Group.REMOVED))
 
     def in_state(self, *states: str) -> list[str]:
         """The tasks in one of these states."""
@@ -135,6 +141,7 @@ class _ExcerptAnswer(Stamped, frozen=True):
     shown: list[str]
     counts: dict[str, int]
     finished: int
+    removed: int = 0
     usage: ProjectUsage = ProjectUsage()
     pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
 
@@ -277,7 +284,7 @@ class Board:
                 shown += first_in_state(board.tasks, state, each)
             return Excerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
         tasks = IndexedTasks.of(in_order_of_addition(answer.tasks))
-        tasks.totals = Totals(answer.counts, answer.finished)
+        tasks.totals = Totals(answer.counts, answer.finished, answer.removed)
         return Excerpt(Seen(answer.rules, tasks), answer.shown, answer.queue, answer.usage, answer.pools)
 
     async def hold(self) -> str:

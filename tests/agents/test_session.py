@@ -31,6 +31,7 @@ from swoosh.client.tasks import FinishedCheck
 from swoosh.outcome import Accepted
 from swoosh.state import Budget, TaskRules, Usage
 from tests.helpers.gits import Repository
+from tests.helpers.removal import remove_finished
 from tests.helpers.worker_world import PROJECT, World, sdk
 
 pytestmark = pytest.mark.system
@@ -417,6 +418,15 @@ async def test_a_session_neither_takes_a_goal_nor_judges_its_plan(team: Team) ->
         await alice.claim("shop")
     with pytest.raises(NotDone, match="`swoosh plan shop`"):
         await alice.review("shop", "plan:1", approve=False, reason="No")
+
+
+async def test_a_removed_task_is_counted_and_its_outcome_is_told(team: Team) -> None:
+    alice = await team.tools("alice")
+    await alice.add_task("parser", "Write the parser")
+    await team.board.drop("parser", "not now")
+    remove_finished(team.world.solo)
+    assert (await alice.tasks()).endswith("All: 1 removed after the retention period.")
+    assert (await alice.tasks("parser")).startswith("Task parser was dropped on ")
 
 
 async def test_a_session_takes_the_most_urgent_task_whose_labels_it_has(team: Team) -> None:

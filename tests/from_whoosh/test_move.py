@@ -27,6 +27,7 @@ from swoosh import limits
 from tests.from_whoosh.conftest import ATLAS, issue
 from tests.helpers import web as helper
 from tests.helpers.desk import Desk
+from tests.helpers.removal import remove_at_desk
 from tests.helpers.terminal import listening
 
 CLAIM = Event("role", "atlas", {"agent_id": "ada", "role_name": "lead"})
@@ -279,6 +280,19 @@ async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legac
         assert sorted(task["status"] for task in await listed(session)) == ["completed", "open", "open", "open"]
         for command in ("import", "hand-back"):
             assert "task" not in (await legacy.run("whoosh", command, legacy.url, "--endpoint", url)).stdout
+
+
+async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(legacy: Legacy) -> None:
+    legacy.whoosh.change(Event("ingest", "atlas", {"issue": issue(1)}))
+    for step in ("claim", "complete"):
+        legacy.whoosh.change(Event(step, "atlas.1", {"agent_id": "ada"}))
+    async with node_with_atlas() as (url, desk, session):
+        command = ("whoosh", "import", legacy.url, "--endpoint", url)
+        await legacy.run(*command)
+        assert remove_at_desk(desk, "atlas") == ["issue-1"]
+        assert ((await legacy.run(*command)).exit_code, await listed(session)) == (0, [])
+        back = await legacy.run("whoosh", "hand-back", legacy.url, "--endpoint", url)
+        assert back.exit_code == 0 and "are not handed back: 1." in back.stderr
 
 
 async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_once(legacy: Legacy) -> None:

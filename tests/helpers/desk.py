@@ -22,6 +22,7 @@ from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import Admission
 from cluster.proposals.batch_limit import BatchLimit
 from cluster.proposals.secret_check import SecretCheck
+from cluster.providers.archive import Archive
 from cluster.providers.hmmm_votes import Polled, Votes
 from cluster.providers.issue_settings import NO_SECRETS, Issues
 from cluster.providers.kaching import Terms
@@ -119,7 +120,7 @@ class Desk:
             trusted_proxies=tuple(map(ip_network, self.trusted_proxies)),
             whoosh=self.whoosh,
             issues=self.issues,
-            file=SimpleNamespace(http=Http(listen=":0", **rates), kaching=Terms()),
+            file=SimpleNamespace(http=Http(listen=":0", **rates), kaching=Terms(), archive=Archive()),
         )
         rows = genesis.initial_rows(self.genesis, CHART)
         self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {})

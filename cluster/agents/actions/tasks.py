@@ -11,6 +11,7 @@ from cluster.agents.policy.revert import retry_reason
 from cluster.agents.policy.text import listed, quoted, short_line
 from swoosh import limits
 from swoosh.hashing import digest_hex
+from swoosh.removed_tasks import refusal_text
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
 from swoosh.task_ids import task_id
 
@@ -53,6 +54,8 @@ class FollowUp(Action, frozen=True):
         text, merged = not_empty(self.text, "text"), await sender.find(self.task)
         if merged is None:
             raise ActionError(f"there is no task {self.task[:80]} on the board")
+        if merged.removed:
+            raise ActionError(refusal_text(self.task, merged))
         if merged.state != TaskState.MERGED:
             raise ActionError(
                 f"task {self.task} is {merged.state}, and not merged; send it a message, or reject its work"

@@ -29,6 +29,7 @@ from cluster.agents.policy.unpushed import waiting_text
 from cluster.agents.workspace.transfer import saved_ref
 from cluster.agents.workspace.unpushed import UnpushedWork
 from swoosh.hashing import is_commit, names_result
+from swoosh.removed_tasks import removal_text
 from swoosh.state import AttemptRole, BoardTask, PastVerdict, TaskRules, TaskState
 
 
@@ -125,6 +126,8 @@ class TaskWork:
             raise NothingToShow(f"commit {spelled_out(named[:SHORT])} is not the work on {self.name}, or not any more")
         if task.evidence:
             raise NothingToShow(f"{self.name} has a result that is not a commit: {spelled_out(task.evidence)}")
+        if task.removed:
+            raise NothingToShow(f"{removal_text(self.name, task)}; it has no commit")
         raise NothingToShow(f"{self.name} has no submission and no saved work yet")
 
     def _reviewed(self, named: str) -> str:

@@ -31,6 +31,7 @@ from swoosh.client import Accepted, ClientError, Outcome
 from swoosh.client.tasks import Seen, Snapshot
 from swoosh.hashing import names_result
 from swoosh.regions.tasks import APPROVE, REJECT
+from swoosh.removed_tasks import removal_text
 from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
 
 LISTED_MAX = 15
@@ -80,6 +81,8 @@ class Tools:
             return "\n".join(_overview(session, await session.look(), self._labels))
         board, queue = await session.connection.board.read_with_queue()
         found = _found(task, board)
+        if found.removed:
+            return f"{status.capitalized(removal_text(task, found))}."
         since = (await session.repository.change(found.commit, found.branch, board.rules)).since if found.commit else ""
         running = running_check(queue, session.connection.clock.wall_us() // 1000)
         return "\n".join(_about(task, board, since, running, session.home))
@@ -339,6 +342,7 @@ def _overview(session: Session, snapshot: Snapshot, labels: Sequence[str]) -> It
     states = (TaskState.CLAIMED, TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED, TaskState.STUCK)
     counts = {str(state): board.count_in(state) for state in states}
     counts["wait for others"] = board.count_in(TaskState.OPEN) - len(claimable)
+    counts["removed after the retention period"] = board.totals.removed
     yield f"All: {', '.join(f'{number} {what}' for what, number in counts.items() if number) or 'nothing else'}."
 
 

@@ -42,6 +42,8 @@ async def request_rebuild(
     if choice is None and in_doubt:
         raise ValueError(full_text(texts.in_doubt(target, in_doubt)))
     chosen = _chosen(choice, names, untaken, in_doubt) if choice else []
+    if choice is RebuildChoice.REDO:
+        await _check_not_removed(board, chosen)
     answers = [RebuildAnswer(each.id, choice, each.task or "") for each in chosen if choice]
     for start in range(0, len(answers) or 1, limits.LOCATIONS_MAX):
         await _record(board, answers[start : start + limits.LOCATIONS_MAX])
@@ -88,6 +90,15 @@ def _chosen(
                 f"{texts.name_of(each)} cannot be kept: {each.doubt.reason}. Use --taken, --redo or --drop"
             )
     return chosen
+
+
+async def _check_not_removed(board: Board, work: Sequence[Work]) -> None:
+    tasks = (await board.read()).tasks
+    if removed := [each.task for each in work if each.task in tasks and tasks[each.task].removed]:
+        raise ValueError(
+            f"no agent can do {listed(removed)} again, because the text was removed after the retention period. Use "
+            "--keep, --taken or --drop for that work, and add a new task if you still want it"
+        )
 
 
 async def _record(board: Board, answers: Sequence[RebuildAnswer]) -> None:

@@ -99,7 +99,10 @@ async def write_target(
 
 
 async def _is_as_approved(repository: MergeRepository, work: Work, task: BoardTask) -> bool:
-    """Whether the task's approvals are for this change. They are not if the user's rewrite has altered it."""
+    """Whether the task's approvals are for this change. They are not if the user's rewrite has altered it. A removed
+    task has none left."""
+    if task.removed:
+        return False
     if (task.state, task.merged) != (TaskState.MERGED, work.id) or not (work.commit and work.commit.receipt):
         return False
     if work.commit.id == work.id:

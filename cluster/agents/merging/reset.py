@@ -177,7 +177,8 @@ class TargetResetter:
     async def _tasks_not_in(self, commit: str) -> list[str]:
         """The merged tasks that a commit lacks. Without the recorded commit, nothing better is known."""
         has = {each.id for each in await self._repository.history(commit, first_parent=False)}
-        return [name for name in self._board.in_state(TaskState.MERGED) if self._board.tasks[name].merged not in has]
+        tasks = self._board.tasks
+        return [name for name, task in tasks.items() if task.state == TaskState.MERGED and task.merged not in has]
 
     async def _other_commits(self, tips: list[str], without: list[str], names: list[str]) -> list[Commit]:
         """The commits that the target loses, apart from the merges of these tasks."""

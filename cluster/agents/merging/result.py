@@ -41,7 +41,7 @@ async def outstanding(home: Home, board: Seen, queue: MergeQueue) -> Outstanding
 
 async def _not_pulled(home: Home, board: Seen, change: Comparison) -> list[str]:
     """The tasks that a forge has merged, and that the user's branch lacks."""
-    by_merge = {board.tasks[name].merged: name for name in board.in_state(TaskState.MERGED)}
+    by_merge = {task.merged: name for name, task in board.tasks.items() if task.state == TaskState.MERGED}
     commits = await Branches(home.git_folder).git("rev-list", "--reverse", f"{change.base}..{change.commit}", "--")
     return [by_merge[commit] for commit in commits.split() if commit in by_merge]
 

@@ -26,6 +26,7 @@ from cluster.agents.workspace.repository import GitRepository
 from swoosh.client import Accepted, Board, Draft, Outcome
 from swoosh.client.tasks import Seen
 from swoosh.hashing import GENESIS
+from swoosh.removed_tasks import removal_text
 from swoosh.state import BoardTask, TaskRules, TaskState
 
 LEASE_SECONDS = 120.0
@@ -227,6 +228,9 @@ def _check_merged(name: str, board: Seen) -> None:
     if name not in board.tasks:
         raise ValueError(f"there is no task {name}; `swoosh tasks --all` lists them")
     task = board.tasks[name]
+    if task.removed:
+        advice = f". To undo its work yourself: git revert -m 1 {task.merged[:SHORT]}" if task.merged else ""
+        raise ValueError(removal_text(name, task) + advice)
     if task.state != TaskState.MERGED:
         advice = "" if task.is_finished else f"; `swoosh task drop {name}` keeps it from being merged"
         raise ValueError(f"task {name} is {task.state}, and only a merged task can be reverted{advice}")

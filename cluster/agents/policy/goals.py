@@ -107,6 +107,8 @@ def plan_command(name: str) -> str:
 def standing(name: str, task: BoardTask) -> str:
     """What becomes of a goal from here on, for the person who has just named it."""
     assert task.goal
+    if task.removed:
+        return f"The goal {name} has ended, and was removed after the retention period; reword it to plan it again."
     if is_planned(task):
         return f"The plan for {name} is accepted, and has added {counted(len(task.goal.added), 'task')}."
     if task.is_finished:

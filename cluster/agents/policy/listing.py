@@ -57,7 +57,8 @@ def most_urgent(board: Seen, names: Iterable[str]) -> list[str]:
 
 def left_out(board: Seen, shown: Sequence[str]) -> str | None:
     """How many tasks the board has besides the unfinished ones that are ``shown``, and how to see them."""
-    rest, finished = _unfinished(board) - Counter(board.tasks[name].state for name in shown), board.totals.finished
+    rest = _unfinished(board) - Counter(board.tasks[name].state for name in shown)
+    finished = board.totals.finished_kept
     if not rest and finished == 1:
         return "1 more is finished; --all shows it"
     if not rest:
@@ -88,5 +89,5 @@ def _unfinished(board: Seen) -> Counter[str]:
     """How many unfinished tasks are in each state. An accepted task is finished if it has no commit to merge."""
     totals = board.totals
     counts = Counter({state: totals.counts.get(state, 0) for state in LISTED_STATES})
-    counts[TaskState.ACCEPTED] -= totals.finished - counts.pop(TaskState.MERGED) - counts.pop(TaskState.DROPPED)
+    counts[TaskState.ACCEPTED] -= totals.finished_kept - counts.pop(TaskState.MERGED) - counts.pop(TaskState.DROPPED)
     return +counts

@@ -37,7 +37,7 @@ def news(before: Seen, after: Seen, agents: Collection[str] = ()) -> Iterator[st
 
     What the ``agents`` say themselves is left out: that they take, submit or give back a task.
     """
-    changed = changed_tasks(before.tasks, after.tasks)
+    changed = {name: task for name, task in changed_tasks(before.tasks, after.tasks).items() if not task.removed}
     new = sum(name not in before.tasks for name in changed)
     if new > MANY:
         yield f"{new} new tasks"

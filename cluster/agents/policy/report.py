@@ -23,6 +23,7 @@ from cluster.agents.policy.status import (
     cause_text,
     diff_command,
     next_step,
+    removed_text,
     return_text,
     times,
     today_text,
@@ -160,7 +161,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         age_ms: how old the facts about the board are. 0 if they were just read from the cluster.
-        counts: how many tasks are in each state.
+        counts: how many tasks are in each state, without those that were ``removed`` after the retention period.
         planned: the tasks that each accepted plan has added, by its goal. Such a goal counts as ACCEPTED.
         merged: oldest first. Tasks whose work a revert has taken back are in ``reverted`` instead.
         unchanged: the tasks that are finished because they needed no change.
@@ -182,6 +183,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     age_ms: int
     finished: bool
     counts: dict[str, int]
+    removed: int = 0
     planned: dict[str, tuple[str, ...]]
     merged: tuple[MergedTask, ...]
     reverted: tuple[MergedTask, ...]
@@ -224,6 +226,7 @@ def report_of(
         age_ms=max(0, now_ms - record.as_of_ms),
         finished=not record.board.unfinished,
         counts=counts_of(record.tasks),
+        removed=record.board.totals.removed,
         planned=planned_goals(record.board),
         merged=tuple(_merged(name, record.board) for name in merged if name not in reverted),
         reverted=tuple(_merged(name, record.board) for name in reverted),
@@ -337,6 +340,8 @@ def report_lines(report: Report, columns: int | None = None) -> Iterator[str]:
     age = f" This is the board as it was {duration_text(report.age_ms)} ago." if report.age_ms >= 1_000 else ""
     yield f"{report.project}: {_state_text(report)}{age}"
     yield f"Tasks: {counts_text(report.counts, len(report.planned), len(report.unchanged))}."
+    if report.removed:
+        yield removed_text(report.removed)
     yield from read_first_lines(report.result, columns)
     if figures := list(_figures(report)):
         yield from ("", *figures)

@@ -60,9 +60,10 @@ class Reset:
 
 
 def to_drop(lost: list[str], tasks: Mapping[str, BoardTask], *, drop: bool) -> set[str]:
-    """Which of the lost tasks are dropped: all with ``drop``, and else the reverts of tasks that are lost, too."""
+    """Which of the lost tasks are dropped: all with ``drop``, and else the reverts of tasks that are lost, too, and
+    removed tasks, which nobody could do again."""
     names = set(lost)
-    return names if drop else {name for name in lost if reverted_by(tasks[name]) in names}
+    return names if drop else {name for name in lost if tasks[name].removed or reverted_by(tasks[name]) in names}
 
 
 def unfinished_reverts(lost: list[str], tasks: Mapping[str, BoardTask]) -> list[str]:

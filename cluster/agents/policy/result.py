@@ -139,8 +139,8 @@ def result_of(board: Seen, outstanding: Outstanding | None) -> Result:
             if reasons[name]
         ],
         tasks=[name for name in ranked if name in kept],
-        untested=sum(map(_lacks_a_result, kept.values())),
-        unchecked=sum(check_status(task) is CheckStatus.UNCHECKED for task in kept.values()),
+        untested=sum(_lacks_a_result(task) for task in kept.values() if not task.removed),
+        unchecked=sum(check_status(task) is CheckStatus.UNCHECKED for task in kept.values() if not task.removed),
         size=outstanding.size if outstanding else None,
         tests=_passing_tests(list(kept.values())),
         usage=used(budgets.summed([total_of(task) for task in kept.values()])),
@@ -177,11 +177,16 @@ def _reason(kind: str, weight: int, headline: str, subjects: Sequence[str] = (),
 
 
 def _without_reverted(names: Sequence[str], tasks: Mapping[str, BoardTask]) -> dict[str, BoardTask]:
-    """A task and its revert cancel each other out. An agent's revert may have done more, so it stays."""
+    """A task and its revert cancel each other out. An agent's revert may have done more, so it stays. So does one
+    that is removed, of which that is not known."""
     kept = {name: tasks[name] for name in names if name in tasks}
     for name in reversed(list(kept)):
         undoing = kept.get(other := revert.revert_id(name, tasks))
-        if name in kept and undoing and not (undoing.added_by or undoing.runs or reasons_to_read(undoing)):
+        if (
+            name in kept
+            and undoing
+            and not (undoing.removed or undoing.added_by or undoing.runs or reasons_to_read(undoing))
+        ):
             del kept[name], kept[other]
     return kept
 

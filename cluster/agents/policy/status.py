@@ -36,6 +36,7 @@ from cluster.agents.policy.task_status import (
     Queued,
     Ready,
     RedoneAfter,
+    Removed,
     Returned,
     Stuck,
     TaskStatus,
@@ -130,7 +131,7 @@ def cause_text(status: TaskStatus) -> str | None:
             return "; ".join([*held, *why_unreviewed(status)]) or None
         case Queued() | Checking() | Delayed() | Delivered():
             return why_not_merged(status)
-        case Working() | Planned() | Completed() | Merged() | Dropped():
+        case Working() | Planned() | Completed() | Merged() | Dropped() | Removed():
             return None
 
 
@@ -307,6 +308,8 @@ def details(
 ) -> Iterator[str]:
     """All that the board knows about the present state of a task, and what a person can do, line by line."""
     task, status = board.tasks[name], status_of(name, board, running, workers)
+    if isinstance(status, Removed):
+        yield f"{capitalized(status.text)}."
     if task.note:
         yield one_line(task.note)
     yield from _cause_lines(status)
@@ -370,6 +373,11 @@ def _line_comments(task: BoardTask) -> Iterator[str]:
     for verdict in (task.past_verdicts or ())[-1:]:
         for each in verdict.comments if verdict.commit == task.commit else ():
             yield f"Comment on {one_line(each.file)}{f':{each.line}' if each.line else ''}: {one_line(each.text)}"
+
+
+def removed_text(count: int) -> str:
+    """How many tasks the lists leave out."""
+    return f"{counted(count, 'finished task')} {'was' if count == 1 else 'were'} removed after the retention period."
 
 
 def today_text(board: Seen, usage: ProjectUsage, now_ms: int) -> str | None:

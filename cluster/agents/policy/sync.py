@@ -6,6 +6,7 @@ The result depends on the files and the board, so a sync that was interrupted go
 - A task whose item is ticked or removed is withdrawn: dropped, and opened again if the item comes back. A person's
   drop, and a person's retry of a withdrawn task, both stay.
 - Work that has begun is neither reworded nor dropped. The user is told, and the change waits until it is open again.
+- A task that was removed after the retention period still stands for its item, and never changes.
 - A task follows the checkout that last changed its item. Another checkout, whose copy may be older, takes it over only
   by changing the item itself.
 """
@@ -26,6 +27,7 @@ from cluster.agents.policy.sync_matching import (
     FIELDS,
     Recorded,
     current_version,
+    has_title,
     hashes_of,
     items_of_tasks,
     recorded,
@@ -40,6 +42,7 @@ from cluster.agents.policy.tests_first import with_groups_joined
 from cluster.agents.policy.text import listed, scanner
 from cluster.shhh.report import quarantining
 from swoosh import limits
+from swoosh.removed_tasks import outcome
 from swoosh.state import ORDER_STEP, PRIORITY_NORMAL, BoardTask, TaskState
 
 Versions = Mapping[str, tuple[str, ...]]
@@ -162,7 +165,7 @@ class _Follower:
         self.items = {item.id: item for item in self.sync.items}
         self.item_ids = own | {name: item for item, name in ids.items()}
         self.plan_of = {item.id: plan.name for plan in self.plans for item in plan.items if item.is_open}
-        self.closed = [name for name in own if name not in self.plan_of]
+        self.closed = [name for name in own if name not in self.plan_of and not board[name].removed]
         """The tasks from these plans whose items are gone, or not open."""
         self.records: dict[str, Recorded] = {}
         """For each open item whose task exists and follows this checkout, what the file said before."""
@@ -175,7 +178,7 @@ class _Follower:
         still_open = [item for item in sync.items if item.is_open]
         for item in still_open:
             sync.versions[self.item_ids[item.id]] = (*hashes_of(item), short_hash(item.after))
-            if item.id in board and (record := self._record(item)):
+            if item.id in board and not board[item.id].removed and (record := self._record(item)):
                 self.records[item.id] = record
         new = [item for item in still_open if item.id not in board]
         graph, from_file = self._dependencies(new)
@@ -426,6 +429,12 @@ class _Follower:
             sync.remarks += _finished_already(unseen, board, all_of_them=True)
         else:
             sync.remarks += _finished_already(held, board, all_of_them=bool(new))
+        removed = (name for name in held if board[name].removed and board[name].origin)
+        if retitled := [name for name in removed if not has_title(board[name], self.items[name].title)]:
+            sync.remarks.append(
+                f"These items had other titles when their tasks were finished: {listed(retitled)}. The tasks were "
+                "removed after the retention period. To have an item done, give it another {#name}; else tick it."
+            )
         sync.remarks += _look_alike(new, board, self.item_ids)
         recorded_here = set(self.closed)
         ticked = [name for name, item in self.items.items() if not item.is_open and name not in recorded_here]
@@ -484,9 +493,14 @@ def _origin(file: str, digest: str, phase: str, withdrawn: bool = False) -> Inpu
 def _finished_already(names: Sequence[str], board: Mapping[str, BoardTask], *, all_of_them: bool) -> Iterator[str]:
     """Names the open items whose tasks are finished. Every plan in use has some, so without ``all_of_them`` they are
     named only if nothing else is left to do."""
-    over = [f"{name} ({board[name].state})" for name in names if board[name].is_finished]
-    if over and (all_of_them or len(over) == len(names)):
-        yield f"already on the board: {listed(over)}; `swoosh task retry` it, or give it another {{#name}}"
+    over = [name for name in names if board[name].is_finished]
+    if not all_of_them and len(over) < len(names):
+        return
+    if kept := [f"{name} ({board[name].state})" for name in over if not board[name].removed]:
+        yield f"already on the board: {listed(kept)}; `swoosh task retry` it, or give it another {{#name}}"
+    if removed := [f"{name} ({outcome(board[name])})" for name in over if board[name].removed]:
+        advice = "tick it, or give it another {#name}"
+        yield f"finished, and removed after the retention period: {listed(removed)}; {advice}"
 
 
 def _look_alike(new: Sequence[PlanItem], board: Mapping[str, BoardTask], planned: Collection[str]) -> Iterator[str]:

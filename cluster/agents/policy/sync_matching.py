@@ -134,7 +134,7 @@ def task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapp
     gone = {
         name: board[name]
         for name, item in own.items()
-        if name not in taken and (item in before or not board[name].is_finished)
+        if name not in taken and not board[name].removed and (item in before or not board[name].is_finished)
     }
     found |= reworded([item for item in items.values() if item.is_open and item.id not in found], gone)
     used = {*board, *items}
@@ -152,7 +152,7 @@ def _of_moved_plans(items: Mapping[str, PlanItem], board: Mapping[str, BoardTask
         if task.origin and not task.origin.withdrawn:
             of_plan.setdefault(task.origin.file, []).append(name)
     for names in of_plan.values():
-        if 2 * sum(name in items and items[name].title == board[name].title for name in names) > len(names):
+        if 2 * sum(name in items and has_title(board[name], items[name].title) for name in names) > len(names):
             yield from names
 
 
@@ -161,7 +161,15 @@ def _is_task_of(item: PlanItem, task: BoardTask, *, is_own: bool) -> bool:
     if task.goal:
         return False
     is_from_elsewhere = (task.origin and not is_own) or task.source or task.added_by or task.part_of
-    return task.title == item.title or not is_from_elsewhere
+    return has_title(task, item.title) or not is_from_elsewhere
+
+
+def has_title(task: BoardTask, title: str) -> bool:
+    """Whether this is the task's title. Of a removed task, only the hash of its item's title is known."""
+    if not task.removed:
+        return task.title == title
+    record = recorded(task)
+    return record is not None and record.hashes[0] == short_hash(title)
 
 
 def _unused(name: str, used: set[str]) -> str:

@@ -25,6 +25,7 @@ _TYPES = {
     "test": ("cover", "test"),
 }
 """The types of Conventional Commits, by the first word of a title. Any other title is a `chore`."""
+_MERGE_SUBJECT = re.compile(r"^Merge task \S+: ")
 _KEPT_TRAILER = re.compile(r"^(?:Done-by|Closes): .+$", re.MULTILINE)
 
 
@@ -38,8 +39,10 @@ def messages_for(
 ) -> list[str]:
     """The best message first. ``submitted`` and ``merged`` are those of the task's last commit and of its merge.
 
-    ``more`` are further trailers.
+    ``more`` are further trailers. Of a removed task, only the merge still has the title.
     """
+    if task.removed:
+        task = BoardTask(_MERGE_SUBJECT.sub("", merged.partition("\n")[0]))
     trailers = [*_KEPT_TRAILER.findall(merged), name.trailer, *more]
     return messages_with(name.task, task, submitted, trailers, conventional=conventional)
 

@@ -17,6 +17,7 @@ from cluster.agents.policy.routing import Workers
 from cluster.agents.policy.unpushed import UNPUSHED, waiting_text
 from swoosh import budgets
 from swoosh.client.check_status import CheckStatus, check_status
+from swoosh.removed_tasks import removal_text
 from swoosh.state import (
     AgentRequest,
     Attempt,
@@ -199,10 +200,16 @@ class Dropped(Struct, frozen=True):
     reason: str
 
 
+class Removed(Struct, frozen=True):
+    """It has been finished for longer than the retention period. ``text`` says how it has ended."""
+
+    text: str
+
+
 Open = Ready | After | Blocked | NoWorker | RedoneAfter | LeftToOthers
 AwaitsInput = Asking | Asked | OutOfTries | Stuck
 Accepted = Queued | Checking | Delayed | Delivered | Planned | Completed
-TaskStatus = Open | Working | AwaitsInput | PlanProposed | InReview | Accepted | Merged | Dropped
+TaskStatus = Open | Working | AwaitsInput | PlanProposed | InReview | Accepted | Merged | Dropped | Removed
 
 
 def status_of(
@@ -210,6 +217,8 @@ def status_of(
 ) -> TaskStatus:
     """The status of a task. ``running`` is the check that runs now, and ``workers`` are those present, if known."""
     task = board.tasks[name]
+    if task.removed:
+        return Removed(removal_text(name, task))
     match task.state:
         case TaskState.OPEN:
             return _open(name, board, workers)

@@ -46,7 +46,7 @@ def answers(rules: TaskRules, task: BoardTask) -> Iterator[str]:
 
 def _goal(task: BoardTask, tasks: Mapping[str, BoardTask]) -> Iterator[str]:
     goal = tasks.get(task.part_of) if task.part_of else None
-    if goal is not None and not goal.outside:
+    if goal is not None and not (goal.outside or goal.removed):
         whole = goal.text if repeats_title(goal) else f"{goal.title}\n{goal.text}"
         (text,) = _shortened([whole.strip()], GOAL_CHARS_MAX)
         yield f"This task is one part of the following goal. Other tasks do the other parts, so do only yours.\n{text}"

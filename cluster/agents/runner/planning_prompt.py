@@ -92,7 +92,7 @@ def _labels(label_sets: Sequence[Sequence[str]]) -> str:
 def _project(name: str, board: Seen, shell: Shell) -> Iterator[str]:
     """The tasks on the board, and the check. Titles that strangers wrote stay out."""
     unfinished = [other for other in board.unfinished if other != name][:TASKS_LISTED]
-    finished = [other for other, task in board.tasks.items() if task.is_finished][-TASKS_LISTED:]
+    finished = [other for other, task in board.tasks.items() if task.is_finished and not task.removed][-TASKS_LISTED:]
     if lines := [_listed(other, board.tasks[other]) for other in (*unfinished, *finished)]:
         more = len(board.tasks) - 1 - len(lines)
         yield "The board has these tasks. Do not plan their work again, and do not use their ids:"

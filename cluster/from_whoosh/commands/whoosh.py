@@ -104,6 +104,11 @@ async def _moved(
         source, target = (whoosh, cluster) if to_cluster else (cluster, whoosh)
         try:
             held = await move.side(source, of_cluster=not to_cluster)
+            if not to_cluster and (removed := (await cluster("/api/v1/tasks?limit=1") or {}).get("removed")):
+                say(
+                    f"Finished tasks that were removed after the retention period are not handed back: {removed:,}. "
+                    "Close those that WHOOSH still has as open, or its agents do them again."
+                )
             if dry_run:
                 due = move.steps(held, await move.side(target, like=held), to)
                 results = dict.fromkeys(due, "")

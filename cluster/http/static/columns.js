@@ -28,9 +28,13 @@ export function columnsSection(board, query, showMore) {
       { key: LANES.findIndex((states) => states.includes(parts[0].state)), class: "board-lane" },
       parts.map((part) => column(part, project, showMore)),
     );
+  const removed = progress.removed ? `, ${count(progress.removed)} of them removed` : "";
   const summary = isFiltered
-    ? `${count(found)} of ${count(progress.total)} tasks`
-    : `${count(progress.finished)} of ${count(progress.total)} finished`;
+    ? `${count(found)} of ${count(progress.total - progress.removed)} tasks`
+    : `${count(progress.finished)} of ${count(progress.total)} finished${removed}`;
+  const nothing = isFiltered
+    ? empty("search", "No task matches", "The search looks at the id, title, text and agents of each task.")
+    : empty("check-circle", "No task is left", "Finished tasks are removed after the retention period.");
   return element(
     "section",
     { key: "columns", id: "columns", "aria-labelledby": "columns-title" },
@@ -47,9 +51,7 @@ export function columnsSection(board, query, showMore) {
         filters(board, query),
       ),
     ),
-    found
-      ? element("div", { class: "board-lanes" }, lanes.map(lane))
-      : empty("search", "No task matches", "The search looks at the id, title, text and agents of each task."),
+    found ? element("div", { class: "board-lanes" }, lanes.map(lane)) : nothing,
   );
 }
 

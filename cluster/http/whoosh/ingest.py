@@ -16,7 +16,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.request import NODE, deadline
-from cluster.http.whoosh import adapter, issues, reading
+from cluster.http.whoosh import adapter, issues, reading, tasks
 from cluster.http.whoosh.adapter import Call, Intent, IntentFor
 from cluster.http.whoosh.issues import Issue
 from cluster.network.repositories import place
@@ -67,8 +67,8 @@ def _added(node: Node, issue: Issue, sources: tuple[str, ...], project: Project)
     name = issue.task_id(regions)
     says = {"project_id": project.id, "sources": list(sources), "task_id": f"{project.id}.{name}"}
     says |= adapter.warned(kept.warnings)
-    if name in regions.tasks.entries:
-        return adapter.already_done(project, says)
+    if held := regions.tasks.entries.get(name):
+        return adapter.already_done(project, says | tasks.removal(held))
     return addition(name, issue, issues.wording(node, issue, kept, outside=True), says)
 
 

@@ -12,6 +12,7 @@ from cluster.node.node import Node
 from cluster.providers import lenient
 from swoosh import limits
 from swoosh.hashing import digest_hex
+from swoosh.removed_tasks import has_source
 from swoosh.state import BoardTask, ProjectRegions
 from swoosh.task_ids import task_id
 
@@ -98,7 +99,7 @@ def numbered_id(regions: ProjectRegions, number: str, address: str, where: tuple
 def _unused(regions: ProjectRegions, name: str, address: str) -> str:
     """This id, or a longer one if the issue at another address has it."""
     held = regions.tasks.entries.get(name)
-    if held is not None and held.source and address and held.source != address:
+    if held is not None and held.source and address and not has_source(held, address):
         return task_id(f"{name}-{digest_hex('issue', address.encode())[:8]}")
     return name
 

@@ -21,7 +21,7 @@ from cluster.node.indexes import STATUS, AnyTask, TasksByStatus
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import council_address
-from swoosh import limits
+from swoosh import limits, removed_tasks
 from swoosh.errors import Malformed
 from swoosh.hashing import is_commit, names_result
 from swoosh.hlc import time_text
@@ -49,7 +49,8 @@ class Found(NamedTuple):
 async def get_tasks(request: web.Request) -> web.Response:
     """All tasks, sorted by project and name, optionally filtered by `status`, `limit` and `offset`.
 
-    Agents look for work with the status `open`, so it selects only what can be claimed now.
+    Agents look for work with the status `open`, so it selects only what can be claimed now. Tasks that were
+    removed after the retention period are only counted.
     """
     wanted = request.query.get("status", "")
     if wanted and wanted not in STATUS.values():
@@ -59,7 +60,7 @@ async def get_tasks(request: web.Request) -> web.Response:
     await index.refresh()
     keys, counts = reading.page(request, index.by_status[wanted] if wanted else index.all)
     shown = [view(key.project, index.regions(key.project), key.name, index.task(key)) for key in keys]
-    return responses.ok({"tasks": shown, **counts})
+    return responses.ok({"tasks": shown, **counts, **({"removed": index.removed} if index.removed else {})})
 
 
 @reading.reader
@@ -94,7 +95,17 @@ def view(project_id: str, regions: ProjectRegions, name: str, task: AnyTask) -> 
         "reason": None,
         "ucxl_address": council_address(project_id, task=name),
     }
-    return shown | _of_board(task) if isinstance(task, BoardTask) else shown
+    if isinstance(task, Task):
+        return shown
+    if task.removed:
+        return shown | {"description": removed_tasks.removal_text(name, task), **removal(task)}
+    return shown | _of_board(task)
+
+
+def removal(task: BoardTask) -> dict[str, Any]:
+    """The fields that say that a task was removed after the retention period, and how it had ended."""
+    ended = {"outcome": removed_tasks.outcome(task), "finished_at": time_text(task.since_ms)}
+    return {"removed": True, **ended} if task.removed else {}
 
 
 def _of_board(task: BoardTask) -> dict[str, Any]:
@@ -175,6 +186,8 @@ async def _of_task(request: web.Request, intent: IntentForTask, *, usual_state: 
     def of(project: Project) -> Intent | web.Response:
         assert isinstance(project.regions, ProjectRegions)
         task = _task(project.regions, found.name)
+        if isinstance(task, BoardTask) and task.removed:
+            return responses.conflict(removed_tasks.refusal_text(found.name, task))
         return unknown(named) if task is None else intent(call, project, found, task)
 
     return await adapter.propose(request, call, found.project, of, is_current=not is_usual, optimistic=is_usual)

@@ -56,6 +56,7 @@ from cluster.security.bearer_tokens import Caller
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
+from swoosh.removed_tasks import removal_text
 from swoosh.state import BoardTask, Project, as_project
 
 TASK = "bzzz-task"
@@ -216,6 +217,8 @@ def _opened_again(event: IssueEvent, project: Project) -> Intent | web.Response:
     name, held = _held(event, project)
     if held is None or not (held.state in ("DROPPED", "MERGED") or held.is_completed_by_caller):
         return responses.ignored(f"there is no finished task {name}")
+    if held.removed:
+        return _ignored_as_removed(name, held)
     inputs = {"task": name, "reason": REOPENED}
     return Intent("TASK_REOPENED", inputs, ("reopened",), says=_says(project, name), asked={"reopened": name})
 
@@ -224,7 +227,7 @@ def _label_noted(event: IssueEvent, releasing: frozenset[str], project: Project)
     """TASK_STEERED with a note, if the label has gone off or has come on again. Gitea's events do not tell that."""
     name, held = _held(event, project)
     text = text_hash(lenient.text(event.issue, "title"), lenient.text(event.issue, "body"))
-    if held is None or not (events := label_note(held, event.labels, releasing, text)):
+    if held is None or held.removed or not (events := label_note(held, event.labels, releasing, text)):
         return responses.ignored("the label is as it was")
     inputs = {"task": name, "action": "nothing", "by": "gitea", "events": events}
     return Intent("TASK_STEERED", inputs, ("label",), says=_says(project, name), asked={"label": name})
@@ -254,6 +257,8 @@ def _released(
     held, says = regions.tasks.entries.get(name), _says(project, name) | adapter.warned(kept.warnings)
     if held is None:
         return ingest.addition(name, issue, wording, says)
+    if held.removed:
+        return _ignored_as_removed(name, held)
     if (held.title, held.text, held.outside) == (issue.title, issue.text, wording["outside"]):
         if not (kept.differ_from(held) and takes_new_text(held)):
             return adapter.already_done(project, says)
@@ -262,6 +267,10 @@ def _released(
     elif not takes_new_text(held):
         return responses.ignored(f"task {name} is {held.state}, so the board keeps its first text")
     return Intent("TASK_EDITED", {"task": name, **wording}, ("task",), says=says, asked={"task": name})
+
+
+def _ignored_as_removed(name: str, task: BoardTask) -> web.Response:
+    return responses.ignored(f"{removal_text(name, task)}; for more work, open a new issue")
 
 
 def _held(event: IssueEvent, project: Project) -> tuple[str, BoardTask | None]:

@@ -8,6 +8,7 @@ from playwright.async_api import expect
 
 from tests.helpers.node_page import COMMIT, MARKUP, WITHOUT_POLLING, BoardDesk, serving
 from tests.helpers.page import assert_accessible
+from tests.helpers.removal import remove_at_desk
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -34,6 +35,19 @@ async def test_addresses(page, context):
         desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}]})
         await page.goto(url)
         await expect(page).to_have_url(f"{url}#/cluster")
+
+
+@pytest.mark.extended
+async def test_a_removed_task_is_counted_and_its_page_gives_its_outcome(page, context):
+    desk = BoardDesk.with_tasks(1)
+    desk.does("default", "TASK_DROPPED", {"task": "t0", "reason": "not now"})
+    remove_at_desk(desk, "default")
+    async with serving(desk, context) as url:
+        await page.goto(url)
+        await expect(page.locator("#columns")).to_contain_text("1 of 1 finished, 1 of them removed")
+        await expect(page.locator("#columns")).to_contain_text("No task is left")
+        await page.goto(f"{url}#/default/tasks/t0")
+        await expect(page.locator("#view")).to_contain_text("and removed after the retention period")
 
 
 async def test_a_change_appears_without_polling_and_disturbs_nothing(page, context):

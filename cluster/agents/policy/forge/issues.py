@@ -90,6 +90,8 @@ def steps(
         if view and view.is_released and not view.counts_as_closed(None):
             yield AddTask(view.issue.title, view.issue.text, view.issue.url, view.is_outside)
         return
+    if task.removed:
+        return
     what = on_close(task, rules)
     may_drop = what is OnClose.DROP or (what is OnClose.DROP_UNLESS_MERGED and not is_pull_merged)
     if view:
@@ -121,7 +123,7 @@ def why_too_long(step: Step) -> str | None:
 
 def is_followed_to_end(task: BoardTask) -> bool:
     """Whether a finished task's issue needs no further look until somebody changes it."""
-    return noted(task, Topic.END) == str(task.since_ms)
+    return bool(task.removed) or noted(task, Topic.END) == str(task.since_ms)
 
 
 def last_step(view: IssueView | None, task: BoardTask | None) -> Step | None:

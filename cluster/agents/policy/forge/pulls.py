@@ -126,7 +126,7 @@ def for_unrecorded(name: str, task: BoardTask, pull: Pull, base: str) -> Record 
     it. Gitea also lets two helpers open one each in the same moment. Then the one that was recorded first stays.
     """
     record = task.pull_request
-    if pull.state != PullState.OPEN or pull.is_from_fork or pull.base != base or not task.commit:
+    if pull.state != PullState.OPEN or pull.is_from_fork or pull.base != base or not task.commit or task.removed:
         return None
     if (record and record.number == pull.number) or not description.is_about(name, pull.text):
         return None

@@ -32,6 +32,7 @@ from cluster.agents.policy.task_status import (
     Planned,
     PlanProposed,
     Queued,
+    Removed,
     Stuck,
     TaskStatus,
     Working,
@@ -91,7 +92,8 @@ def writes(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal] 
         yield PostComment(marked(marker, "\n\n".join(paragraphs)), marker)
     if task and (answer := issues.taken_answer(view, task)) and not view.own_comment(taken := f"answer {answer[0].id}"):
         yield PostComment(marked(taken, _answer(*answer)), taken)
-    if shown or (view.issue.is_open and (task or view.is_labelled)):
+    is_removed = task and task.removed  # it cannot record which helper posts a new comment
+    if shown or (view.issue.is_open and (task or view.is_labelled) and not is_removed):
         text = marked(STATUS, "\n\n".join(_status(view, name, board, refusals)))
         if shown is None or shown.text.split() != text.split():  # forges change line ends
             yield ShowStatus(text, shown)
@@ -114,6 +116,10 @@ def _status(view: IssueView, name: str, board: Seen, refusals: Sequence[Refusal]
         yield from map(_refused, refusals) if refusals else [_why_no_task(view)]
         return
     found = status_of(name, board)
+    if isinstance(found, Removed):
+        yield f"**SWOOSH: {found.text}.**"
+        yield "It cannot be opened again. To have an agent work on this, open a new issue."
+        return
     yield f"**SWOOSH: {_headline(task, found)}.**"
     if issues.question_marker(task):
         yield from _question(task)

@@ -73,11 +73,13 @@ class Column(msgspec.Struct, frozen=True):
 
 
 class Progress(msgspec.Struct, frozen=True):
-    """How many tasks the whole board has, how many are finished, and how many are in each state."""
+    """How many tasks the whole board has, how many are finished, and how many are in each state. Those that were
+    ``removed`` after the retention period are finished, and in no state."""
 
     total: int
     finished: int
     counts: dict[str, int]
+    removed: int
 
 
 class PauseBanner(msgspec.Struct, frozen=True):
@@ -131,6 +133,7 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
     yield
     agents, agents_total = agents_of(source, AGENTS_SHOWN)
     used_today, day_budget = today(source)
+    counts: dict[str, int] = {each: board.count_in(each) for each in _TITLES}
     return BoardView(
         project=source.project,
         now_ms=source.now_ms,
@@ -138,7 +141,7 @@ def board_view(source: Source, selection: Selection) -> Sliced[BoardView]:
         needs_total=len(needs),
         all_done=all_done(source),
         columns=columns,
-        progress=Progress(len(board.tasks), board.totals.finished, {each: board.count_in(each) for each in _TITLES}),
+        progress=Progress(len(board.tasks), board.totals.finished, counts, board.totals.removed),
         agents=agents,
         agents_total=agents_total,
         queue=queue_view(source),

@@ -224,6 +224,8 @@ def priority_badge(priority: int) -> Badge | None:
 def actions_for(task: BoardTask) -> list[Action]:
     """The actions that the statechart accepts for a task in its state, the most likely one first."""
     match task.state:
+        case _ if task.removed:
+            return []
         case TaskState.OPEN:
             return [Action.EDIT, Action.MESSAGE, Action.STOP, Action.DROP]
         case TaskState.CLAIMED:

@@ -69,11 +69,11 @@ def graph_view(source: Source, focus: str | None = None) -> Sliced[GraphView]:
     tasks = source.board.tasks
     dependents: dict[str, list[str]] = {}
     for number, (name, task) in enumerate(tasks.items(), 1):
-        for first in task.after:
+        for first in () if task.removed else task.after:
             dependents.setdefault(first, []).append(name)
         if number % TASKS_PER_SLICE == 0:
             yield
-    connected = [name for name, task in tasks.items() if task.after or name in dependents]
+    connected = [name for name, task in tasks.items() if (task.after or name in dependents) and not task.removed]
     shown = connected if len(connected) <= NODES_MAX else _chosen(source, connected, dependents, focus)
     yield
     after = {name: [each for each in tasks[name].after if each in shown] for name in shown}
@@ -83,7 +83,7 @@ def graph_view(source: Source, focus: str | None = None) -> Sliced[GraphView]:
     for name, (layer, row) in places.items():
         hidden = sum(each not in after for each in chain(tasks[name].after, dependents.get(name, ())))
         nodes.append(GraphNode(*msgspec.structs.astuple(link(name, source)), layer=layer, row=row, hidden=hidden))
-    left_out, independent = len(connected) - len(shown), len(tasks) - len(connected)
+    left_out, independent = len(connected) - len(shown), len(tasks) - source.board.totals.removed - len(connected)
     return GraphView(
         project=source.project,
         nodes=nodes,
@@ -117,7 +117,7 @@ def _chosen(
     chosen: dict[str, None] = {}
     while len(chosen) < NODES_MAX and (waiting := near or finished or later):
         name, distance = waiting.popleft()
-        if name in chosen or distance >= LAYERS_MAX:
+        if name in chosen or distance >= LAYERS_MAX or tasks[name].removed:
             continue
         chosen[name] = None
         for other in chain(tasks[name].after, dependents.get(name, [])[:NODES_MAX]):

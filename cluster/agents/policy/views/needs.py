@@ -181,7 +181,8 @@ def all_done(source: Source) -> Need | None:
     last_ms = max(task.since_ms for task in board.tasks.values())
     counts = {state: board.count_in(state) for state in (TaskState.MERGED, TaskState.ACCEPTED, TaskState.DROPPED)}
     counts[TaskState.ACCEPTED] -= len(planned_goals(board))
-    told = ", ".join(f"{count:,} {state.lower()}" for state, count in counts.items() if count)
+    numbers = (*counts.items(), ("removed after the retention period", board.totals.removed))
+    told = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
     kind = Kind("all_done", "All done", "check-circle", Tone.SUCCESS)
     return _need(kind, last_ms, "All tasks are finished", f"{told}.", since_ms=last_ms)
 

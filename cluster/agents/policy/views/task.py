@@ -13,6 +13,7 @@ from cluster.agents.policy.revert import revert_note
 from cluster.agents.policy.task_status import (
     Asked,
     Merged,
+    Removed,
 )
 from cluster.agents.policy.text import one_line
 from cluster.agents.policy.unpushed import waiting_text
@@ -242,7 +243,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
     asked_now = request.text if request and request.kind == RequestKind.QUESTION else None
     question_body = yield from markdown_tree(asked or asked_now or "")
     note_body = yield from markdown_tree((submission.note if submission else None) or "")
-    goal = yield from goal_view(name, task, source)
+    goal = None if task.removed else (yield from goal_view(name, task, source))
     return TaskView(
         project=source.project,
         now_ms=source.now_ms,
@@ -251,7 +252,7 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
         title=visible(task.title),
         text=visible(task.text),
         body=body,
-        source=one_line(task.source) or None,
+        source=None if task.removed else one_line(task.source) or None,
         source_url=link_address(task.source),
         outside=task.outside,
         goal=goal,
@@ -299,7 +300,9 @@ def task_view(source: Source, name: str) -> Sliced[TaskView]:
 
 def _cause(name: str, source: Source) -> str | None:
     board = source.board
-    task, why = board.tasks[name], why_waiting(source.status(name), source)
+    if isinstance(found := source.status(name), Removed):
+        return sentence(found.text)
+    task, why = board.tasks[name], why_waiting(found, source)
     match task.state:
         case TaskState.MERGED:
             return (note := revert_note(name, board.tasks)) and in_sentence_case(note)
@@ -313,7 +316,7 @@ def _cause(name: str, source: Source) -> str | None:
 
 def _submission(name: str, source: Source) -> Submission | None:
     task = source.board.tasks[name]
-    if not task.commit and not task.evidence:
+    if task.removed or not (task.commit or task.evidence):
         return None
     rules, is_handed_in = source.board.rules, task.state in (TaskState.DONE, TaskState.ACCEPTED, TaskState.MERGED)
     return Submission(

@@ -1,0 +1,195 @@
+"""Plans, issues, lists and prompts, after finished tasks were removed. test_removed_work.py has those that need git."""
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.agents.policy import goals, listing
+from cluster.agents.policy.forge import pulls
+from cluster.agents.policy.news import news
+from cluster.agents.policy.permissions import is_untrusted
+from cluster.agents.policy.pull_dependencies import unmerged_dependencies
+from cluster.agents.policy.report import RunRecord, report_lines, report_of
+from cluster.agents.policy.revert import is_reverted, source_for
+from cluster.agents.policy.sync import only_add
+from cluster.agents.policy.views.board import Selection, board_view
+from cluster.agents.policy.views.graph import graph_view
+from cluster.agents.policy.views.needs import all_done
+from cluster.agents.policy.views.slices import at_once
+from cluster.agents.policy.views.source import Source
+from cluster.agents.policy.views.task import task_view
+from cluster.agents.runner import background
+from swoosh.client.task_index import IndexedTasks
+from swoosh.client.tasks import Seen, Snapshot
+from swoosh.removed_tasks import remains
+from swoosh.state import BoardTask, Dependency, Goal, MergeQueue, ProjectUsage, PullRequest, TaskRules
+from tests.agents.test_issue_sync import followed, site
+from tests.agents.test_sync import DONE, desk, empty, item, plan_of
+from tests.helpers.issue_site import COMMIT, MERGE
+from tests.helpers.removal import remove_finished
+
+__all__ = ["desk", "empty", "followed", "site"]
+
+# --- plans ------------------------------------------------------------------------------------------------------------
+
+
+def is_quiet(sync):
+    return not (sync.steps or sync.notices or sync.waiting or sync.outdated)
+
+
+def test_a_plan_leaves_removed_tasks_alone_whatever_becomes_of_their_items(desk):
+    desk.sync("Walrus", "Heron")
+    desk.merge("walrus")
+    desk.sync("Walrus")
+    assert remove_finished(desk.story.solo) == ["heron", "walrus"]
+    changed = item("Walrus", "heron", text="New.", priority=0)
+    for items in (["Walrus"], ["Heron", changed], [item("Walrus", state=DONE)], [], ["Heron", "Walrus"]):
+        assert is_quiet(sync := desk.sync(*items)), items
+    assert sync.remarks == [
+        "finished, and removed after the retention period: heron (dropped), walrus (merged); tick it, or give it "
+        "another {#name}"
+    ]
+    assert is_quiet(only_add([plan_of(["Walrus", "Heron"])], desk.tasks))
+    desk.sync("Walrus", item("Otter", "walrus"))
+    assert desk.tasks["otter"].after == ("walrus",) and desk.claim("otter")
+
+
+def test_an_item_that_was_reworded_earlier_finds_its_removed_task(desk):
+    desk.sync("Paint the fense")
+    desk.sync("Paint the fence")
+    desk.merge("paint-the-fense")
+    remove_finished(desk.story.solo)
+    assert is_quiet(desk.sync("Paint the fence"))
+
+
+def test_a_plan_that_is_moved_or_renumbered_finds_its_removed_tasks(desk):
+    desk.sync(item("Walrus", id="t1"), item("Heron", id="t2"))
+    desk.merge("t1")
+    desk.merge("t2")
+    remove_finished(desk.story.solo)
+    assert is_quiet(desk.decide(item("Walrus", id="t1"), item("Heron", id="t2"), file="docs/PLAN.md"))
+    desk.sync(item("Otter", id="t1"), item("Walrus", id="t2"), item("Heron", id="t3"))
+    assert [task.title for task in desk.tasks.values() if not task.removed] == ["foreign", "Otter"]
+
+
+def test_the_user_hears_of_other_work_under_the_id_of_a_removed_task(desk):
+    desk.sync(item("Walrus", id="t1"), "Heron")
+    desk.merge("t1")
+    remove_finished(desk.story.solo)
+    sync = desk.sync(item("Otter", id="t1"), "Heron")
+    assert is_quiet(sync) and "had other titles when their tasks were finished: t1" in sync.remarks[0]
+
+
+# --- issues -----------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("has_comment", [True, False])
+def test_nothing_at_its_issue_brings_a_removed_task_back(site, has_comment):
+    site.labelled()
+    if has_comment:
+        site.start()
+        site.wait(15)
+    else:
+        site.does("pam", "TASKS_ADDED", None, tasks=[{"id": "issue-1", "title": "Mend the index"}])
+    site.accept()
+    site.does("pam", "TASK_MERGED", commit=COMMIT, merged=MERGE)
+    site.wait()
+    site.kill()
+    remove_finished(site.solo)
+    site.wait(2)
+    tasks, site.sent[:] = site.tasks, []
+    site.start()
+    site.forge.close("ada", 1)
+    site.wait(1)
+    site.forge.reopen("ada", 1)
+    site.forge.edit_issue("grace", 1, text="New")
+    site.relabel()
+    site.forge.comment("ada", 1, "/swoosh retry")
+    site.wait()
+    assert (site.tasks, site.sent, site.said) == (tasks, [], [])
+    told = [("was merged as 2222222" in text, "open a new issue" in text) for text in site.comments("status")]
+    assert told == [(True, True)] * has_comment
+
+
+def test_a_running_helper_adds_no_task_again(followed):
+    followed.does("op", "TASK_DROPPED", reason="not now")
+    remove_finished(followed.solo)
+    followed.wait(700)
+    assert followed.task().removed and "was dropped on" in followed.status() and not followed.said
+
+
+# --- lists and views --------------------------------------------------------------------------------------------------
+
+WHOLE = {
+    "merged": BoardTask("Merged", 1, state="MERGED", claims=1, commit=COMMIT, merged=MERGE, source="https://a.example"),
+    "goal": BoardTask("Goal", 2, state="ACCEPTED", claims=1, evidence="plan", goal=Goal(added=("part",))),
+    "part": BoardTask("Part", 3, state="DROPPED", after=("merged",), part_of="goal"),
+    "newer": BoardTask("Newer", 4, state="MERGED", after=("merged",), commit=COMMIT, merged=MERGE),
+    "open": BoardTask("Open", 5, after=("newer", "part"), part_of="goal"),
+}
+BEFORE = Seen(TaskRules(), IndexedTasks.of(WHOLE))
+REMOVED = {name: remains(WHOLE[name]) for name in ("merged", "goal", "part")}
+AFTER = Seen(TaskRules(), BEFORE.tasks.with_changes(REMOVED))
+
+
+def source_of(board):
+    return Source("atlas", Snapshot(board, MergeQueue(), ProjectUsage()), 1)
+
+
+def test_lists_count_removed_tasks_and_a_removal_is_no_news():
+    assert (AFTER.removed, AFTER.in_state("MERGED", "ACCEPTED", "DROPPED")) == (list(REMOVED), ["newer"])
+    assert (AFTER.totals.finished, AFTER.ready) == (BEFORE.totals.finished, ["open"])
+    assert listing.left_out(AFTER, ["open"]) == "1 more is finished; --all shows it"
+    assert not list(news(BEFORE, AFTER))
+    record = RunRecord(project="atlas", as_of_ms=1, rules=AFTER.rules, tasks=AFTER.tasks)
+    report = report_of(record, now_ms=1, cluster_answers=True, commits=None, take_over=None, log="")
+    assert (report.counts, [each.task for each in report.merged]) == ({"OPEN": 1, "MERGED": 1}, ["newer"])
+    assert "3 finished tasks were removed after the retention period." in report_lines(report)
+
+
+def test_the_page_leaves_removed_tasks_out_and_offers_no_action_for_them():
+    source = source_of(AFTER)
+    board = at_once(board_view(source, Selection()))
+    assert {card.id for column in board.columns for card in column.cards} == {"newer", "open"}
+    assert (board.progress.total, board.progress.finished, board.progress.removed) == (5, 4, 3)
+    graph = at_once(graph_view(source))
+    assert ([node.id for node in graph.nodes], graph.note) == (["newer", "open"], None)
+    for name in REMOVED:
+        view = at_once(task_view(source, name))
+        assert (view.actions, view.submission, view.goal, view.source, view.check_status) == ([], *[None] * 4)
+        assert view.cause.endswith("and removed after the retention period.")
+    finished = all_done(source_of(Seen(TaskRules(), REMOVED)))
+    assert finished.sentence == "3 removed after the retention period."
+
+
+def test_nobody_is_told_what_a_removed_goal_said_or_to_retry_it():
+    assert "(removed)" not in "".join(background.for_worker(WHOLE["open"], AFTER.tasks, AFTER.rules))
+    assert "reword it" in goals.standing("goal", REMOVED["goal"])
+
+
+# --- what other tasks need --------------------------------------------------------------------------------------------
+
+
+def test_follow_ups_of_a_strangers_removed_task_stay_untrusted():
+    tasks = {
+        "issue": remains(BoardTask("Issue", 1, state="MERGED", outside=True, owner="ada")),
+        "first": remains(BoardTask("First", 2, state="DROPPED", added_by="ada", authors={"bo": 1})),
+        "second": BoardTask("Second", 3, added_by="bo"),
+        "other": BoardTask("Other", 4, added_by="cy"),
+    }
+    assert [is_untrusted(tasks[name], tasks) for name in ("second", "other")] == [True, False]
+
+
+def test_removed_work_is_still_known_to_be_reverted():
+    revert = replace(WHOLE["newer"], source=source_for("merged", WHOLE["merged"]))
+    assert is_reverted("merged", {"merged": REMOVED["merged"], "revert-merged": remains(revert)})
+
+
+def test_a_stack_of_pull_requests_reaches_through_a_removed_task():
+    pull = PullRequest(1, "https://forge.example/1", COMMIT, stackable=True)
+    tasks = {
+        "lowest": BoardTask("Lowest", state="ACCEPTED", commit=COMMIT, pull_request=pull),
+        "between": remains(BoardTask("Between", state="DROPPED", after=("lowest",), commit=COMMIT)),
+        "top": BoardTask("Top", after=("between",)),
+    }
+    assert unmerged_dependencies("top", tasks) == (Dependency("lowest", COMMIT),)
+    assert not pulls.is_followed(tasks["between"])
